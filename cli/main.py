@@ -168,7 +168,8 @@ def main(args: Sequence[str] | None = None) -> NoReturn:
 
 
 def _exit_immediately(code: int) -> None:
-    """Exit immediately after a read-only command. Normal interpreter shutdown would add a tenth to its run time."""
+    """Exit without Python's normal shutdown, which would make a command take about 10% longer. Used after read-only
+    commands."""
     # If the output is closed, exit normally so that Python reports it
     with contextlib.suppress(OSError, ValueError):
         sys.stdout.flush()

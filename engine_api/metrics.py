@@ -174,7 +174,7 @@ def _by_state(
 
 
 def _services(scrape: Scrape) -> Iterator[Metric]:
-    """Yield each service's desired and running task counts, which alerts are based on."""
+    """Yield each service's desired and running task counts. Alerting rules can compare the two."""
     labels = ("service_name", "service_id", "mode")
     desired = GaugeMetricFamily(
         "swarm_service_replicas", "Number of tasks that the service should be running", labels=labels
@@ -192,7 +192,7 @@ def _services(scrape: Scrape) -> Iterator[Metric]:
 
 
 def _service_health(scrape: Scrape) -> Iterator[Metric]:
-    """Report each service's health as `pyswarm why` judges it."""
+    """Yield a gauge that is 1 for each unhealthy service. It uses the same diagnosis as the command `pyswarm why`."""
     metric = GaugeMetricFamily(
         "pyswarm_service_unhealthy",
         "Whether the service is failing or blocked; the reason label has the reason code",
@@ -321,7 +321,11 @@ _SPECS: Sequence[tuple[str, str, Callable[[Task], float]]] = (
 
 
 def _machines(scrape: Scrape) -> Iterator[Metric]:
-    """Yield node metrics under the names of cAdvisor and the node exporter. `node_meta` maps ids to names."""
+    """Yield metrics that describe each node's machine, using the same metric names as cAdvisor and the Prometheus node
+    exporter.
+
+    The labels of the metric `node_meta` map node ids to host names.
+    """
     labels = ("node_id", "node_name")
     cores = GaugeMetricFamily("machine_cpu_cores", "Number of CPU cores of the node", labels=labels)
     memory = GaugeMetricFamily("machine_memory_bytes", "Total memory of the node, in bytes", labels=labels)

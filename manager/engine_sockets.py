@@ -1,8 +1,9 @@
-"""The listening sockets for Docker clients and Prometheus.
+"""Opens the listening sockets for Docker clients and Prometheus.
 
-The manager only holds the sockets. A separate process serves them; it starts with the first client and exits when idle.
-Encoding thousands of tasks as JSON therefore cannot delay the leader, and an unused API costs only a few
-descriptors."""
+The manager process keeps the sockets open, but a separate process handles the requests. That way, slow work such as
+encoding thousands of tasks as JSON cannot delay the leader. The separate process starts when the first client connects
+and exits when idle, so an unused API costs only a few file descriptors.
+"""
 
 from __future__ import annotations
 
@@ -36,8 +37,11 @@ class EngineSockets:
         locked: bool = False,
         revision: SharedRevision | None = None,
     ) -> None:
-        """`control` is the gRPC address of this manager's control API. `locked` is true while the manager waits for its
-        unlock key (autolock)."""
+        """Store the settings; `start` opens the sockets.
+
+        `control` is the gRPC address of this manager's control API. `locked` is true while the manager waits for its
+        unlock key (autolock).
+        """
         self._config = config
         self._control = control
         self._locked = locked
@@ -84,7 +88,10 @@ def link_default_socket(default: Path, own: Path) -> None:
 
 
 def unlink_default_socket(default: Path, own: Path) -> None:
-    """Undo `link_default_socket`. A Docker daemon may have replaced the link since."""
+    """Remove the symlink at `default`, Docker's default socket path, if it still points to this manager's socket `own`.
+
+    A Docker daemon may have replaced the symlink with its own socket, which must be left alone.
+    """
     with contextlib.suppress(OSError):
         if default.readlink() == own:
             default.unlink()

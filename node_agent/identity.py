@@ -118,7 +118,7 @@ class Identity:
 
     @staticmethod
     def _store_plain_key(config: NodeConfig) -> None:
-        """Store the node's private key unencrypted, as a worker needs it: autolock applies only to managers."""
+        """If this node is a worker, store its private key unencrypted. Only managers encrypt their key (autolock)."""
         if config.role == "worker":
             keep_node_key(config.certs / "node.key")
 
@@ -214,7 +214,10 @@ def with_trust(description: NodeDescription, config: NodeConfig) -> NodeDescript
 
 
 def _store_roots(config: NodeConfig, roots: bytes) -> str:
-    """Return the root CA certificates that this manager's etcd trusts, or "" if they are the same as the node's."""
+    """Return the root CA certificates that this manager's etcd trusts.
+
+    Returns "" if they equal `roots`, the root CA certificates that the node itself trusts.
+    """
     if config.role != "manager":
         return ""
     try:
@@ -225,12 +228,13 @@ def _store_roots(config: NodeConfig, roots: bytes) -> str:
 
 
 async def reconnect_on_trust_change(session: Session, config: Callable[[], NodeConfig]) -> None:
-    """Reconnect to the managers whenever this node's certificate or trusted root CAs differ from those that it last
-    reported.
+    """Reconnect to the managers whenever this node's certificate or trusted root CAs have changed since it last
+    reported them.
 
-    The node reports both when it connects, and a root CA rotation waits for that report. The periodic check compares
-    the current values with the reported ones. Comparing with the previous check's values would not be enough, because
-    the values may have changed and changed back between two checks.
+    The node reports both when it connects, and a root CA rotation waits for that report.
+
+    This function polls for changes. It compares with the values that were last reported, rather than with those of the
+    previous poll, because the values can change and change back between two polls.
     """
     while True:
         await asyncio.sleep(in_step(TRUST_REPORT_PERIOD))

@@ -104,7 +104,10 @@ class Watch:
         return self._following is None
 
     def begin(self, timeout: float = LINGER) -> None:
-        """Start following events for a browser that is expected within `timeout` seconds."""
+        """Start following the cluster's events in advance, for a browser that is about to connect.
+
+        If no browser is connected after `timeout` seconds, stop again.
+        """
         if self._following is None:
             self._following = self._background.start(self._follow(), "following events")
             asyncio.get_running_loop().call_later(timeout, self._stop_if_unused)
@@ -237,8 +240,9 @@ class Watch:
         """Return the task with its `spec` filled in from its service, if the task runs the service's current spec
         version.
 
-        The managers send such tasks without a spec. It is filled in now so that the task can still be compared with the
-        service after the service is updated. The spec is not copied, so thousands of tasks share one object.
+        The managers send such tasks without a spec. The task needs its own reference to the spec, so that it can still
+        be compared with the service after a service update. The spec is not copied, so thousands of tasks share one
+        object.
         """
         service = self._objects.get("service", {}).get(task.service_id)
         if not isinstance(service, Service) or service.spec_version != task.spec_version:
@@ -275,7 +279,10 @@ class Watch:
     # ------------------------------------------------------------------------------ computing status
 
     def _mark_stale(self, refs: set[Ref]) -> None:
-        """Recompute these statuses after a short delay, because a deploy changes many tasks at once."""
+        """Schedule the statuses of the objects in `refs` to be recomputed after a short delay.
+
+        A deploy changes many tasks at once, and the delay lets one recomputation cover all those changes.
+        """
         if not self._stale:
             asyncio.get_running_loop().call_later(BATCH_DELAY / 2, self._refresh_stale)
         self._stale |= refs
@@ -285,7 +292,8 @@ class Watch:
         self._compute_status(stale)
 
     async def _refresh_durations(self) -> None:
-        """Periodically refresh the texts that contain a duration."""
+        """Periodically recompute the statuses that depend on the current time, such as those whose text includes a
+        duration."""
         while True:
             await asyncio.sleep(TEXT_REFRESH)
             self._mark_stale({ref for ref, status in self._statuses.items() if status.answer is not None})

@@ -28,7 +28,10 @@ if TYPE_CHECKING:
 
 
 def request_for(build: Build) -> BuildImage:
-    """Return the request for a Compose build. If it lists several platforms, only the node's own is built."""
+    """Return the build request for a Compose service's `build` section.
+
+    If the section lists several platforms, the image is built only for the platform of the node that runs the build.
+    """
     return BuildImage(
         context=build.context,
         dockerfile=build.dockerfile,
@@ -58,8 +61,10 @@ async def build_on(
     on_progress: node_client.Say,
     logins: Mapping[str, str] | None = None,
 ) -> Identified:
-    """Build on a node from a local directory, standard input ("-") or a URL. The registry `logins` default to this
-    user's."""
+    """Build an image on a node. The build context is a local directory, standard input ("-") or a URL.
+
+    `logins` holds the registry credentials for the build. By default, the local user's saved credentials are sent.
+    """
     contexts = request.additional_contexts
     folders = {name: Path(location).resolve() for name, location in contexts.items() if not _remote(location)}
     is_local = request.context != "-" and not _remote(request.context)

@@ -228,7 +228,10 @@ async def update(client: Client, ref: str, node: str | None) -> None:
 
 
 def _describe_data(app: App, volume: Volume, copy: Copy | None) -> str:
-    """Describe the data that a volume's services will find on the node that the volume was just assigned to."""
+    """Describe the data that a volume has after the user has assigned it to a node.
+
+    `copy` is that node's existing copy of the volume, if one is known.
+    """
     if copy is None:
         return "continues with the data on that node, or empty if there is none"
     if volume.started_from:

@@ -42,11 +42,14 @@ def leave(
     purge: bool = False,
     announce: Callable[[Sequence[str]], object] = list,
 ) -> Sequence[str]:
-    """Take this node out of its cluster: stop the daemons, remove containers and networks, and delete its identity.
-    Return warnings for the user if the other managers could not be notified.
+    """Take this node out of its cluster: stop the daemons, remove containers and networks, and delete the node's
+    identity.
 
-    Volumes and images stay in the state directory, unless `purge`. Raises Conflict on a manager without `force`. Before
-    anything changes, `announce` gets a warning for each volume that `purge` deletes; it may raise to cancel.
+    Returns warnings for the user if the managers could not be notified. Raises Conflict if this node is a manager and
+    `force` is not set.
+
+    Volumes and images are deleted only if `purge` is set. Before anything changes, `announce` is called with a warning
+    for each volume that will be deleted. It can cancel the operation by raising an exception.
     """
     losses = _volume_warnings(state) if purge else ()
     try:
@@ -77,7 +80,10 @@ def leave(
 
 
 def _volume_warnings(state: Path) -> list[str]:
-    """Return a warning for each of this node's volumes that has content, and for its trash."""
+    """Return warnings about the data that `pyswarm leave --purge` would delete from this node.
+
+    There is one warning for each non-empty volume, and one more if the trash directory holds discarded volume data.
+    """
     from node_agent.volumes.copies import COPIED
     from node_agent.volumes.store import is_empty
 
@@ -93,7 +99,11 @@ def _volume_warnings(state: Path) -> list[str]:
 
 
 def _recover_settings(state: Path, run: Path) -> NodeConfig:
-    """Rebuild and save a node's damaged settings file, from the run directory or else from defaults."""
+    """Replace the node's damaged settings file, and return the new settings.
+
+    The agent keeps a copy of its settings in the directory `run`. That copy is used if it is readable; otherwise
+    defaults are used.
+    """
     config = nodeconfig.recovered(run) or NodeConfig(
         node_id="unknown",
         cluster_id="unknown",

@@ -10,7 +10,10 @@ from pyswarm.clock import Clock
 
 
 class StatusLine:
-    """On a terminal, one line that is redrawn every second. Elsewhere, one line per step."""
+    """Shows the current step of a long-running command.
+
+    On a terminal, it redraws a single line every second. If the output is not a terminal, it prints one line per step.
+    """
 
     def __init__(self, out: TextIO, clock: Clock) -> None:
         self._out = out

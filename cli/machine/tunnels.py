@@ -25,7 +25,10 @@ ProbeResults = Mapping[tuple[str, str], Passed]
 
 
 async def probe_paths(client: Client, nodes: Sequence[Node]) -> ProbeResults:
-    """Probe all paths. Nodes that are not ready, or too old for the probe, are left out."""
+    """Test the VXLAN connection between every pair of nodes.
+
+    Nodes are left out if they are not ready, or if their pyswarm version is too old to run the test.
+    """
     ready = {number: node for number, node in enumerate(nodes, 1) if node.status.state == NodeState.READY}
     ready = {number: node for number, node in ready.items() if node.data_path_addr}
     if len(ready) < 2:
@@ -51,7 +54,10 @@ async def probe_paths(client: Client, nodes: Sequence[Node]) -> ProbeResults:
 
 
 def path_findings(results: ProbeResults, port: int) -> Iterator[Finding]:
-    """Yield one finding per faulty path, and a single one for a node that no other node reaches. Does no I/O."""
+    """Yield the problems that the VXLAN tests between pairs of nodes have found. Does no I/O.
+
+    A node that no other node can reach is reported once, instead of once per pair.
+    """
     names = sorted({name for pair in results for name in pair})
     closed = {frozenset(pair) for pair, result in results.items() if result["delay"] < 0}
     isolated = [name for name in names if all(frozenset((name, o)) in closed for o in names if o != name)]

@@ -39,10 +39,10 @@ class UpgradeFailed(PyswarmError):
 
 
 class Stage(enum.Enum):
-    """A stage of a node's upgrade: the text to show, and the stage's time limit as a multiple of `--timeout`.
+    """A stage of a node's upgrade. Each value is the text to display and a time limit, as a multiple of `--timeout`.
 
-    The command waits longer in INSTALLING and RESTARTING. In these stages it need not detect a stall quickly, because a
-    node that stops making progress rolls back by itself.
+    INSTALLING and RESTARTING have longer limits. A node that gets stuck in these stages rolls back by itself, so
+    `pyswarm upgrade` does not need to detect that quickly.
     """
 
     INSTALLING = "installing the package", 10
@@ -56,7 +56,7 @@ class Stage(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One node to upgrade, with the packages that it has received."""
+    """A node to upgrade, and the package files that have been uploaded to it."""
 
     node: Node
     files: Sequence[Path]
@@ -83,7 +83,10 @@ def upgrade_order(nodes: Iterable[Node]) -> Sequence[Node]:
 
 
 def health_problem(node: Node, nodes: Sequence[Node]) -> str:
-    """Return why the upgrade must not continue past this node, or "". Does no I/O."""
+    """Return why the cluster is not healthy enough for the upgrade to go on, or "" if it is. Does no I/O.
+
+    `node` must be ready, and every manager in `nodes` must be reachable.
+    """
     if node.status.state != NodeState.READY:
         return f"the node is {node.status.state.name.lower()}"
     lost = [
@@ -113,7 +116,7 @@ def _release(version: str) -> tuple[int, ...]:
 
 
 class Upgrade:
-    """One run of `pyswarm upgrade`. Its client reconnects when a manager restarts."""
+    """One run of `pyswarm upgrade`. The run survives the restart of a manager, because the API client reconnects."""
 
     def __init__(
         self,
@@ -125,8 +128,11 @@ class Upgrade:
         scratch: Path,
         show: Callable[[str], None],
     ) -> None:
-        """`timeout` is the seconds that a node has to become healthy, `scratch` a directory for downloads, and `show`
-        is called with the current step."""
+        """Set up the upgrade.
+
+        `timeout` is the number of seconds that each node has to become healthy. `scratch` is a directory for downloads.
+        `show` is called with a progress message at each step.
+        """
         self._client = client
         self._packages = packages
         self._clock = clock
@@ -166,7 +172,7 @@ class Upgrade:
         return [each for each in results if isinstance(each, Step)]
 
     async def clean_up(self) -> None:
-        """Remove the helper image from the nodes that got one."""
+        """Remove the temporary container image that was used to upgrade the nodes that ran pyswarm 0.1.0."""
         for node in self._legacy_nodes:
             await legacy_upgrade.clean(self._client, node)
 
@@ -179,7 +185,10 @@ class Upgrade:
             return f"{name_of(node)}: {error}{wheels.advice(str(error))}"
 
     async def _step(self, node: Node) -> Step:
-        """Send a node the packages that fit it, with any wheels that it lacks, and check that it can install them."""
+        """Upload the new version's packages to a node, and check that the node can install them.
+
+        Only the packages that match the node's type of installation are sent, plus wheels for any missing dependencies.
+        """
         files = self._packages.files
         installed = await self._installed(node)
         if installed is None:
@@ -206,7 +215,8 @@ class Upgrade:
                 return step
 
     async def _installed(self, node: Node) -> packing.Installed | None:
-        """Return how pyswarm is installed on a node; None for 0.1.0, which lacks this node command."""
+        """Ask a node how pyswarm is installed on it. Returns None if the node runs 0.1.0, which does not support this
+        request."""
         try:
             program = await ask(self._client, DescribeProgram(), node=node.id)
         except Invalid:
@@ -249,7 +259,11 @@ class Upgrade:
         return done + await self._restart_summary(step, running)
 
     async def _wait_healthy(self, step: Step, running: Mapping[str, str]) -> str:
-        """Return "" once the node is healthy, or its problem when it has rolled back or a stage takes too long."""
+        """Wait until a node that is being upgraded is healthy, and return "".
+
+        If the installation fails or is rolled back, or a `Stage` exceeds its time limit, return a description of the
+        problem instead.
+        """
         spent = dict.fromkeys(Stage, 0.0)
         while True:
             started_at = self._clock.monotonic()
@@ -264,12 +278,11 @@ class Upgrade:
             spent[stage] += self._clock.monotonic() - started_at
 
     async def _check(self, step: Step, running: Mapping[str, str]) -> tuple[Stage | None, str]:
-        """Check once on a node that is being upgraded. Return the stage of its upgrade, and the reason why it is not
-        healthy ("" if it is).
+        """Poll a node that is being upgraded. Return its current upgrade stage and the reason why it is not healthy.
 
-        The stage is None when there is nothing left to wait for: the node is healthy, or the installation has failed.
-        Healthy means that the node runs the new version and is ready, all managers are reachable, and the node's
-        containers still run.
+        The node is healthy when it runs the new version, it is ready, its containers still run, and all managers are
+        reachable. The reason is then "". The stage is None when there is nothing left to wait for: the node is healthy,
+        or the installation has failed.
         """
         phase, text = await self._phase(step)
         if phase in ("taken back", "failed"):
@@ -295,8 +308,10 @@ class Upgrade:
         return (Stage.CHECKING, f"{len(stopped)} of its containers have stopped") if stopped else (None, "")
 
     async def _roll_back(self, step: Step, problem: str) -> str:
-        """Make the node roll back, and return the message for the user. A node whose agent does not answer rolls back
-        by itself."""
+        """Tell a node to roll back its failed upgrade, and return an error message that reports the outcome.
+
+        If the request does not reach the node's agent, the node rolls back by itself.
+        """
         self._show(f"{step.name}: rolling back")
         with contextlib.suppress(PyswarmError):
             await ask(self._client, ConfirmUpgrade(good=False, text=problem), node=step.node.id)
@@ -338,7 +353,10 @@ class Upgrade:
         return program["upgrade"]["phase"], program["upgrade"]["text"]
 
     async def _running_tasks(self, node: Node) -> Mapping[str, str]:
-        """Return the node's tasks that are running and meant to: task id -> name of its service or container."""
+        """Return the node's tasks whose current state and desired state are both RUNNING.
+
+        The result maps each task's id to the name of its service or standalone container.
+        """
         return {
             task.id: task.service_name or task.name
             for task in await self._client.tasks([("node", node.id)])
@@ -346,7 +364,11 @@ class Upgrade:
         }
 
     async def _restart_summary(self, step: Step, before: Mapping[str, str]) -> str:
-        """Return a line that names the services that lost a task on the node during its upgrade, or ""."""
+        """Return a message that lists the services whose tasks on this node were stopped or replaced during the
+        upgrade.
+
+        `before` holds the tasks that were running before the upgrade. Returns "" if they all still run.
+        """
         try:
             now = await self._running_tasks(step.node)
         except PyswarmError:

@@ -29,8 +29,10 @@ class WheelChoice:
     """The wheels to send to one node, with one wheel per Python package."""
 
     def __init__(self, named: Sequence[Path], download: Download) -> None:
-        """Start with the wheels in `named`, which the user gave. If several are for the same package, the first is
-        chosen, and the others are kept to try if the node's pip rejects it.
+        """Select the initial wheels from `named`, the wheel files that the user supplied.
+
+        If several files are for the same package, the first is selected. The others are fallbacks, in case pip on the
+        node rejects that file.
         """
         self._download = download
         projects = dict.fromkeys(map(_project_of, named))
@@ -45,7 +47,11 @@ class WheelChoice:
         return [*self._chosen.values()]
 
     def revise(self, pip_error: str) -> bool:
-        """Change the choice after an error of the node's pip. Return False if no other wheel can help. May download."""
+        """Adjust the selected wheels after pip on the node has failed with `pip_error`.
+
+        A rejected wheel is replaced or dropped, and a missing one is downloaded. Returns False if no change of wheels
+        can fix the error.
+        """
         if found := _UNSUPPORTED.search(pip_error):
             project = _normalized(found[1] or found[2])
             if project not in self._chosen or project == "pyswarm":

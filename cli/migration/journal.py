@@ -37,7 +37,11 @@ class Phase(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Spare:
-    """A new Docker volume with a complete copy of a pyswarm volume. `--back` swaps it with the original."""
+    """A new Docker volume that holds a complete copy of a pyswarm volume.
+
+    When a migration is reverted (`pyswarm migrate --back`), this copy is swapped with the Docker volume from which the
+    data was originally migrated.
+    """
 
     volume: VolumeCopy
     name: str
@@ -67,8 +71,11 @@ _FORMAT = TypeAdapter(Record)
 
 
 class Journal:
-    """Stores one `Record` file per group of stacks. Only the owner can read the files, because they contain the
-    services' environment variables."""
+    """Stores the progress of `pyswarm migrate` on disk, in one `Record` file for each group of stacks that migrate
+    together.
+
+    Only their owner can read the files, because they contain the services' environment variables.
+    """
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory

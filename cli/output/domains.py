@@ -1,4 +1,4 @@
-"""Waits for domains to answer, and prints their addresses and problems."""
+"""Prints the URLs of services' domains and any problems with them, and can wait until the domains are ready."""
 
 from __future__ import annotations
 
@@ -45,9 +45,10 @@ async def wait_until_settled(
 async def show_addresses(
     client: Client, specs: Iterable[ServiceSpec], *, wait: bool, write: Callable[[str], None] = click.echo
 ) -> None:
-    """Print the URLs of the services' domains. With `wait`, first wait for the domains to answer.
+    """Print the URLs of the services' domains. With `wait`, first wait a limited time until no domain is pending.
 
-    A domain's problem is only a warning, because the services are running and the cluster keeps retrying.
+    A problem with a domain is printed as a warning rather than raised, because the services are running and the cluster
+    keeps retrying.
     """
     names = {spec.name for spec in specs if spec.domains}
     if not names:

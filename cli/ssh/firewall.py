@@ -13,7 +13,7 @@ from cli.ssh.checks import Facts
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """Shell commands for one rule."""
+    """The shell commands that check for, add and delete one firewall rule."""
 
     check: str
     """Succeeds if the rule exists."""

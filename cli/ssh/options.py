@@ -81,8 +81,10 @@ def given_flags(*, without: Collection[str]) -> list[str]:
 
 
 def given_arguments() -> list[str]:
-    """Return `--` followed by the positional arguments of the running command, or [] if it has none. Only variadic
-    click arguments are supported."""
+    """Return the positional arguments of the running click command, preceded by `--`: for example `["--", "a", "b"]`.
+
+    Returns [] if there are none. Only variadic arguments (`nargs=-1`) are supported.
+    """
     ctx = click.get_current_context()
     names = (param.name or "" for param in ctx.command.params if isinstance(param, click.Argument))
     values = [str(value) for name in names for value in ctx.params[name]]

@@ -1,5 +1,7 @@
-"""Events for actions that clients perform on this manager's node through the API, on images, volumes and containers.
-The cluster's objects do not reflect these actions, so they are recorded here."""
+"""Publishes Docker events for the Engine API requests that act on this node's images, volumes and containers.
+
+Such actions do not show in the cluster's state, so their events cannot be derived from it and are recorded here.
+"""
 
 from __future__ import annotations
 

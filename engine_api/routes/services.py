@@ -74,7 +74,11 @@ async def _default_attachment(call: Call) -> tuple[NetworkAttachmentSpec, ...]:
 
 
 def _without_default_network(service: Service, default_network: tuple[NetworkAttachmentSpec, ...]) -> Service:
-    """Hide the default network attachment, because clients compare the spec with what they requested."""
+    """Return the service with an empty network list if it is attached only to the default network.
+
+    The managers add that network to a service that specifies none. It is hidden because Docker clients compare the
+    returned spec with the one that they sent.
+    """
     if service.spec.task.networks != default_network:
         return service
     return replace(service, spec=replace(service.spec, task=replace(service.spec.task, networks=())))
@@ -106,7 +110,10 @@ async def update(call: Call) -> web.Response:
 
 
 def _with_auth(spec: ServiceSpec, auth: str) -> ServiceSpec:
-    """Set the spec's registry credentials. An update without credentials keeps the service's existing ones."""
+    """Return the spec with its registry credentials set to `auth`.
+
+    If `auth` is empty and the spec is used to update a service, the service keeps its existing credentials.
+    """
     return replace(spec, task=replace(spec.task, registry_auth=auth))
 
 

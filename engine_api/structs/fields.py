@@ -337,7 +337,7 @@ def keep_pointers(struct: Struct, values: Mapping[str, Any]) -> Struct:
 
 
 def head(object_id: str, meta: Meta) -> dict[str, Any]:
-    """Return the fields that every stored object starts with."""
+    """Return the JSON fields that all Swarm objects have in common: `ID`, `Version`, `CreatedAt` and `UpdatedAt`."""
     return {
         "ID": object_id,
         "Version": go_struct("swarm.Version", {}, {"Index": meta.version}),

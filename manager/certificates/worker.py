@@ -1,5 +1,8 @@
-"""Obtains certificates while this manager is the leader, by carrying out the orders that the certificate reconciler has
-opened in the `Certificate` records."""
+"""Obtains TLS certificates while this manager is the leader.
+
+The certificate reconciler decides when a certificate is needed, and adds an order to its `Certificate` record. This
+module carries out those orders.
+"""
 
 from __future__ import annotations
 
@@ -92,9 +95,11 @@ class CertificateWorker:
             await asyncio.sleep(STORE_RETRY_DELAY)
 
     async def update(self, record: Certificate, change: Callable[[Certificate, float], Certificate]) -> None:
-        """Replace the stored version of the certificate record with `change(stored record, current time)`. Does nothing
-        if the record has been deleted, or if its certificate order or its settings (`inputs`) have changed since
-        `record` was read."""
+        """Update a certificate's record in the store to `change(stored record, current time)`.
+
+        Does nothing if `record` is out of date: the stored record has been deleted, has a different certificate order
+        in progress, or has different settings (`inputs`).
+        """
 
         def write(tx: Transaction) -> None:
             current = tx.view.get(Certificate, record.id)
@@ -220,7 +225,8 @@ def _settings(view: View) -> AcmeSettings:
 
 @dataclass(frozen=True, slots=True)
 class _StoredProgress:
-    """Implements `acme_order.Progress` on a certificate's record."""
+    """Saves the progress of an ACME order in the certificate's record in the store. Implements
+    `acme_order.Progress`."""
 
     worker: CertificateWorker
     record: Certificate

@@ -142,8 +142,11 @@ def new_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
 
 
 def update_service(tx: Transaction, service: Service, spec: ServiceSpec, *, force: bool = False) -> Service:
-    """Update a service's spec. An unchanged spec still gets a new version, so that the client sees that it was
-    accepted. Raises Conflict if a published port is taken."""
+    """Update a service's spec. Raises Conflict if a published port is taken.
+
+    The service gets a new version even if the spec is unchanged, so that the client can see that its update was
+    accepted.
+    """
     changed = changed_service(tx, service, spec, force=force)
     if changed is service:
         changed = replace(service, same_updates=service.same_updates + 1)
@@ -184,11 +187,13 @@ def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, for
 def _with_new_spec(
     tx: Transaction, service: Service, spec: ServiceSpec, rollback: UpdateStatus | None = None
 ) -> Service:
-    """Give the service a new spec, and save the outgoing spec as `previous_spec` for a later rollback.
+    """Replace the service's spec with `spec`, and save the old spec as `previous_spec` for a later rollback.
 
-    If the update to the outgoing spec never completed, `previous_spec` is left alone, so that it remains the last spec
-    that worked. To roll back, pass the rollback's update status as `rollback`; the outgoing spec is then always
-    saved."""
+    The old spec is not saved if its own rolling update never completed. `previous_spec` then remains the last spec that
+    worked.
+
+    If this change is itself a rollback, `rollback` is the update status to set, and the old spec is always saved.
+    """
     changed = replace(
         service,
         spec=spec,

@@ -259,8 +259,11 @@ def services_with_volume(view: View, volume: Volume) -> list[Service]:
 
 
 def _has_slot(view: View, service: Service, name: str) -> bool:
-    """Return whether the service uses the per-slot volume `name`. A service scaled to 0 counts as stopped, and keeps
-    all its per-slot volumes."""
+    """Return whether the service still uses the volume `name`, which belongs to a single replica (`data.2` belongs to
+    replica 2).
+
+    A service that is scaled to 0 counts as stopped, and keeps the volumes of all its replicas.
+    """
     slot = name.rpartition(".")[2]
     if service.replicas == 0 or (slot.isdecimal() and int(slot) <= service.replicas):
         return True

@@ -225,8 +225,10 @@ class Control:
         return authorized
 
     def _recorded(self, peer: Peer, mutation: Callable[[Transaction], T]) -> Callable[[Transaction], T]:
-        """Wrap a change of one object so that it runs with the caller's permissions (see `_authorized`). A change to a
-        stack's service is also recorded as a revision of that stack."""
+        """Wrap `mutation`, a change to one object, so that it is checked against the caller's permissions and recorded.
+
+        If it changes a service that belongs to a stack, a revision is added to that stack's history.
+        """
 
         def recorded(tx: Transaction) -> T:
             result = self._authorized(peer, mutation)(tx)
@@ -314,11 +316,12 @@ class Control:
     async def _pinned(
         self, peer: Peer, specs: Sequence[ServiceSpec], resolve: str, *, keep: bool = False
     ) -> tuple[list[ServiceSpec], list[str]]:
-        """Pin the specs' images to digests (see `Images.pinned`).
+        """Look up the specs' images in their registries, and pin them to digests (see `Images.pinned`).
 
-        If a spec updates an existing service, the registry lookup uses that service's stored credentials. The lookup is
-        therefore skipped unless the caller has the operator role for all of these existing services. Skipping does no
-        harm, because such a caller's request fails authorization later anyway."""
+        For a service that already exists, the lookup uses the service's stored registry credentials. To protect these
+        credentials, no lookup is done unless the caller has the operator role for every existing service in `specs`. A
+        caller without that role loses nothing, because the request is rejected later anyway.
+        """
 
         def caller_owns_all(view: View) -> bool:
             found = filter(None, (view.service_named(spec.name) for spec in specs))
@@ -328,8 +331,11 @@ class Control:
         return await self._images.pinned(specs, resolve if allowed else "never", keep=keep)
 
     async def _when_free(self, mutation: Callable[[Transaction], T]) -> T:
-        """Submit a mutation, waiting while a name that it needs belongs to an object that is being removed. Users often
-        remove a service and recreate it immediately."""
+        """Commit a change to the store. If it needs the name of an object that is still being removed, wait and retry.
+
+        Users often remove a service and recreate it immediately. After waiting for `REMOVAL_WAIT` seconds, this raises
+        RemovalPending.
+        """
         end = self._clock.monotonic() + REMOVAL_WAIT
         while True:
             try:
@@ -555,8 +561,8 @@ class Control:
         return Empty()
 
     async def unlock_key(self, request: UnlockKeyRequest, peer: Peer) -> UnlockKeyResponse:
-        """Return the managers' unlock key, rotating it if requested. Raises Conflict for a rotation without
-        autolock."""
+        """Return the managers' unlock key, first rotating it if requested. Raises Conflict if a rotation is requested
+        while autolock is off."""
 
         def rotate(tx: Transaction) -> None:
             cluster = tx.view.cluster

@@ -63,8 +63,11 @@ def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
 
 
 def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
-    """Start moving the volume to a node, together with the other volumes of its tasks. Raises NotFound for an unknown
-    node, and Conflict if the volume has no home node or either node is unavailable."""
+    """Start moving a volume's data to `node`. Volumes that are mounted by the same tasks move with it.
+
+    Raises NotFound if `node` is unknown. Raises Conflict if the volume's data is not assigned to any node, or if the
+    source or target node is unavailable.
+    """
     to = query.find(tx.view, "node", node)
     assert isinstance(to, Node), "a lookup of kind node returns a Node"
     name = volume.spec.name
@@ -105,10 +108,13 @@ def request_backup(tx: Transaction, volume: Volume) -> Volume:
 def restore_volume(
     tx: Transaction, volume: Volume, snapshot: str, node: str, *, only: bool = False
 ) -> Volume:
-    """Restore the volume from a backup. Unless `only` is set, the other volumes of its consistency group are restored
-    to the same point in time. The target is the given node, else the volume's home node, else any node on which its
-    services can run. Tasks keep running until the backups have been fetched. Raises Conflict if there are no backups,
-    or no suitable node."""
+    """Start restoring a volume from a backup. Tasks keep running until the backup has been downloaded.
+
+    Unless `only` is set, the other volumes of the same services are restored to the same point in time. The data is
+    restored on `node`. The default is the node that has the volume now, or else any node on which its services can run.
+
+    Raises Conflict if the volume has no backup configured, or if there is no suitable node.
+    """
     name = volume.spec.name
     if volume.spec.backup is None:
         raise Conflict(_NO_BACKUP.format(name))
@@ -161,8 +167,10 @@ _NO_BACKUP = (
 
 
 def forget_copies(tx: Transaction, volume: Volume) -> None:
-    """Remove a deleted volume's name from the volume list in each node's record, so that a new volume with the same
-    name starts fresh."""
+    """Remove a deleted volume's name from the list of volumes in each node's record.
+
+    Otherwise a new volume with the same name would appear to have data on those nodes already.
+    """
     for node in list(tx.view.nodes()):
         description = node.description
         if volume.spec.name in description.volumes:
@@ -171,8 +179,10 @@ def forget_copies(tx: Transaction, volume: Volume) -> None:
 
 
 def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:
-    """Return the volume with its new spec. Its data stays in place; a volume that becomes per-node loses its home
-    node."""
+    """Return the volume with its spec replaced by `spec`. No data is moved.
+
+    If the new spec turns on `per_node` (a separate volume on each node), the volume is no longer assigned to one node.
+    """
     if volume.spec.per_node == spec.per_node:
         return replace(volume, spec=spec)
     if spec.per_node:
@@ -223,9 +233,11 @@ def _note(view: View, service: Service, mount: Mount) -> str:
 
 
 def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[str]:
-    """Return deploy warnings for volumes that have replication or backups. There is a warning if other volumes of the
-    same consistency group (volumes that services use together) are not replicated or backed up as well. There is also
-    one if a service will be paused for a long time whenever its volume is copied."""
+    """Return the warnings that a deploy prints about volumes with replication or backups.
+
+    One warning is for a volume that is replicated or backed up while other volumes of the same services are not.
+    Another is for a service that will be paused for a long time whenever its volume is copied.
+    """
     found = (view.by_name(Volume, spec.name) for spec in specs if spec.copies > 1 or spec.backup is not None)
     notes = (note for volume in found if volume is not None for note in _protection_notes(view, volume))
     return list(dict.fromkeys(notes))

@@ -29,10 +29,10 @@ MAX_CONNECTIONS = 100
 
 
 class DockerSocket:
-    """Serves workers' connections to the Docker socket."""
+    """Relays Docker socket connections from containers on worker nodes to this manager's Engine API."""
 
     def __init__(self, controller: Controller, path: Path | None) -> None:
-        """`path` is this manager's Engine API socket, to which the connections are relayed."""
+        """Create the relay. `path` is the Unix socket of this manager's Engine API."""
         self._controller = controller
         self._path = path
         self._connections: dict[str, set[asyncio.StreamWriter]] = {}
@@ -91,7 +91,10 @@ async def _forward(chunks: AsyncIterator[SocketPiece], writer: asyncio.StreamWri
 
 
 def check(view: View, node_id: str) -> None:
-    """Raise PermissionDenied if the node may not use the socket, or no task on it mounts the socket."""
+    """Raise PermissionDenied unless the node may connect to the managers' Docker socket.
+
+    The node must have the label `pyswarm.docker-socket=true`, and one of its tasks must mount the Docker socket.
+    """
     node = view.get(Node, node_id)
     if node is None or not docker_socket.shared_with(node):
         name = view.hostname(node_id)

@@ -37,13 +37,14 @@ class ConnectionDraining:
     def begin(
         self, changes: Sequence[Changed], deltas: Mapping[str, Assignments], disconnected: Iterable[str]
     ) -> Mapping[str, Assignments]:
-        """Start connection draining for the tasks that are stopped by `changes`, the changes of one commit.
+        """Start connection draining for the tasks that one store commit stops. `changes` is the content of that commit.
 
-        `deltas` are the updates that are about to be sent to the nodes, by node id. They are returned with one
-        addition: each node that routes traffic to a stopping task on another node is asked to acknowledge its update.
+        `deltas` maps node ids to the routing updates that are about to be sent. This method returns those updates, and
+        adds a request for an acknowledgement if the node routes traffic to a stopping task on another node.
 
-        `disconnected` are the ids of nodes that are not connected to the leader but may still route traffic to those
-        tasks. Draining waits for these nodes too, because it is unknown when they will apply the update."""
+        `disconnected` lists the nodes that have no connection to the leader. They may still route traffic to the
+        stopping tasks, so draining waits for them too.
+        """
         leaving: list[Task] = []
         for changed in changes:
             before, after = changed.of(Task)

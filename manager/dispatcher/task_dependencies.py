@@ -27,8 +27,11 @@ def is_dispatched(task: Task) -> bool:
 
 
 def preflight_successors(view: View, tasks: Iterable[Task]) -> list[Task]:
-    """Return the new tasks that are to replace `tasks` and need a preflight check. In that check, the old task's node
-    tests whether the new task could start (it pulls images and checks mounts) before the old task is stopped."""
+    """Return the replacements of `tasks` that need a preflight check.
+
+    The check runs on the old task's node, before the old task is stopped. The node pulls the replacement's image and
+    checks its mounts, to find out whether the replacement could start.
+    """
     named = (view.get(Task, task.preflight_for) for task in tasks if task.preflight_for and live(task))
     return [successor for successor in named if successor is not None and live(successor)]
 

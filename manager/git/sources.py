@@ -22,10 +22,11 @@ def following(source: GitSource) -> bool:
 
 
 def may_start(view: View, source: GitSource) -> bool:
-    """Return whether the stack's git repository may be polled now for a commit to deploy.
+    """Return whether the stack's git repository may be polled for a new commit now.
 
-    Automatic polling pauses while a deploy or rollback of the stack is in progress. If a user has requested a deploy,
-    the poll is delayed only while an earlier deploy is running its `pre_deploy` commands."""
+    An automatic poll waits while any deploy or rollback of the stack is in progress. A poll that a user has requested
+    waits only while an earlier deploy is running its `pre_deploy` commands.
+    """
     revisions = view.revisions(source.id)
     if source.requested:
         return not any(each.state == "pre_deploy" for each in revisions)
@@ -33,15 +34,20 @@ def may_start(view: View, source: GitSource) -> bool:
 
 
 def idle(source: GitSource) -> GitSource:
-    """Return the `GitSource` record with any requested or running deploy from git cancelled. The child process that
-    runs such a deploy may still be building its images; when it then submits the stack, the leader refuses the
-    request."""
+    """Cancel any requested or running deploy from git, and return the updated `GitSource` record.
+
+    A running deploy is a child process, which may go on building images. If that process later submits the stack, the
+    leader rejects the request.
+    """
     return replace(source, requested=False, attempt="", preparing="")
 
 
 def credentials(view: View, builder: Builder, source: GitSource, now: float) -> bytes:
-    """Return the repository's token or SSH key. Raises PermissionDenied unless the user who connected the repository
-    may still deploy the stack, and NotFound unless they may use that secret."""
+    """Return the token or SSH key for a stack's git repository, read from the secret configured for that repository.
+
+    The permissions of the user who connected the repository apply. Raises PermissionDenied if that user may no longer
+    deploy the stack. Raises NotFound if the secret is missing or the user may not use it.
+    """
     stack, name = source.id, source.settings.secret
     try:
         access = access_of(view, Peer("user", source.author_id) if source.author_id else Peer("admin"), now)
@@ -62,8 +68,11 @@ def credentials(view: View, builder: Builder, source: GitSource, now: float) -> 
 
 
 def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Access) -> DeployResponse:
-    """Deploy a stack from the git commit that its `GitSource` record names in `preparing`. The same store transaction
-    records that commit as deployed, so a commit is deployed only once, even if the leader fails."""
+    """Deploy a stack from a git commit, and mark the commit as deployed in the stack's `GitSource` record.
+
+    The commit is the one in the record's `preparing` field. Both changes are in one store transaction, so a commit is
+    deployed only once, even if the leader fails.
+    """
     source = tx.view.get(GitSource, request.stack)
     if source is None or source.attempt != request.release.git_attempt:
         raise Conflict(f"stack {request.stack}: the deploy of this commit was cancelled")

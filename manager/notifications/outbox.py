@@ -1,5 +1,8 @@
-"""The queue of unsent messages of each notification channel. A message is about a deploy or a problem in the cluster.
-The store transaction that queues the message also marks that deploy or problem as reported."""
+"""Queues notifications about deploys and cluster problems until they are sent. Each notification channel has its own
+queue.
+
+A deploy or problem is marked as reported in the same store transaction that queues its notification.
+"""
 
 from __future__ import annotations
 

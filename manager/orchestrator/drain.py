@@ -75,9 +75,12 @@ def _still_starting(successor: Task, now: float) -> bool:
 
 
 def _as_drained(slot: Slot, node: Node) -> Slot:
-    """Return a copy of the slot (replica) in which the tasks that are still starting on the drained node already have
-    the desired state SHUTDOWN. The drain is about to stop these tasks. A replacement task that is planned from this
-    copy therefore waits until they have stopped."""
+    """Return a copy of the slot (one replica's tasks) as it will be once the drain of `node` has taken effect.
+
+    The drain is about to stop the tasks that are still starting on `node`, so the copy gives them the desired state
+    SHUTDOWN. The caller plans the replacement task from this copy, which makes the replacement wait until they have
+    stopped.
+    """
     tasks = [
         replace(t, desired_state=TaskState.SHUTDOWN)
         if live(t) and t.node_id == node.id and not running(t)

@@ -167,8 +167,11 @@ def _keys_of_node(change: Changed, view: View, node: Node) -> list[Key]:
 
 
 def _no_longer_waited_for(view: View, node: Node) -> list[Key]:
-    """If the node is down or removed, return a work key for each slot (replica) that has a task still stopping on it.
-    The node will not report that these tasks have stopped, so their replacements must stop waiting for them."""
+    """Return the slots (replicas) to reconcile because `node` is down or removed; [] if it is neither.
+
+    These are the slots with a task that is still stopping on the node. The node will never report that such a task has
+    stopped, so the task's replacement must no longer wait for that report.
+    """
     if not node_lost(view, node.id):
         return []
     return [

@@ -1,10 +1,10 @@
-"""Finds the home node (the node that has the data) of volumes that have none yet, in clusters created before volumes
-had home nodes.
+"""Records which node has each volume's data (the volume's home node), in clusters created before pyswarm tracked this.
 
-No data is moved. A volume's home becomes the node where the tasks that write to it run, or last ran. If these tasks are
-on several nodes, each node keeps its own separate volume, unless the volume's spec sets `per_node` to false. If no such
-task is on record, the home is a node that reports having a volume of that name. A volume that was never used gets its
-home from the scheduler instead."""
+No data is moved. The home node is inferred from the tasks that write to the volume: it is the node where they run, or
+last ran. If they are on several nodes, each node keeps its own separate volume, unless the volume's spec sets
+`per_node` to false. If there are no such tasks, the home is a node that reports having a volume of that name. A volume
+that was never used gets its home from the scheduler instead.
+"""
 
 from __future__ import annotations
 
@@ -67,8 +67,11 @@ def _with_inferred_home(view: View, homes: Homes, name: str, known: Volume | Non
 
 
 def _last_users(view: View, name: str) -> Sequence[Task]:
-    """Return the live tasks that write to the volume, one per slot (replica) and sorted by slot. If there are none,
-    return the last task that wrote to it."""
+    """Return the tasks that write to the volume and have neither ended nor been told to stop.
+
+    The result has one task per replica, sorted by replica number. If there are no such tasks, it has only the task that
+    last wrote to the volume.
+    """
     present: dict[str, Task] = {}
     for task in sorted((t for s in writers(view, name) for t in view.tasks_of_service(s.id)), key=age_order):
         if _wrote(view, task, name):
@@ -80,9 +83,12 @@ def _last_users(view: View, name: str) -> Sequence[Task]:
 
 
 def _placeholder_writer(view: View, name: str) -> Sequence[Task]:
-    """Return a made-up task from which to infer the home node of a volume that no recorded task has written to. The
-    task belongs to a service that writes to the volume, and is placed on a node that reports having a volume of that
-    name. Returns () if there is no such service or node."""
+    """Return a dummy task that stands in for the volume's last writer, for use when no real writer is known.
+
+    The caller infers from a writer's node where the volume's data is. The dummy task is therefore placed on a node that
+    reports having a volume of that name. It belongs to a service that writes to the volume. Returns () if there is no
+    such node or service.
+    """
     holders = sorted(node.id for node in view.nodes() if name in node.description.volumes)
     services = [s for s in writers(view, name) if s.spec.mode.kind.startswith("replicated")]
     if not holders or not services:

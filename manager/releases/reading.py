@@ -27,7 +27,10 @@ from pyswarm.objects import Config, Secret, StackRevision
 
 
 def revisions(view: View, stack: str, access: Access) -> tuple[StackRevision, ...]:
-    """Return the stack's revisions or, for "", the newest of each stack. Stacks that the user may not see have none."""
+    """Return the revisions of `stack`. If `stack` is "", return the newest revision of every stack.
+
+    Stacks that the user may not view are left out.
+    """
     stacks = [stack] if stack else sorted({each.stack for each in view.all(StackRevision)})
     histories = (view.revisions(name) for name in stacks if access.may("viewer", name))
     return tuple(
@@ -38,7 +41,11 @@ def revisions(view: View, stack: str, access: Access) -> tuple[StackRevision, ..
 def revision(
     view: View, builder: Builder, request: GetRevisionRequest, access: Access
 ) -> GetRevisionResponse:
-    """Return one revision with its content. Raises NotFound, or PermissionDenied for secrets."""
+    """Return one revision of a stack, with its content.
+
+    Raises NotFound if the revision does not exist or the user may not view the stack. Raises PermissionDenied if a user
+    who is not an administrator asks for the values of secrets.
+    """
     stack = request.stack
     if not stack or not access.may("viewer", stack):
         raise NotFound(f"no such stack: {stack}")
@@ -65,8 +72,11 @@ def revision(
 
 
 def _with_payloads(view: View, builder: Builder, sources: StackSources, secrets: bool) -> StackSources:
-    """Return a revision's source files with the content of their configs and secrets filled in. If `secrets` is false,
-    a placeholder stands in for each secret's value. Secrets and configs that were removed are left out."""
+    """Return a revision's source files, with the data of config files and secret files filled in from the store.
+
+    If `secrets` is false, each secret's value is replaced with a placeholder. Nothing is filled in for a secret or
+    config that has been removed.
+    """
 
     def payload(id: str) -> bytes | None:
         found = view.get(Secret, id) or view.get(Config, id)

@@ -65,9 +65,13 @@ SEALED = b"\x01"
 
 
 class EtcdStore:
-    """Implements `manager.store.Store` on etcd. Several stores can share one `EtcdClient`, which the code that created
-    it must close. With a `seal`, objects are encrypted when written, and both encrypted and unencrypted objects can be
-    read. Their names, ids and sizes are not encrypted."""
+    """Implements `manager.store.Store` on etcd.
+
+    Several stores can share one `EtcdClient`. The code that created the client must close it.
+
+    If `seal` is given, it encrypts each object that is written; unencrypted objects can still be read. The names, ids
+    and sizes of objects are not encrypted.
+    """
 
     def __init__(self, client: EtcdClient, prefix: str = PREFIX, seal: Seal | None = None) -> None:
         self._client = client
@@ -178,12 +182,14 @@ class EtcdStore:
             raise
 
     async def _settle(self) -> None:
-        """Ensure that a commit with an unknown outcome cannot be applied later, if it has not been applied already.
-        Otherwise it could make the result of the next read out of date.
+        """Make etcd reject any commit that has timed out but may still be in transit.
 
-        A transaction can be delayed for seconds (by a slow disk, or a follower that forwards it) after its sender has
-        timed out. Every commit by the leader requires that the leader's election key has been written a certain number
-        of times. This method writes that key once more, so etcd rejects all delayed transactions."""
+        A slow disk, or a follower that forwards the request, can delay a commit for seconds after its sender has timed
+        out. If etcd then applied the commit, the result of the next read could be out of date.
+
+        Each commit by the leader is conditional on the etcd version of the leader's election key. This method rewrites
+        that key, which increments its version, so the delayed commits fail their condition.
+        """
         for key in sorted(self._uncertain_terms):
             name = key.encode()
             exists = pb.Compare(key=name, target=pb.Compare.VERSION, result=pb.Compare.GREATER, version=0)
@@ -236,11 +242,12 @@ class EtcdStore:
         steps: Sequence[NameStep],
         fence: Fence | None,
     ) -> bool:
-        """Find out from etcd's `answer` why it rejected a transaction. Raises an error if leadership was lost, an
-        object's version has changed or a name is taken.
+        """Return whether etcd rejected a transaction because it renames an object. `answer` is etcd's response.
 
-        Otherwise the transaction can be retried. Returns True if it failed because it renames an object, in which case
-        the caller must first look up that object's old name."""
+        If so, the caller must look up the object's old name before it retries. If the result is False, the caller can
+        simply retry. Raises an error if a retry cannot help: leadership was lost, an object's version has changed, or a
+        name is taken.
+        """
         found = iter([next(iter(r.response_range.kvs), pb.KeyValue()) for r in answer.responses])
         if fence is not None:
             key = next(found)

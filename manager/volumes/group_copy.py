@@ -1,4 +1,5 @@
-"""Replicate the volumes of a consistency group to one node, from one snapshot."""
+"""Replicates a group of volumes to another node from a single snapshot, so that the replicas are consistent with each
+other."""
 
 from __future__ import annotations
 
@@ -44,8 +45,11 @@ class Replicated:
 
 
 class GroupCopy:
-    """Replicates the volumes of a consistency group to one node. It first copies each volume while in use, then takes
-    one snapshot of all of them, transfers the remaining changes, and activates all replicas together on the target."""
+    """Replicates a group of volumes to one target node, so that all replicas show the same point in time.
+
+    Each volume is first copied while its containers keep running. Then one snapshot of all the volumes is taken, and
+    the changes since the first copy are sent. Finally, the target switches to all the new replicas together.
+    """
 
     def __init__(self, view: View, broker: LogBroker, due: DueReplication) -> None:
         self._broker = broker
@@ -56,7 +60,10 @@ class GroupCopy:
         self._copies = {name: copy_between(view, broker, v, due.node_id) for name, v in self._volumes.items()}
 
     async def run(self, clock: Clock, ids: IdSource) -> Replicated:
-        """Create or refresh the replicas. After a failure, the target is left with only its previous replicas."""
+        """Create or update the volumes' replicas on the target node.
+
+        If this fails, the partly received data is discarded, and the node keeps the replicas that it had before.
+        """
         try:
             known = await self._live_passes(clock, ids)
             at, number = clock.now(), ids.new_id()
@@ -87,8 +94,10 @@ class GroupCopy:
         return known
 
     async def _snapshot(self, number: str, known: Mapping[str, str]) -> float:
-        """Take one snapshot of all volumes and transfer the changes that remain. Returns the seconds for which
-        containers were paused."""
+        """Take one snapshot of all the volumes, and send the target node the changes since the previous transfer.
+
+        Returns the number of seconds for which the volumes' containers were paused.
+        """
         if not self._source_is_current:  # an older agent freezes for only one volume at a time
             for name, copy in self._copies.items():
                 await copy.finish(number, known[name], self._volumes[name].spec)

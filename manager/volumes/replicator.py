@@ -1,7 +1,7 @@
-"""The leader refreshes volume replicas when they are due.
+"""Keeps each volume's replicas (its copies on other nodes) up to date. Runs on the leader.
 
-`manager.orchestrator.volume_replication` decides what is due. Results go into the volumes' records, so a new leader
-continues from there.
+`manager.orchestrator.volume_replication` decides which replicas are due for an update. The result of each update is
+stored in the volume's record, so a new leader can continue where the old one stopped.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ containers, so a copy that keeps failing must not be retried constantly."""
 
 @dataclass(eq=False)
 class VolumeReplicator(ScheduledWork):
-    """Refreshes due replicas while this manager is the leader."""
+    """Updates the replicas of volumes whenever an update is due, while this manager is the leader."""
 
     _not_before: dict[tuple[str, str], float] = field(
         init=False, default_factory=dict[tuple[str, str], float]

@@ -60,7 +60,11 @@ class VolumeWork:
 
     @asynccontextmanager
     async def _locked(self, keys: Iterable[str]) -> AsyncGenerator[None]:
-        """Hold the locks of several volumes or repositories. Sorting prevents deadlocks."""
+        """Hold one lock per key for the duration of the `async with` block. A key identifies a volume or a backup
+        repository.
+
+        The locks are acquired in sorted order to prevent deadlocks.
+        """
         async with AsyncExitStack() as stack:
             for key in sorted(set(keys)):
                 await stack.enter_async_context(self._locks[key])
@@ -104,12 +108,13 @@ class ScheduledWork(VolumeWork, ABC):
         node_id: str = "",
         kept: Mapping[str, str] | None = None,
     ) -> None:
-        """Apply the function `change` to the volumes' records in one transaction. A volume is skipped if its home node
-        (the node that has its data) has changed since `volumes` was read.
+        """Apply `change` to the store record of each volume, in one transaction. A volume is skipped if it has moved to
+        another node since `volumes` was read.
 
-        A node that receives a replica may already have other data under that volume's name, which it keeps as a
-        separate volume. `kept` maps volume names to the names of such kept volumes on the node `node_id`. The same
-        transaction creates their records."""
+        `node_id` and `kept` are used after replication. If the receiving node `node_id` already had other data under a
+        volume's name, it has saved that data as a new volume. `kept` maps each volume's name to the name of that new
+        volume, or to "". The transaction also creates records for the new volumes.
+        """
 
         def write(tx: Transaction) -> None:
             for volume in volumes:

@@ -1,4 +1,5 @@
-"""The findings that a node reports about itself to the managers, for `node ls`, `why` and the metrics."""
+"""Collects the health problems that a node reports to the managers. They appear in `pyswarm node ls`, `pyswarm why` and
+the metrics."""
 
 from __future__ import annotations
 
@@ -28,10 +29,10 @@ not be running containers in the first place.
 
 
 class HealthMonitor:
-    """Keeps the list of this node's current health problems.
+    """Keeps the list of this node's current health problems, and updates it with a periodic health check.
 
-    The periodic health check normally skips the tests of nameservers and of connections to the managers' ports. It
-    includes such a test only after `pyswarm doctor` has found a problem of that kind, and until the problem is gone.
+    The periodic check normally skips two tests: whether the nameservers answer, and whether the managers' ports are
+    reachable. If `pyswarm doctor` finds that one of them fails, the periodic check repeats that test until it passes.
     """
 
     def __init__(self, config: Callable[[], NodeConfig], clock: Clock) -> None:

@@ -1,7 +1,7 @@
-"""Provide an image according to its pull policy: from this node's store, its registry or another node.
+"""Makes an image available on this node according to its pull policy. The image comes from the local image store, its
+registry or another node.
 
-An image pull from a private registry uses the registry authentication credentials that `--with-registry-auth` stored
-with the service.
+Pulls from a private registry use the credentials that `--with-registry-auth` stored with the service.
 """
 
 from __future__ import annotations
@@ -95,8 +95,11 @@ class Pulls:
         return config
 
     def _find(self, reference: str) -> StoredImage | None:
-        """Look an image up in the store. The digest of a multi-platform index matches only the image for this node's
-        architecture."""
+        """Return the image for `reference` from this node's image store, or None.
+
+        A reference may have the digest of a multi-platform index. In that case, a stored image counts only if it is for
+        this node's CPU architecture.
+        """
         image, digest = self._library.store.find(reference), reference.partition("@")[2]
         if (
             image is not None
@@ -120,7 +123,8 @@ class Pulls:
         return self._library.clock.now() - self.pull_times().get(reference, 0.0) >= max_age(policy)
 
     async def _pull_or_fetch(self, reference: str, auth: str) -> None:
-        """Pull from the registry. If that fails, fetch a pinned image from another node."""
+        """Pull an image from its registry. If that fails and the reference includes a digest, copy the image from
+        another node."""
         try:
             await self._pulls.do(
                 f"{reference} {auth}", lambda: self._pull(reference, decode_header(auth), None)
@@ -148,8 +152,11 @@ class Pulls:
         platform: str = "",
         bars: bool = False,
     ) -> Pulled:
-        """Update an image from its registry. The errors of `Registry.published` are raised before any progress is
-        reported."""
+        """Pull the current version of an image from its registry.
+
+        The registry is queried before any progress is reported. That query raises NotFound for an unknown image,
+        PermissionDenied if a login is required, and Unavailable if the registry cannot be reached.
+        """
         wanted, before = parse(reference), self._library.store.find(reference)
         credentials = decode_header(auth)
         digest = await asyncio.to_thread(self._library.registry(wanted, credentials).published, wanted)
@@ -236,7 +243,8 @@ class Pulls:
             await asyncio.sleep(_PAUSE if received and failures else 0)
 
     async def arrival(self, reference: str) -> None:
-        """Wait for the end of this image's transfer from another node, if one is in progress. Raises its error."""
+        """If this image is being copied from another node, wait until the copy has finished. If the copy fails, raise
+        its error."""
         if f"fetch {reference}" in self._pulls.keys:
             await self._fetch_once(reference)
 
@@ -255,7 +263,11 @@ class Pulls:
 
 
 def _check_platform(digest: str, manifests: Mapping[str, bytes]) -> None:
-    """Raise Invalid if the sending node has a multi-platform image only for other architectures than this node's."""
+    """Raise Invalid if another node offers a multi-platform image but lacks the variant for this node's CPU
+    architecture.
+
+    `manifests` holds the manifests that the other node has, by digest.
+    """
     members = members_of(manifests.get(digest, b""))
     offered = {
         str(platform.get("architecture", "")) for member, platform in members.items() if member in manifests
@@ -268,7 +280,8 @@ def _check_platform(digest: str, manifests: Mapping[str, bytes]) -> None:
 
 
 def max_age(policy: str) -> float:
-    """Return the maximum age of a pull in seconds for Compose's `daily`, `weekly` and `every_<duration>`."""
+    """Return the number of seconds after which an image must be pulled again, for the Compose pull policies `daily`,
+    `weekly` and `every_<duration>`."""
     if policy in _FRESH:
         return _FRESH[policy]
     match = _EVERY.match(policy)

@@ -1,5 +1,8 @@
-"""The parts of the registry API (OCI distribution specification) that buildah has no command for: a tag's digest, tags,
-platforms, search and checking a login. Blocking; callers run it in a thread."""
+"""A client for the registry requests (OCI distribution specification) that buildah has no command for.
+
+It looks up a tag's digest, lists tags and platforms, searches for images, and checks credentials. Its calls block, so
+callers run them in a thread.
+"""
 
 from __future__ import annotations
 

@@ -181,8 +181,11 @@ class _Files:
     carry: bytes = b""
 
     def open(self) -> None:
-        """Open the existing files, newest first, so that a concurrent rotation can show a file twice but never hide
-        one."""
+        """Open the current log file and all its rotated files.
+
+        They are opened newest first, so that no file is missed if the log is rotated at the same time. A rotation can
+        make one file turn up under two names; the duplicate is dropped.
+        """
         found: dict[tuple[int, int], int] = {}
         number = 0
         while True:
@@ -237,7 +240,8 @@ class _Files:
         return not self.descriptors or not os.path.samestat(youngest, os.fstat(self.descriptors[0]))
 
     def advance(self) -> None:
-        """Move on to the next newer file, opening files that were created since if necessary."""
+        """Continue reading at the start of the next newer log file. If no newer file is open, first open any that log
+        rotation has created."""
         if len(self.descriptors) < 2:
             newer = _Files(self.path)
             newer.open()
@@ -249,8 +253,10 @@ class _Files:
         self.start(1, 0)
 
     def _position_in(self, others: _Files) -> int:
-        """Return the index in `others` of the log file that is being read, or -1 if it was rotated away or
-        none is open.
+        """Return the index in `others` of the file that this object is reading. `others` is a newly opened set of the
+        same log's files.
+
+        Returns -1 if log rotation has deleted that file, or if this object has no file open.
         """
         if self.descriptors:
             own = os.fstat(self.descriptors[0])

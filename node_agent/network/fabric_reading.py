@@ -20,10 +20,11 @@ class Actual:
     mtus: Mapping[int, int]
 
     def plan(self, wanted: NetworkPlan) -> NetworkPlan:
-        """Return a copy of the network plan `wanted` that describes the network's actual state: the addresses,
-        neighbour entries and forwarding entries that exist in the kernel.
+        """Return a network's actual state in the kernel as a `NetworkPlan`, for comparison with the desired state
+        `wanted`.
 
-        Routes are not read from the kernel. The copy therefore lists none, so that the caller sets all of them again.
+        The result is a copy of `wanted` with the addresses, neighbour entries and forwarding entries that really exist.
+        Routes are not read from the kernel. The result lists none, which makes the caller set all routes again.
         """
         present = {mark for mark, table in self.marks if mark == table}
         entries = {(ip, mac) for index, ip, mac in self.neighbours if index == wanted.index}

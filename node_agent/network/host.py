@@ -1,5 +1,8 @@
-"""The host settings that the agent changes, and their previous values: forwarding, bridge filtering and neighbour
-limits."""
+"""Changes the host's kernel settings for container networking: IP forwarding, bridge filtering and neighbour table
+limits.
+
+The previous forwarding settings are saved, so that they can be restored.
+"""
 
 from __future__ import annotations
 
@@ -76,7 +79,8 @@ class Forwarding:
     """
 
     def __init__(self, directory: Path, *, v6: bool = False, sysctls: Path = SYSCTLS) -> None:
-        """Create the switch. `directory` stores the host's previous forwarding settings."""
+        """Set up the control of IPv4 forwarding, or of IPv6 forwarding with `v6`. The host's original settings are
+        saved in `directory`."""
         self._v6 = v6
         self._before = directory / ("ip6_forward" if v6 else "ip_forward")
         self._closed = directory / ("not_forwarded6" if v6 else "not_forwarded")
@@ -86,7 +90,7 @@ class Forwarding:
 
     @property
     def on(self) -> bool:
-        """Whether this agent has enabled IP forwarding, or found it already enabled when it needed it."""
+        """Whether `turn_on` has been applied and not yet undone, even if the host already had IP forwarding enabled."""
         return self._before.exists()
 
     def turn_on(self, links: Iterable[Link]) -> None:
@@ -136,8 +140,9 @@ class Forwarding:
         )
 
     def restore(self, *, others: bool) -> None:
-        """Restore the host's previous forwarding setting, unless other agents on this machine (`others`)
-        still need forwarding.
+        """Restore the IP forwarding setting that the host had before this agent enabled forwarding.
+
+        If `others` is true, other agents on this machine still need forwarding, so the setting is left as it is.
         """
         with contextlib.suppress(FileNotFoundError):
             before = self._before.read_text()

@@ -12,7 +12,8 @@ from node_agent.task.readiness import open_ports
 
 
 class ListeningPorts:
-    """Reads the listening sockets in the tasks' namespaces. Blocking."""
+    """Finds out which ports the tasks listen on, by inspecting their network namespaces. Its methods do
+    blocking I/O."""
 
     def __init__(self, paths: Paths) -> None:
         self._paths = paths
@@ -20,7 +21,7 @@ class ListeningPorts:
         """Servers that were already found listening on IPv6, which is assumed not to change."""
 
     def at_ipv6(self, servers: Iterable[Server]) -> Sequence[Server]:
-        """Return the servers that listen on their port over IPv6."""
+        """Return those of `servers` (each a task and a port) for which the task is listening on the port over IPv6."""
         wanted = list(servers)
         ports = {
             (task_id, protocol): self._ipv6_ports(task_id, protocol)

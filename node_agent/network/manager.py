@@ -1,8 +1,11 @@
-"""Implements `NetworkPort`, the node's side of overlay networking, with a namespace for all overlay networks (the
-fabric), nftables rules and DNS resolvers.
+"""Implements the node's side of overlay networking (the `NetworkPort` interface).
 
-State that must survive an agent restart is kept in the kernel (namespaces, links, rules). The rest, a task's node-local
-address and host-mode ports, is in one small file per task (`records/`)."""
+It manages nftables rules, the containers' DNS resolvers, and one network namespace that holds all overlay networks
+(called the fabric).
+
+Namespaces, links and rules are kernel state, so they survive an agent restart. Each task's node-local address and
+host-mode ports are saved in a small file under `records/`.
+"""
 
 from __future__ import annotations
 
@@ -66,8 +69,10 @@ class _PortInputs:
 class NetworkManager:
     """Manages one agent's networks, VIPs, DNS names and published ports. Implements `NetworkPort`.
 
-    `prefix` (letters and digits) names what the agent owns in the host's namespace: one link and one nftables table.
-    Everything else is in its own namespaces under `paths.run`."""
+    In the host's network namespace, the agent creates only one link and one nftables table. Their names are derived
+    from `prefix`, which consists of letters and digits. Everything else is in the agent's own namespaces, under
+    `paths.run`.
+    """
 
     def __init__(
         self,
@@ -161,9 +166,12 @@ class NetworkManager:
         self._proxy_ports.load()
 
     async def renew_wireguard_key(self, now: float, lifetime: float) -> bool:
-        """Check again whether WireGuard is installed, and generate a new key if the current one is older than
-        `lifetime` seconds. Returns whether `wireguard_key` changed and must be reported. The previous key stays in use
-        until the managers have distributed the new one."""
+        """Generate a new WireGuard key if the current one is older than `lifetime` seconds.
+
+        Returns whether the public key (`wireguard_key`) has changed and must be reported to the managers. Installing or
+        removing WireGuard also changes it, because it is "" without WireGuard. The previous key stays in use until the
+        managers have distributed the new one.
+        """
         before = self.wireguard_key
         self.wireguard_key = await asyncio.to_thread(self._fabric.tunnel.offered_key, now - lifetime)
         return self.wireguard_key != before
@@ -234,8 +242,11 @@ class NetworkManager:
                 await self._set_task_mtus()
 
     def _apply_tables(self, networks: Mapping[str, NetworkTable], ingress: tuple[IngressPort, ...]) -> None:
-        """Replan the networks whose tables changed. A network without a table is kept while a local task is attached to
-        it."""
+        """Recompute the desired kernel state of each network whose data from the managers (tasks, VIPs and DNS names)
+        has changed.
+
+        A network that is missing from `networks` is dropped, unless a task on this node is still attached to it.
+        """
         ingress_changed = ingress != self._ingress
         self._ingress = ingress
         self._assigned = frozenset(networks)
@@ -326,8 +337,10 @@ class NetworkManager:
         return self._port_plan[1]
 
     def _claim_and_plan(self, inputs: _PortInputs) -> published_ports.PortPlan:
-        """Reserve the published ports and plan their rules. Blocks for up to a second with tens of thousands of
-        ports."""
+        """Reserve the published ports on this node, and compute their nftables rules.
+
+        This can block for up to a second if there are tens of thousands of ports.
+        """
         published = [
             published_ports.Published(task_id=task_id, port=port, address=address)
             for task_id, address, ports in inputs.host_mode
@@ -361,7 +374,8 @@ class NetworkManager:
             return {endpoint: (address, port) for endpoint, port in self._proxy_ports.ports.items()}
 
     async def guard(self, managers: ManagerPorts) -> None:
-        """Block containers from these manager ports, replacing the ports of any earlier call."""
+        """Prevent containers from connecting to the managers' addresses and ports in `managers`. Each call replaces the
+        list from the previous call."""
         async with self._changing:
             self._managers = managers
             if self._adopted:  # otherwise the rule is applied together with the first network tables
@@ -385,7 +399,8 @@ class NetworkManager:
         self._watch_tunnel()
 
     def _watch_tunnel(self) -> None:
-        """If wireguard-go runs the tunnel, watch it and trigger a repair as soon as it exits."""
+        """If the WireGuard tunnel is run by a wireguard-go process, watch that process. When the process exits, repair
+        the network immediately."""
         control = self._fabric.tunnel.control
         if control is not None and (self._watching is None or self._watching.done()):
             self._watching = self._jobs.start(self._repair_after_exit(control), name="watch wireguard-go")
@@ -405,7 +420,10 @@ class NetworkManager:
         self._broken.set()
 
     def _task_veths(self) -> Mapping[str, int]:
-        """Return the tasks' veth ends in the overlay namespace, each with the index of its bridge."""
+        """Map the name of each task's veth interface to the interface index of the bridge that it belongs to.
+
+        The names are those of the veth ends in the namespace that holds the overlay networks.
+        """
         return {
             addresses.veth_name(client.task_id, position): self._plans[network_id].index
             for client in self._dns.clients()
@@ -414,8 +432,9 @@ class NetworkManager:
         }
 
     async def _flush(self) -> None:
-        """Delete stale conntrack entries immediately, and repeat at most every 100 ms for as long as network
-        changes make further entries stale.
+        """Delete the conntrack entries that network changes have made stale.
+
+        The first deletion is immediate. If more entries become stale, it is repeated, at most once every 100 ms.
         """
         while self._fabric.has_stale:
             try:
@@ -425,10 +444,11 @@ class NetworkManager:
             await asyncio.sleep(_FLUSH_PAUSE)
 
     async def _adopt(self, tasks: Mapping[str, Task]) -> None:
-        """Resume DNS for the tasks that a previous agent attached, and remove orphaned namespaces.
+        """After an agent restart, restart the DNS resolvers of existing tasks, and remove the network namespaces of
+        tasks that are gone.
 
-        If the previous agent is still exiting and has a task's DNS socket bound, resuming DNS for that task is
-        retried when the next network tables arrive.
+        The previous agent may still be exiting and have a task's DNS socket bound. That task's resolver is then retried
+        with the next network update from the managers.
         """
         complete = True
         for task_id in await self.known():
@@ -452,7 +472,12 @@ class NetworkManager:
         self._adopted = complete
 
     async def probe(self, number: int, peers: Sequence[Peer], seconds: float) -> Mapping[int, ProbeResult]:
-        """Test whether VXLAN packets reach other nodes that probe at the same time. See `network.probe`."""
+        """Test for `seconds` whether VXLAN packets reach the nodes in `peers`, which must run the same test at the same
+        time.
+
+        Each node in the test has a number, and `number` is this node's. Returns the result for each peer, by its
+        number.
+        """
         endpoint = self._fabric.probe_endpoint(number)
         return await asyncio.to_thread(probe, self._directory / "probe", endpoint, peers, seconds)
 
@@ -516,7 +541,8 @@ class NetworkManager:
         await asyncio.to_thread(self._fabric.set_task_mtus, mtus, tasks)
 
     async def _claim_freed(self) -> None:
-        """Open the published ports that other programs have released since the last check."""
+        """Retry opening the published ports that were in use by other programs on this node, in case they are
+        free now."""
         if self._claims.any_taken:
             async with self._changing:
                 await self._change()
@@ -599,7 +625,8 @@ class NetworkManager:
         )
 
     async def reconnect(self, task: Task) -> None:
-        """Connect a running task to the networks that it now lists, without touching its unchanged interfaces."""
+        """Update a running task's network interfaces to match `task.networks`. Interfaces on networks that have not
+        changed are left alone."""
         client = self._dns.client(task.id)
         if client is None:
             return
@@ -653,8 +680,11 @@ class NetworkManager:
     # ------------------------------------------------------------------------------------ published ports
 
     async def publish(self, task: Task) -> Sequence[PortConfig]:
-        """Open the task's host-mode ports, and return them with the port numbers in use. Raises Conflict if another
-        program on this node uses one of them or one of the service's ingress ports."""
+        """Open the task's host-mode published ports, and return them with the port numbers that were assigned.
+
+        Raises Conflict if another program on this node occupies a port that the task publishes, in host mode or ingress
+        mode.
+        """
         await self._refuse_taken(port for port in task.endpoint.ports if port.publish_mode == "ingress")
         wanted = [port for port in task.endpoint.ports if port.publish_mode == "host"]
         if not wanted or task.spec.container.network_mode in ("host", "none"):
@@ -683,7 +713,10 @@ class NetworkManager:
 
 
 def _links(task: Task) -> Mapping[str, str]:
-    """Return the task's link aliases. With `db:database`, `database` resolves only for this task."""
+    """Map each alias in the task's Compose `links` to the name that it stands for.
+
+    For example, `db:database` makes `database` an alias of `db`. The alias resolves only in this task's container.
+    """
     pairs = [link.lower().partition(":") for link in task.spec.container.links]
     return {alias: name for name, _, alias in pairs}
 

@@ -199,7 +199,11 @@ async def _proxy_connection(client: socket.socket, target: Target) -> None:
 def send_port(
     control: socket.socket, port: int, listening: socket.socket | None, target: Target = ("", 0)
 ) -> None:
-    """Tell the helper process to accept connections on a port, or, without a socket, to stop."""
+    """Send the socket `listening` to the proxy's helper process, which then forwards the connections on `port` to
+    `target`.
+
+    If `listening` is None, the helper stops accepting connections on `port`.
+    """
     message = json.dumps([port, *target]).encode()
     socket.send_fds(control, [message], [listening.fileno()] if listening is not None else [])
 

@@ -97,7 +97,8 @@ class Attachment:
 
     @property
     def stays_open(self) -> bool:
-        """Whether the socket must stay open after the client has disconnected."""
+        """Whether the attach socket must stay open after the client has disconnected, so that the container's standard
+        input is not closed."""
         return self._detached.is_set() or self._holds_input
 
     async def idle(self) -> None:

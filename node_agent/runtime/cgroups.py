@@ -49,7 +49,7 @@ class CgroupLayout:
         return [root + path for root in roots]
 
     def directory(self, path: str, controller: str) -> str:
-        """Return the directory of `path` that holds the controller's files."""
+        """Return the directory that holds a controller's files (such as those of `memory`) for the cgroup `path`."""
         return self.v1.get(controller, self.unified) + path
 
     def has(self, controller: str) -> bool:

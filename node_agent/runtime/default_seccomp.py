@@ -130,10 +130,11 @@ def _rules() -> Iterator[Json]:
 
 
 def _patterns(numbers: frozenset[int]) -> Iterator[tuple[int, int]]:
-    """Yield a few (mask, value) pairs that together match exactly these numbers, which are C ints below 64.
+    """Yield a few (mask, value) pairs that together match exactly `numbers`. A pair matches `n` if `n & mask == value`.
 
-    This lets a few seccomp rules cover all allowed socket address families. One rule per family would make libseccomp
-    50% slower, and the runtime compiles the profile for every start, exec and health check.
+    The numbers are the allowed socket address families, which are C ints below 64. Each pair becomes one seccomp rule.
+    One rule per family would make libseccomp 50% slower at compiling the profile, which happens for every container
+    start, exec and health check.
     """
     matched: defaultdict[tuple[int, int], set[int]] = defaultdict(set)
     for free, number in product(range(64), repeat=2):

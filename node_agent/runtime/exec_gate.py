@@ -19,7 +19,8 @@ _POLL_INTERVAL = 0.01
 
 
 class ExecGate:
-    """Admits new commands into one container, except between `close` and `open`."""
+    """Delays new exec commands and health checks in one container, from a call of `close` until the next call of
+    `open`."""
 
     def __init__(self) -> None:
         self._open = asyncio.Event()
@@ -29,7 +30,10 @@ class ExecGate:
 
     @asynccontextmanager
     async def admit(self, pidfile: Path) -> AsyncGenerator[None]:
-        """Wait until the gate is open. The block starts and runs the command."""
+        """Wait until commands may start in the container. The caller then runs its command in the `async with` block.
+
+        `pidfile` is the file that the OCI runtime writes once the command has started.
+        """
         while not self._open.is_set():
             await self._open.wait()
         self._pidfiles.add(pidfile)
@@ -39,7 +43,7 @@ class ExecGate:
             self._pidfiles.remove(pidfile)
 
     async def close(self) -> None:
-        """Admit no more commands, and wait until the admitted ones have started."""
+        """Make new commands wait, and wait for the commands that were already let through to finish starting."""
         self._open.clear()
         await within(START_TIMEOUT, self._all_started())
 

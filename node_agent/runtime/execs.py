@@ -309,7 +309,7 @@ class Exec:
     def _not_started(self) -> bool:
         """Return whether the command failed to start: the OCI runtime exited with code 1 or 255 and left no pid file.
 
-        A missing pid file is not proof enough, because the file also disappears when the container is killed.
+        The exit code is checked too because the pid file also disappears when the container is killed.
         """
         return self._process.returncode in (1, 255) and not self._command.pidfile.exists()
 
@@ -328,10 +328,11 @@ class Exec:
         self._ended = True
 
     def _leaders(self) -> list[int]:
-        """Return a list with the pid of the command's first process, or an empty list if it has not started yet.
+        """Return the pids that may be the command's first process. The list is empty if the command has not started
+        yet.
 
-        The pid is read from the OCI runtime's pid file. That file may not exist yet, so the runtime's child processes
-        are included too.
+        It contains the pid in the OCI runtime's pid file. That file may not have been written yet, so the list also
+        contains the runtime's child processes.
         """
         found = children(self._process.pid)
         with suppress(OSError, ValueError):
@@ -366,11 +367,13 @@ def children(pid: int) -> list[int]:
 
 
 def kill_session(leader: int, processes: Processes, runtime: int = 0) -> None:
-    """Send SIGKILL to a command's first process (`leader`) and to all other processes of its session in the container,
-    repeating until no new process appears.
+    """Send SIGKILL to a command's first process (`leader`) and to all processes in the container that share its Unix
+    session.
 
-    Orphaned children keep their session, so they are found too. `runtime` is the pid of the OCI runtime. Its session is
-    included because crun does not create a new session for the command.
+    This is repeated until no new process appears. Orphaned children keep their session, so they are killed too.
+
+    `runtime` is the pid of the OCI runtime. Processes in the runtime's session are killed as well, because crun does
+    not create a new session for the command.
     """
     sessions = {leader, _session(leader), runtime} - {0}
     seen: set[int] = set()

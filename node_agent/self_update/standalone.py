@@ -1,4 +1,7 @@
-"""Bundles the installer into one file for Python 3.11 or later: `python -I program.pyz DIRECTORY`."""
+"""Bundles the program that installs pyswarm upgrades into a single zip file.
+
+The file runs on Python 3.11 or later, as `python -I program.pyz DIRECTORY`.
+"""
 
 from __future__ import annotations
 

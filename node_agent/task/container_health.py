@@ -78,8 +78,9 @@ class ContainerHealth:
         return lifecycle.unhealthy_error(health)
 
     def _resumed_health(self, status: TaskStatus) -> Health:
-        """Return the health state to start checking from, rebuilt from the task's status. Its times are monotonic, so a
-        change of the system clock cannot delay a probe.
+        """Return the initial state for a container's health checks, rebuilt from the task's status.
+
+        The times in the result are from the monotonic clock, so that a change of the system clock cannot delay a check.
         """
         now = self._clock.monotonic()
         age = max(0.0, self._clock.now() - status.started_at) if status.started_at else 0.0

@@ -1,4 +1,7 @@
-"""State shared by a node's task supervisors: the agent's components and the data sent by the managers."""
+"""Holds the state that is shared by all `Supervisor` objects on a node, each of which runs one task.
+
+This state consists of the agent's components and the data that the managers have sent.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +63,8 @@ class WorkerOptions:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Dependencies:
-    """The secrets, configs, volumes and network tables for all of the node's tasks. The worker keeps them current."""
+    """The secrets, configs, volumes and network data that this node's tasks need, as last received from the
+    managers."""
 
     owner: Callable[[str], RunningTask]
     """Returns the running local task that a namespace mode (`service:NAME` or `container:ID`) refers to. Raises
@@ -71,9 +75,10 @@ class Dependencies:
     tables: Tables = field(default_factory=Tables)
 
     def update(self, assignments: Assignments) -> None:
-        """Update the secrets, configs, volumes and network tables from the managers' assignments.
+        """Update the secrets, configs, volumes and network data from `assignments`, a message from the managers.
 
-        A complete set replaces everything, and a delta changes only the objects that it names.
+        If the message is marked `complete`, it replaces everything. Otherwise it changes only the objects that it
+        names.
         """
         self.tables.update(assignments)
         if assignments.complete:
@@ -86,7 +91,8 @@ class Dependencies:
         )
 
     def as_assignments(self) -> Assignments:
-        """Return the dependencies as a complete set of assignments, without tasks."""
+        """Return these secrets, configs, volumes and network data as an `Assignments` message without tasks, for saving
+        to disk."""
         return Assignments(
             secrets=tuple(self.secrets.values()),
             configs=tuple(self.configs.values()),
@@ -99,7 +105,7 @@ class Dependencies:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeContext:
-    """The components and state that all supervisors of a node share."""
+    """The components and state that are shared by all `Supervisor` objects on a node. Each supervisor runs one task."""
 
     paths: Paths
     node: Node

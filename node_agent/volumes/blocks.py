@@ -56,8 +56,11 @@ class Diverged(Exception):
 
 
 def pack(source: Path, work: Path, manifests: Path, out: BinaryIO) -> None:
-    """Write the changed blocks of the files listed in `work/large` to `out`, and update the files' lists of
-    block hashes in `manifests`.
+    """Write the changed blocks of a volume's large files to `out`. The file `large` in the directory `work` lists these
+    files.
+
+    Changes are detected with each file's block hashes, which are stored in the directory `manifests`. This function
+    also updates those hashes.
     """
     manifests.mkdir(exist_ok=True)
     if known := {entry.name for entry in manifests.iterdir()}:
@@ -248,7 +251,10 @@ def _hashes(data: memoryview) -> list[bytes]:
 
 
 def _add_to_checksum(checksum: int, start: int, hashes: Sequence[bytes]) -> int:
-    """Add block hashes to a file's checksum. Blocks of zeros are skipped, because one side may store them as holes."""
+    """Add block hashes to a file's checksum, and return the new checksum.
+
+    All-zero blocks are skipped, because the sender or the receiver may store them as holes in a sparse file.
+    """
     zeros = _hash_of_zeros()
     numbered = enumerate(hashes, start // BLOCK)
     return zlib.crc32(b"".join(_OFFSET.pack(n) + each for n, each in numbered if each != zeros), checksum)

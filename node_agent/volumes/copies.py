@@ -56,8 +56,9 @@ class VolumeCopies:
         await self._background.end()
 
     def record_acquired(self, names: Collection[str], task: Task) -> None:
-        """Record that the task may now write to these volumes. This node's copies of them are then no longer treated as
-        replicas of another node's data.
+        """Record that `task` has mounted these volumes for writing.
+
+        If this node held one of them as a replica of another node's volume, it is no longer marked as a replica.
         """
         for mark in (self._root / volume / each for volume in names for each in (RECEIVED, COPIED)):
             mark.unlink(missing_ok=True)
@@ -79,7 +80,7 @@ class VolumeCopies:
                 temporary.replace(self._root / name / WRITER)
 
     def writer(self, name: str) -> Writer:
-        """Return the volume's last writer, or an empty `Writer` if it is unknown."""
+        """Return the task that last mounted the volume for writing, or an empty `Writer` if that is unknown."""
         try:
             return Writer(**json.loads((self._root / name / WRITER).read_bytes()))
         except (OSError, ValueError, TypeError):

@@ -178,9 +178,11 @@ class PassRequest:
 
 @asynccontextmanager
 async def snapshot(requests: Sequence[PassRequest], freeze: Freeze) -> AsyncGenerator[Sequence[Pass]]:
-    """Pause the volumes' containers once, and copy each volume's changes to a staging area on the local disk.
+    """Take one consistent snapshot of several volumes, and yield a prepared transfer for each volume.
 
-    The staged data is removed when the block is left.
+    The containers that use the volumes are paused once. During the pause, the files that changed since each volume's
+    previous transfer are copied to a staging area on the local disk. The staged data is deleted when the `async with`
+    block ends.
     """
     async with AsyncExitStack() as stack:
         passes = [
@@ -247,8 +249,9 @@ class VolumeSender:
 
     @asynccontextmanager
     async def begin(self, number: str, since: str, *, in_use: bool = True) -> AsyncGenerator[Pass]:
-        """Start a transfer with the steps that can run before the containers are paused, and clean up when
-        the block is left.
+        """Set up the transfer with the id `number`, and clean up when the `async with` block ends.
+
+        This does only the preparation that is possible while the volume's containers are still running.
         """
         if since and not self.has_pass(since):
             raise Conflict(f"the previous transfer {since!r} is unknown on this node: a full copy is needed")
@@ -272,16 +275,17 @@ class VolumeSender:
             await asyncio.to_thread(self._drop, obsolete, work)
 
     async def scan(self, prepared: Pass, number: str, since: str) -> None:
-        """List the volume, and write the names of the files to send."""
+        """List all files in the volume, and find those that must be sent. Their names are saved in `prepared.work`."""
         old, start = self.list_of(since) if since else "", self._notes / f"{since}.start"
         await shell(
             _SCAN, self._data, prepared.work, self.list_of(number), old, start, "1" if self._blocks else ""
         )
 
     async def stage(self, prepared: Pass, *, reflinks: bool) -> Pass:
-        """Copy the changed files to the staging area, so that the paused containers can resume.
+        """Copy a transfer's files to a staging area on the local disk.
 
-        Raises Invalid if that would fill the disk.
+        The volume's containers are paused during this copy, and can then resume while the staged files are sent. Raises
+        Invalid if the copy would fill the disk.
         """
         staged, clones = prepared.work / "staged", prepared.work / "clones"
         cloned = reflinks and prepared.manifests is not None
@@ -332,11 +336,10 @@ class VolumeSender:
                 path.unlink(missing_ok=True)
 
     def _remove_old_passes(self, number: str) -> None:
-        """Delete the sender's records (such as file lists) of all but the newest MAX_KEPT_PASSES transfers, and of any
-        earlier attempt at the transfer `number`.
+        """Delete the file lists and other records of old transfers, keeping those of the newest MAX_KEPT_PASSES.
 
-        A transfer's records are normally deleted when the next incremental transfer succeeds, so they pile up when
-        transfers fail.
+        Records from an earlier attempt at the transfer `number` are deleted too. A transfer's records are normally
+        deleted when the next incremental transfer succeeds, so they pile up when transfers fail.
         """
         known = sorted(self._notes.glob("*.start"), key=lambda path: path.stat().st_mtime)
         for old_number in (number, *(path.stem for path in known[:-MAX_KEPT_PASSES])):
@@ -379,7 +382,8 @@ class VolumeSender:
 
 
 async def clone_large_files(prepared: Pass, target: Path) -> None:
-    """Reflink the large files that are to be sent into another tree on the same file system."""
+    """Reflink a transfer's large files into the directory `target`, which must be on the same file system as the
+    volume."""
     target.mkdir(mode=0o700, exist_ok=True)
     if (prepared.work / "large").stat().st_size:
         await output(*block_program("clone", prepared.source, prepared.work / "large", target))
@@ -531,15 +535,16 @@ async def flush(directory: Path) -> None:
 
 
 async def digest(data: Path, *, links: bool = True) -> str:
-    """Return a digest of the names, types, owners, modes, times, sizes and links of all files, for comparing copies of
-    a volume.
+    """Return a digest of the metadata of all files in `data`, for comparing copies of a volume.
 
-    If `links` is false, the digest covers only the fields that the sender records when it lists the files for a
-    transfer. It can then be compared with the digest of such a list (`digest_of_list`).
+    The digest covers names, types, owners, modes, times, sizes and links. If `links` is false, it covers only the
+    fields in the file list that a sender writes for each transfer. It can then be compared with the result of
+    `digest_of_list`.
     """
     return (await shell(_DIGEST if links else _DIGEST_UNLINKED, data)).split()[0].decode()
 
 
 async def digest_of_list(entries: Path) -> str:
-    """Return the digest of the files as listed at the start of a transfer."""
+    """Return a digest of the file metadata in `entries`, the file list that the sender wrote at the start of a
+    transfer."""
     return (await shell(_DIGEST_OF_LIST, entries)).split()[0].decode()

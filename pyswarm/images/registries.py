@@ -22,7 +22,11 @@ def key(server: str) -> str:
 
 
 def domain(server: str) -> str:
-    """Return the domain that image references use for a key of Docker's configuration."""
+    """Return a registry's domain as it appears in image references. `server` is the registry's key in Docker's
+    config.json.
+
+    For example, `https://registry.example.com/v1/` becomes `registry.example.com`.
+    """
     return normal_domain(server.removeprefix("https://").removeprefix("http://").partition("/")[0])
 
 

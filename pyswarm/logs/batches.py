@@ -93,7 +93,7 @@ class _Run:
         return replace(self.message, lines=b"\n".join(self.lines[start:end]))
 
     def first(self, parser: Moments) -> int:
-        """Return the time of the next line."""
+        """Return the timestamp, in nanoseconds, of the first line that has not been taken from this batch yet."""
         return _nanos(self.lines[self.at], parser) if self.at else self.message.nanos
 
 

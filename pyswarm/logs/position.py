@@ -16,12 +16,16 @@ class Mark(NamedTuple):
     number: int = 0
 
     def next(self, nanos: int) -> Mark:
-        """Return the mark of the following line, given its timestamp."""
+        """Return the position of the log line that follows this one. `nanos` is the timestamp of that
+        following line."""
         return Mark(nanos, self.number + 1 if nanos == self.nanos else 1)
 
     @property
     def since(self) -> float:
-        """Return a `since` value that includes this line, allowing for a float's lack of nanosecond precision."""
+        """Return the `since` time, in seconds, for a logs request that must include this line.
+
+        The result is a microsecond early, because a float cannot hold a timestamp to the nanosecond.
+        """
         return max(self.nanos / 1e9 - 1e-6, 0.0)
 
 
@@ -77,16 +81,16 @@ class Position:
         return True
 
     def _before_the_tail(self, key: tuple[str, str], message: LogMessage) -> bool:
-        """Help `is_new` skip old lines after a log stream is resumed, in a special case: the original request's
-        `--tail` started in the middle of a group of lines that share one timestamp.
+        """Handle a resumed log stream whose original `--tail` began in the middle of a group of lines with the same
+        timestamp.
 
-        A resumed stream starts at a timestamp, so it resends the whole group, including the lines that `--tail` had cut
-        off. Skipping as many lines as were already delivered would therefore skip too few. This method detects the
-        case: the resent group starts with a different line than the original stream did. It then marks the whole group
-        as delivered, because the original stream included the group's last line.
+        For example, lines A, B and C share a timestamp, and `--tail 2` delivered B and C. The resumed stream starts at
+        that timestamp, so it sends A, B and C. `is_new` would skip two lines and deliver C again. This method notices
+        that the resumed stream starts with A instead of B, and marks the whole group as delivered.
 
-        Returns True if `message` has the same timestamp and text as the original stream's first line. Such a message is
-        always skipped, because identical lines cannot be told apart."""
+        Returns True if `message` has the same timestamp and text as the original stream's first line (B). Such a
+        message is always skipped, because identical lines cannot be told apart.
+        """
         first = self._tails.get(key)
         if first is None or message.nanos != first.nanos:
             return False

@@ -46,7 +46,8 @@ async def outcome(client: Client, stack: str, number: int) -> StackRevision:
 
 
 def explained(revision: StackRevision) -> str:
-    """Return the error message for a revision that did not succeed, with its last log lines."""
+    """Return the error message for a stack revision that failed or was superseded. It includes any log lines recorded
+    with a failure."""
     name = f"revision {revision.number} of stack {revision.stack}"
     if revision.state == "superseded":
         return f"{name} was superseded by another change before it had converged"

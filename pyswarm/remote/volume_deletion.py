@@ -72,7 +72,8 @@ async def remove_anonymous(client: Client, names: Iterable[str], node: str) -> N
 
 
 async def mounted(client: Client) -> set[str]:
-    """Return the names of the volumes that services and containers mount, including those that never ran."""
+    """Return the names of the volumes that are mounted in the spec of any service or container, even one that has never
+    run."""
     mounts = (each for service in await client.services() for each in service.spec.task.container.mounts)
     return {each.source for each in mounts if each.type == "volume" and each.source}
 

@@ -66,7 +66,8 @@ class _Fields:
     """A descriptor that computes a class's `__dataclass_fields__` on first access."""
 
     def __init__(self, written: type) -> None:
-        """`written` is the original class, as defined in its module, before `_with_slots` recreated it."""
+        """Create the descriptor. `written` is the message class as its module defines it, before `_with_slots`
+        recreated it with slots."""
         self._written = written
 
     def __get__(self, instance: object, owner: Any) -> Any:  # Any: a class and its dataclass fields
@@ -81,7 +82,8 @@ class _Fields:
 
 
 def _first_init(self: Any, **values: Any) -> None:
-    """Serve as `__init__` until the class's first instance is created, then install the real methods."""
+    """Act as a message class's temporary `__init__`. On the first call, generate and install the class's real methods,
+    then call the real `__init__`."""
     cls = type(self)
     for name, method in _methods(cls).items():
         setattr(cls, name, method)

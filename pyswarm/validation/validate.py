@@ -100,9 +100,11 @@ def service_problems(spec: ServiceSpec) -> Sequence[str]:
 
 
 def service(spec: ServiceSpec, stored: ServiceSpec | None = None) -> None:
-    """Raise Invalid unless the service spec is valid. `stored` is the service's current spec, if it exists. Problems
-    that `stored` already has, because an earlier release accepted them, are tolerated, so that the service can still be
-    scaled, stopped and fixed."""
+    """Raise Invalid unless the service spec is valid. For an existing service, `stored` is its current spec.
+
+    An earlier release may have accepted a spec that is now invalid. Problems that `stored` already has are therefore
+    ignored, so that the service can still be scaled, stopped and fixed.
+    """
     found = invalid_service_fields(spec)
     known = invalid_service_fields(stored) if found and stored is not None else ()
     _refuse(
@@ -334,7 +336,8 @@ def _task(task: TaskSpec) -> Problems:
 
 
 def _container(container: ContainerSpec) -> Problems:
-    """Yield a problem for each container setting that no node can provide."""
+    """Yield a problem for each container setting that is invalid or unsupported on every node, such as an unknown
+    ulimit."""
     for name, value, allowed in (
         ("pid", container.pids_mode, ("private", "host")),
         ("ipc", container.ipc_mode, ("private", "host", "shareable", "none")),

@@ -93,8 +93,12 @@ def _default(field: dataclasses.Field[Any]) -> Any:
 
 
 def of_volume(spec: VolumeSpec, previous: VolumeSpec) -> list[str]:
-    """Return the changed volume settings that only an administrator may set. These include backups, which run restic as
-    root on the node's files, and hooks, which run in any container that mounts the volume."""
+    """Return the names of the settings that differ from `previous` and that only an administrator may change.
+
+    Backup settings are restricted because a backup runs restic as root on the node. The `before` and `after` hooks are
+    restricted because they run commands in any container that mounts the volume. Privileged driver settings are
+    restricted too.
+    """
     found = of_driver(spec.driver) if spec.driver != previous.driver else []
     new, old = (each.backup and dataclasses.replace(each.backup, every=0.0) for each in (spec, previous))
     changed = {

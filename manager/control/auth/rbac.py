@@ -120,7 +120,8 @@ class Access:
         return self.grants is None or any(RANK[grant.role] >= RANK[role] for grant in self.grants)
 
     def stacks(self, role: PersonRole) -> list[str]:
-        """Return the stacks for which the user was granted the role by name, as opposed to for the whole cluster."""
+        """Return the stacks for which the user has this role or a higher one. Only per-stack grants count, not
+        cluster-wide ones."""
         return sorted({g.stack for g in self.grants or () if g.stack and RANK[g.role] >= RANK[role]})
 
     def need(self, role: PersonRole, action: str) -> None:
@@ -214,8 +215,12 @@ class Access:
             )
 
     def _authorize_name(self, obj: Object) -> None:
-        """Require the stack's prefix in names, so that a stack's operator cannot take a name that another stack
-        needs."""
+        """Raise PermissionDenied unless the object's name starts with `<stack>_`, where `<stack>` is the object's
+        stack.
+
+        This keeps the operator of one stack from taking a name that another stack needs. Cluster-wide operators are
+        exempt.
+        """
         stack = stack_of(obj)
         for name in (unique_name(obj), *_derived_from(obj)):
             if name and not self.may("operator") and not name.startswith(f"{stack}_"):
@@ -241,8 +246,11 @@ class Access:
         )
 
     def _authorize_service(self, view: View, before: Object | None, after: Service) -> None:
-        """Check a service change. If an administrator gave the service privileges, an operator may scale and stop it,
-        but not change what it runs."""
+        """Raise PermissionDenied unless the user may create this service or make this change to it.
+
+        If an administrator has given the service privileged access to its node, an operator may still scale and stop
+        it, but may not change what it runs.
+        """
         self._authorize_ports(view, before, after)
         if not self.may("operator"):
             _authorize_domains(view, before, after)
@@ -337,7 +345,8 @@ def _signed_in(users: Iterable[User], token: str, now: float) -> tuple[User, flo
 
 
 def session_digest(token: str) -> bytes:
-    """Return the digest that is stored for a session token, which has 256 random bits."""
+    """Return the SHA-256 digest that is stored in place of a session token. An unsalted hash is enough, because a token
+    has 256 random bits."""
     return hashlib.sha256(token.encode()).digest()
 
 
@@ -369,9 +378,11 @@ def _names(obj: Object) -> tuple[str, ...]:
 
 
 def _derived_from(obj: Object) -> list[str]:
-    """Return the names of the objects that this one was derived from: the secret or config of which it is a version, or
-    the volume of which it is a per-slot instance. A deploy that changes the original also changes the derived
-    object."""
+    """Return the name of the object that `obj` was derived from, as a list that is empty if there is none.
+
+    A version of a secret or config is derived from that secret or config. The volume of a single replica is derived
+    from the volume that the service declares. A deploy that changes the original also changes the derived object.
+    """
     labels = obj.spec.labels if isinstance(obj, (Volume, Secret, Config)) else dict[str, str]()
     return [labels[key] for key in (SLOT_OF_LABEL, VERSION_OF_LABEL) if key in labels]
 
@@ -386,9 +397,11 @@ def _is_side_effect(changed: Changed) -> bool:
 
 
 def _access_fields(spec: ServiceSpec) -> object:
-    """Return the parts of a service spec that determine what its containers can access, so that two specs can be
-    compared. If the service has privileges on its node, more parts count, such as its placement, its published ports,
-    and its labels (which templates in the spec can read)."""
+    """Return the parts of a service spec that determine what its containers can access, for comparing two specs.
+
+    For a service with privileged access to its node, the result includes further fields, such as placement, published
+    ports and labels. Labels matter because templates in the spec can read them.
+    """
     task = spec.task
     more = (
         (task.placement, spec.endpoint, spec.labels, spec.volumes_per_slot, spec.auto_update, spec.pre_deploy)
@@ -427,5 +440,8 @@ def _used(view: View, spec: ServiceSpec) -> Iterable[Object]:
 
 
 def _unknown_volumes(view: View, spec: ServiceSpec) -> list[str]:
-    """Return the service's volumes that have no record: they are created on first mount, or already exist on a node."""
+    """Return the names of the volumes that the service mounts but that are not in the cluster's store.
+
+    Such a volume either already exists on a node, or will be created when it is first mounted.
+    """
     return [name for name in named_volumes(spec.task) if view.by_name(Volume, name) is None]

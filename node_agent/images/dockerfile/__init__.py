@@ -1,7 +1,7 @@
-"""Translate a user's Dockerfile into one from which every supported buildah version builds the same image as BuildKit
-builds from the original. Does no I/O.
+"""Rewrites a Dockerfile so that buildah produces the image that BuildKit would produce from the original. Does no I/O.
 
-tests/builds compares the results with BuildKit's.
+The rewritten file works with every supported buildah version. The tests in tests/builds compare the resulting images
+with BuildKit's.
 """
 
 from node_agent.images.dockerfile.inputs import BaseImage, Contents, Image, Inputs, Option

@@ -1,4 +1,5 @@
-"""The state of one build stage at a line of the Dockerfile, and the steps that were translated so far."""
+"""Tracks one build stage while a Dockerfile is rewritten for buildah: the stage's current state and the instructions
+generated so far."""
 
 from __future__ import annotations
 
@@ -73,13 +74,14 @@ class Stage:
         return expand(word, self.variables, self.escape)
 
     def quote(self, value: str) -> str:
-        """Quote `value` for use in a Dockerfile instruction, so that buildah expands the quoted text to exactly
-        `value`. Different values must give different text, because buildah uses the instruction's text as its cache
-        key.
+        """Quote `value` for a Dockerfile instruction, so that buildah expands the result to exactly `value`.
 
-        An instruction cannot contain a line break, so a multi-line value is written as a reference to the ARG or ENV
-        variable that holds it. That reference stays the same when the value changes, so `${PYSWARM_<digest of the
-        value>}` is appended. No such variable is set, so this suffix changes the cache key but expands to nothing.
+        An instruction cannot contain a line break. A multi-line value is therefore written as a reference to the ARG or
+        ENV variable that holds it, such as `"${NAME}"`.
+
+        buildah uses an instruction's text as its cache key, so the text must change when the value does. To ensure
+        this, `${PYSWARM_<digest>}` is appended to the reference, with a digest of the value. That variable is never
+        set, so it expands to nothing.
         """
         if "\n" not in value:
             return shlex.quote(value)
