@@ -79,11 +79,13 @@ class Endpoint:
         return self._tunnel.simple_client() if synchronous else await self._tunnel.client()
 
     def _verify(self, address: Address, tunnel: Tunnel) -> None:
-        """Raise Unavailable if the SSH address `address` leads to a different cluster than the context's.
+        """Raise Unavailable if the SSH address leads to a different cluster than the one that the CLI context is for.
 
-        This can happen with a manager's address that was learned from the cluster: on the client's network, the same
-        private IP address may belong to another machine. The check is skipped for an address that the user gave or that
-        has worked before. It is also skipped with TLS, which already verifies the cluster's root CA.
+        The context stores the managers' IP addresses as the cluster reports them. On the client's network, such a
+        private address may belong to an unrelated machine.
+
+        The check is skipped for an address that the user gave or that has worked before. It is also skipped with TLS,
+        which already verifies the cluster's root CA.
         """
         used = (*map(str, ssh_address.parse_list(self._host)), *self._known.logins.values())
         if self._tls is not None or str(address) in used:
@@ -103,7 +105,8 @@ class Endpoint:
             self._tunnel.close()
 
     async def learn(self, client: Client) -> None:
-        """Store the cluster's current managers in the context. A failure leaves the list as it is."""
+        """Ask the cluster for its current managers, and save their addresses in the CLI context for later commands. If
+        the request fails, the saved addresses stay unchanged."""
         if self.login != self._tried_first:
             click.echo(f"warning: {self._tried_first} is unavailable; used {self.login}", err=True)
         if not self._context:

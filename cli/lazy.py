@@ -127,7 +127,8 @@ class LazyGroup(click.Group):
             ) from None
 
     def _suggestion(self, ctx: click.Context, args: list[str]) -> str | None:
-        """Return the command to suggest for unknown arguments, if any."""
+        """Return a "did you mean" suggestion when `args` starts with an unknown command name, or None if there is
+        none."""
         if args[:1] == ["docker"]:
             return " ".join(args[1:])
         return self.suggestions.get(args[0]) or _nearest(args[0], self.list_commands(ctx)) if args else None

@@ -40,7 +40,7 @@ MAX_FILES = 200
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Passes:
-    """The passes that `compose config` can skip."""
+    """Switches for the optional steps of loading a Compose file. `compose config` has flags that turn them off."""
 
     paths: bool = True
     """Make paths absolute. If false, paths in the project's main Compose files are unchanged, and paths in included or
@@ -77,11 +77,10 @@ def load_project(
     `environ` is the process's environment, and `disk` is where all files are read from. `profiles` defaults to
     `COMPOSE_PROFILES`. With `strict`, warnings are errors.
 
-    `use` is the caller's next step for the project, such as the conversion to specs. It only serves to make the error
-    report complete: if the only errors in the files are unknown keys, `use` is tried on the project, and its errors are
-    reported together with those.
-
     Raises `compose.errors.ComposeErrors` with every problem found.
+
+    `use` is a function that can find more errors in the project, such as the conversion to specs. It is called only if
+    loading fails because of unknown keys alone. Its errors are then added, so that the user sees all of them at once.
     """
     with _gc_disabled():
         return _Loader(files, project_directory, env_files, environ, stdin, passes, disk).load(
@@ -163,7 +162,8 @@ class _Layer:
     __slots__ = ("directory", "environment", "own")
 
     def __init__(self, directory: str, environment: Mapping[str, str], own: bool = False) -> None:
-        """Create the context. `own` is true for the project's own files, and false for included or extended files."""
+        """`directory` is the base for the file's relative paths, and `environment` holds its variables. `own` is true
+        for the project's own Compose files, and false for included or extended files."""
         self.directory = directory
         self.environment = environment
         self.own = own
@@ -473,8 +473,11 @@ class _Loader:
         return root if root is None else default_contexts(root, self._resolver(inner).place("."))
 
     def _included_environment(self, entry: Node, directory: str, layer: _Layer) -> Mapping[str, str] | None:
-        """Return the variables for interpolating included files. The including project's variables override the
-        include's own."""
+        """Return the variables for interpolating the files of one `include` entry, or None after reporting an error.
+
+        They are read from the entry's `env_file`, by default `.env` in `directory`. The variables of the including
+        project take precedence over them.
+        """
         given = [item.text() for item in sequence(entry.get("env_file"))]
         files = [absolute(file, layer.directory, self._home) for file in given if file != "/dev/null"]
         if not given:
@@ -572,9 +575,11 @@ class _Loader:
 
     @contextmanager
     def _reported(self, path: str, file: Node) -> Generator[None, None, None]:
-        """Catch the errors from parsing an env file or label file in the `with` block, and add them to the report.
+        """Catch errors from parsing an env file or label file in the `with` block, and add them to the loader's error
+        list.
 
-        An error without a line number gets the position of `file`, the value in the Compose file that names the file.
+        `file` is the YAML value in the Compose file that refers to the parsed file. An error that has no line number is
+        reported at the position of that value.
         """
         try:
             yield

@@ -1,17 +1,20 @@
-"""The leader's control loop (reconciliation loop), which moves the cluster toward its desired state: it stages
-requests, runs the reconcilers, and commits the result as one transaction.
+"""The leader's control loop (reconciliation loop), which moves the cluster toward its desired state.
 
-The leader's controller is the only writer. User requests and agents' status reports arrive as *mutations*: functions
-that change the cluster state. One iteration of the loop, a *round*, stages the waiting mutations in memory. It then
-runs the reconcilers that these changes or a timer concern, each seeing the earlier ones' changes, until none has more
-to do. The whole round is committed as one compare-and-set transaction, which fails if this manager is no longer the
-leader. A new service is therefore created, allocated and scheduled in one Raft write, and all status reports that
-arrive during one write are committed together in the next.
+Only this loop writes the cluster state. User requests and agents' status reports arrive as *mutations*: functions that
+change that state. One iteration of the loop is called a *round*, and has three steps:
 
-If a round cannot be committed, it is rolled back and its requests fail, or are retried if the cause was a write
-conflict. If the outcome is unknown (a timeout), the state is reloaded from the store before anything else is decided or
-answered. A round that is too large for one transaction is split, with all of the requests' own changes in the first
-part."""
+1. Apply the waiting mutations in memory. This is called *staging*.
+2. Run the reconcilers that these changes affect or whose timers are due, until none has more to do. Each reconciler
+   sees the changes of the earlier ones.
+3. Commit all changes in one compare-and-set transaction, which fails if this manager is no longer the leader.
+
+A new service is therefore created, allocated and scheduled in one Raft write. All status reports that arrive during one
+write are committed together in the next.
+
+If the commit fails, the round is rolled back. Its requests are retried after a write conflict, and fail otherwise. If
+the commit times out, its outcome is unknown, so the state is reloaded from the store before the loop does anything
+else. A round that is too large for one transaction is split into several, and the first holds all changes by mutations.
+"""
 
 from __future__ import annotations
 
@@ -85,12 +88,14 @@ class Controller:
         one_member: Callable[[], bool] = bool,
         publish: Callable[[int], None] = lambda revision: None,
     ) -> None:
-        """Create the control loop.
+        """Create the control loop. Its callbacks include:
 
-        `confirm` verifies that this manager is still the leader (`Leadership.confirm`). `set_forward` is called when
-        the system clock has jumped forward, with the size of the jump in seconds; it shifts stored timestamps so that
-        timeouts do not expire early. `publish` is called with the current store revision whenever `read_latest` can
-        answer from memory without contacting the store, and with 0 when it cannot."""
+        - `confirm` verifies that this manager is still the leader.
+        - `set_forward` is called after the system clock has jumped forward, with the size of the jump in seconds. It
+          shifts stored timestamps, so that timeouts do not expire early.
+        - `publish` announces whether the in-memory state is known to be current without asking the store. It gets the
+          store's revision if so, and 0 if not.
+        """
         self._store = store
         self.state = state
         self._clock = clock
@@ -192,7 +197,7 @@ class Controller:
                 _fail(request, Deposed(NOT_LEADING))
 
     async def _exclusively(self, work: Coroutine[None, None, None]) -> None:
-        """Run `work`, and block all reads meanwhile, because it leaves uncommitted changes in the in-memory state."""
+        """Run `work` while readers of the cluster state wait, so that they never see its uncommitted changes."""
         self._in_round = True
         self._publish(0)
         try:
@@ -290,8 +295,8 @@ class Controller:
             self._planner.note(transaction.changes)
 
     def _accept(self, accepted: list[_Request[Any]], now: float) -> None:
-        """Stage as many waiting requests as fit in one transaction. The rest wait for the control loop's next
-        iteration."""
+        """Apply waiting requests to the in-memory state, as many as fit in one store transaction, and add them to
+        `accepted`. The remaining requests wait for the control loop's next iteration."""
         limit = 1 if self._unbatched_rounds else len(self._inbox)
         self._unbatched_rounds = max(0, self._unbatched_rounds - 1)
         while self._inbox and len(accepted) < limit and self.state.staging < MAX_CHANGES:
@@ -305,12 +310,13 @@ class Controller:
                 request.done.set_result(_refreshed(self.state, self._written, request.result))
 
     def _failed(self, accepted: list[_Request[Any]], error: Exception) -> None:
-        """Handle a failed commit: roll back the uncommitted changes, and fail or requeue the requests that the commit
-        included (`accepted`).
+        """Handle a failed commit: roll back the uncommitted changes, and fail or requeue the commit's requests
+        (`accepted`).
 
-        A large commit is split into several store transactions. The first one holds all changes that the requests made
-        themselves, and the others hold only changes by reconcilers. If the first transaction was written, the requests
-        therefore succeed."""
+        There is one exception. A large commit is split into several store transactions, and the first holds all changes
+        that the requests asked for. If only a later transaction failed, the requests have taken effect and are reported
+        as successful.
+        """
         self.state.rollback()
         self._reload_needed = True
         log.warning("could not commit the control loop's changes to the store: %s", error)
@@ -337,7 +343,8 @@ class Controller:
                 _fail(request, error)
 
     def _requeue(self, accepted: list[_Request[Any]], error: StaleWrite) -> None:
-        """Requeue the requests to run on the current state, and fail those that have used all their attempts."""
+        """Queue requests for another attempt after their commit hit a write conflict. A request that has been tried
+        `MAX_ATTEMPTS` times fails with Conflict instead."""
         for request in reversed(accepted):
             request.attempts += 1
             if request.attempts < MAX_ATTEMPTS:
@@ -424,8 +431,10 @@ def _untouched(staged: Iterable[_Staged], final: _Final) -> list[Object]:
 
 
 def _final(row: _Staged, final: _Final, by: Mapping[tuple[Kind, str], str]) -> Changed | None:
-    """Convert a staged change to the committed change that observers receive. Returns None if nothing was written for
-    it."""
+    """Return the change notification for one object after a commit, or None if the commit did not write that object.
+
+    `row` is the change as it was made in memory. `final` holds the objects as they were written to the store.
+    """
     kind, id, before, after = row
     written = final.get((kind, id))
     if written is None and (after is not None or before is None):
@@ -444,8 +453,11 @@ def _change(before: Object | None, after: Object | None) -> Change | None:
 
 
 def _same_except_meta(one: Object, other: Object) -> bool:
-    """Return whether the objects differ only in metadata, so that nothing needs writing. An `updated_at` that moved
-    backwards does count as a change (see `orchestrator.clock_skew`)."""
+    """Return whether two versions of an object differ only in metadata, so that nothing needs to be written.
+
+    Returns False if `other` has an earlier `updated_at` than `one`. That is a correction for clock skew, which must be
+    written (see `orchestrator.clock_skew`).
+    """
     return one is other or (
         other.meta.updated_at >= one.meta.updated_at
         and all(
@@ -455,7 +467,8 @@ def _same_except_meta(one: Object, other: Object) -> bool:
 
 
 def _refreshed(state: State, written: _Final, result: Any) -> Any:  # Any: mutations can return any type
-    """If the result is a stored object, return it as committed, with its final version."""
+    """Update a request's return value after the commit. If `result` is a store object such as a service, return the
+    committed copy, which has the final version number. Any other value is returned unchanged."""
     if hasattr(result, "meta") and hasattr(result, "id"):
         key = (kind_of(result), result.id)
         return written.get(key) or state.view.get(*key) or result

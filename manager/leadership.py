@@ -61,7 +61,8 @@ renewing the lease is the largest cost of an idle manager."""
 
 @dataclass(frozen=True, slots=True)
 class LeaderContext:
-    """The long-lived objects that the manager process passes to each term as leader."""
+    """The objects and settings that a manager needs whenever it acts as the leader. They belong to the manager process,
+    and outlive changes of leadership."""
 
     store: Store
     sealer: Sealer
@@ -84,7 +85,8 @@ class LeaderContext:
 
 
 class ControllerStore:
-    """The store operations that the CA needs, routed through the controller so that it remains the only writer."""
+    """Gives the certificate authority access to the store. All operations go through the leader's controller, because
+    only the controller may write to the store."""
 
     def __init__(self, controller: Controller) -> None:
         self._controller = controller
@@ -263,7 +265,8 @@ def _notify_role_changes(roles: RoleManager, changes: Sequence[Changed]) -> None
 
 
 def _note_members(tx: Transaction, changed: Sequence[Node]) -> None:
-    """Record the managers' health, and revoke the certificates of nodes that are no longer Raft members."""
+    """Update node records after the Raft membership or a manager's health has changed. `changed` holds the affected
+    nodes with their newly observed status. A node that has left the Raft group has its certificate revoked."""
     for seen in changed:
         node = tx.view.get(Node, seen.id)
         if node is None or node.spec.role != seen.spec.role:
@@ -277,7 +280,8 @@ def _note_members(tx: Transaction, changed: Sequence[Node]) -> None:
 
 
 def _merged(current: ManagerStatus | None, observed: ManagerStatus | None) -> ManagerStatus | None:
-    """Merge the observed health into the current manager status."""
+    """Return a node's stored manager status (`current`), updated with the newly `observed` addresses, Raft id, etcd
+    version and reachability. If either is None, return `observed`."""
     if current is None or observed is None:
         return observed
     return replace(

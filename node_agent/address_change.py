@@ -1,8 +1,10 @@
 """Switches a node to its new IP address after the machine's address has changed, for example by DHCP.
 
 A manager announces its new address to the other managers through etcd (`manager.raft.membership`), and to all nodes
-through its node record. A manager never switches to an address at which the other managers might not reach it,
-because a briefly unplugged cable must not move cluster traffic to another interface permanently.
+through its node record.
+
+A manager switches only to an address at which the other managers can reach it. Otherwise, unplugging a cable for a
+moment could move cluster traffic to another network interface permanently.
 """
 
 from __future__ import annotations
@@ -48,7 +50,10 @@ def is_local_address(address: str) -> bool:
 
 
 def source_address_towards(managers: Iterable[str]) -> str:
-    """Return the local address used to reach the first manager that has a route, or "". No packet is sent."""
+    """Return the local IP address from which this machine would connect to a manager. No packet is sent.
+
+    The first of `managers` that the routing table can reach is used. Returns "" if there is no route to any of them.
+    """
     for manager in managers:
         host = manager.rpartition(":")[0].strip("[]")
         with suppress(OSError, ValueError), socket.socket(_family(host), socket.SOCK_DGRAM) as item:
@@ -113,10 +118,8 @@ def own_addresses(config: NodeConfig) -> set[str]:
 
 
 def restart_daemons(config: NodeConfig) -> None:
-    """Terminate the agent and the manager process, because all their components use the node's old address.
-
-    Both are restarted immediately.
-    """
+    """Terminate the agent and the manager process after the node's IP address has changed. Both are restarted
+    immediately, so that all their components use the new address."""
     log.warning("this node's address has changed to %s: restarting its daemons", config.data_path_addr)
     if manager := supervisor.holder(config.run / "manager.lock"):
         with suppress(ProcessLookupError):

@@ -164,7 +164,8 @@ class Client:
         *,
         stub: Stub | LocalStub | None = None,
     ) -> None:
-        """If `stub` is given, it carries the calls instead of a new channel."""
+        """Create a client for the manager at the gRPC address `target`. If `stub` is given, calls are made through it,
+        and no new channel is opened."""
         # `LocalStub` supports only unary calls; a caller that passes one must not open streams.
         self._stub = cast("Stub", stub) if stub is not None else _connect(target, tls, timeout)
         self.target = target
@@ -211,9 +212,11 @@ class Client:
         await self._stub.close()
 
     def speaking_for(self, caller: Peer) -> Self:
-        """Return a client on the same connection whose calls are made on behalf of `caller`. The manager's own
-        processes (web UI, Engine API) use this to act for their users. The two clients share the connection, so closing
-        the original client also closes the returned one."""
+        """Return a client that makes its calls on behalf of `caller`. The web UI and the Engine API use this to act for
+        their users.
+
+        The new client shares this client's connection, and stops working when this client is closed.
+        """
         other = copy(self)
         other._stub = self._stub.speaking_for(caller)
         return other
@@ -291,7 +294,8 @@ class Client:
         return cast("ObjectT", unbox(answer))
 
     async def with_last_run(self, ref: str) -> tuple[Service, Task | None]:
-        """Get a service and, for a standalone container, its latest task (see `GetRequest.last_run`)."""
+        """Get a service by name or id. If the service represents a standalone container, its latest task is returned
+        with it (see `GetRequest.last_run`)."""
         answer = await self._stub.unary("Control.Get", GetRequest(kind="service", ref=ref, last_run=True))
         return answer.service, answer.task
 
@@ -489,7 +493,8 @@ class Client:
         return (await self._stub.unary("Control.UnlockKey", UnlockKeyRequest(rotate=rotate))).key
 
     async def unlock(self, key: str) -> None:
-        """Unlock the manager of this machine. Raises Invalid, PermissionDenied, or Conflict if it is not locked."""
+        """Unlock this machine's manager with the autolock key. Raises Invalid if the key is malformed, PermissionDenied
+        if it is wrong, and Conflict if the manager is not locked."""
         await self._stub.unary("Lock.Unlock", UnlockRequest(key=key))
 
     async def issue_client(self, name: str, csr: str, user: str = "") -> IssueClientResponse:
@@ -505,7 +510,8 @@ class Client:
         return (await self._stub.unary("Control.Domains", Empty())).domains
 
     async def domain_ca(self) -> str:
-        """Return the root certificate (PEM) of the CA that signs names that are not public."""
+        """Return the root certificate (PEM) of the cluster's own CA for HTTPS. That CA issues the certificates for
+        private host names such as `app.internal`."""
         return (await self._stub.unary("Control.DomainCA", Empty())).root
 
     async def renew_certificate(self, host: str) -> None:
@@ -607,7 +613,8 @@ class Client:
         return whole_lines(unpacked(self.log_batches(request)))
 
     def log_batches(self, request: LogsRequest) -> AsyncIterator[LogMessage]:
-        """Stream logs in batches (`LogMessage.lines`), which is faster. An older manager sends one message per line."""
+        """Stream logs with many lines per message (`LogMessage.lines`), which is faster than one line per message.
+        Managers of older versions ignore this and send single lines."""
         return self._stub.stream("Control.Logs", replace(request, batches=True))
 
     def exec(self, inputs: AsyncIterator[ExecInputMessage]) -> AsyncGenerator[ExecOutputMessage]:
@@ -640,11 +647,14 @@ async def ending(
     marked: bool = False,
     on_replayed: Callable[[], object] | None = None,
 ) -> AsyncGenerator[EventMessage]:
-    """Yield events until the time `end` (Unix seconds; 0 for never).
+    """Yield from `events` until the Unix time `end`, or indefinitely if `end` is 0.
 
-    `past` means that the stream starts with past events; all of those are yielded, even if `end` has passed. `marked`
-    means that the manager was asked to send a `replayed` event after the past events; `on_replayed` is called when it
-    arrives. Without `marked`, the past events count as complete after `QUIET` seconds without an event."""
+    Set `past` if the stream begins with a replay of past events. The whole replay is yielded, even if `end` has already
+    passed.
+
+    Set `marked` if the manager was asked to end the replay with a `replayed` event. `on_replayed` is called when that
+    event arrives. Without `marked`, the replay counts as finished after `QUIET` seconds without an event.
+    """
     import asyncio
 
     idle_timeout = 0.0 if not past else REPLAY if marked else QUIET

@@ -1,6 +1,8 @@
-"""Sources of time, identifiers and randomness, and how they are formatted.
+"""Provides the current time and random identifiers, and formats timestamps and identifiers as text.
 
-Code that depends on them takes a `Clock` or an `IdSource`, so that tests and the simulation can control them."""
+Other code gets time from a `Clock` and identifiers from an `IdSource`, so that tests and the simulation can control
+both.
+"""
 
 from __future__ import annotations
 
@@ -44,9 +46,11 @@ class SystemClock:
 
 
 def in_step(period: float) -> float:
-    """Return the seconds to sleep until the monotonic clock reaches the next multiple of `period`. All daemons on a
-    machine then wake at the same moments, so that an idle machine wakes once for all of them. If that moment is no more
-    than a fifth of the period away, the following multiple is used."""
+    """Return the seconds to sleep until the monotonic clock reaches the next multiple of `period`.
+
+    Daemons that sleep this way wake up together, so an idle machine wakes only once for all of them. If the result
+    would be a fifth of `period` or less, one more period is added.
+    """
     left = period - time.monotonic() % period
     return left if left > period / 5 else left + period
 

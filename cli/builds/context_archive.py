@@ -32,8 +32,11 @@ def require_directories(context: Path, extra_contexts: Sequence[tuple[str, Path]
 def pack(
     context: Path, dockerfile: str, extra: Path | None = None, extra_contexts: Sequence[tuple[str, Path]] = ()
 ) -> IO[bytes]:
-    """Write the archive to a temporary file that is deleted on close. `extra` is a Dockerfile from outside the context,
-    added under the name `dockerfile`. `extra_contexts` lists additional contexts as (folder in the archive, path)."""
+    """Pack a build context into a tar archive, and return it as a temporary file that is deleted on close.
+
+    `extra` is a Dockerfile from outside the context. It is added under the name `dockerfile`. `extra_contexts` lists
+    additional contexts as (folder in the archive, path on disk).
+    """
     require_directories(context, extra_contexts)
     file = tempfile.TemporaryFile()  # noqa: SIM115 - the caller closes it
     try:

@@ -1,4 +1,5 @@
-"""`pyswarm image history | save | load | import`: an image's layers, and images as files."""
+"""The commands `pyswarm image history`, `save`, `load` and `import`. They list an image's layers, and write images to
+tar archives or read them from such archives."""
 
 from __future__ import annotations
 

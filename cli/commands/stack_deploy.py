@@ -44,7 +44,7 @@ def _split_files(context: click.Context, parameter: click.Parameter, given: Sequ
 
 
 def _reject_compose_flag(context: click.Context, parameter: click.Parameter, given: str | None) -> None:
-    """Point users who type the `-f` of `docker compose` to `-c`."""
+    """Reject `-f FILE`, which is the flag of `docker compose`, with an error that says to use `-c FILE`."""
     if given is not None:
         raise click.UsageError(f"{context.command_path} has no option -f or --file: use -c {given}")
 

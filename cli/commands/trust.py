@@ -66,7 +66,7 @@ class Rotation:
 
 
 def progress(cluster: Cluster, nodes: Sequence[Node]) -> Rotation:
-    """Compute the rotation's progress from what each node reports."""
+    """Compute the progress of a root CA rotation from the certificates that each node reports."""
     from manager.orchestrator.rotation import settled
     from pyswarm.objects import NodeState
     from pyswarm.transport import pki

@@ -161,9 +161,9 @@ class Scope:
 
 
 def load_project(*, needed: bool = True) -> tuple[str, Project | None]:
-    """Return the name and the loaded project that the options select.
+    """Load the Compose project that the global options of `pyswarm compose` select. Returns its name and the project.
 
-    Without a Compose file, the project is None, which is an error only if `needed` is set.
+    If `needed` is false, a project name without a Compose file is enough, and the returned project is then None.
     """
 
     sources = settings().sources
@@ -198,7 +198,8 @@ def _convert(project: Project) -> StackSpecs:
 
 
 def specs_of(project: Project) -> StackSpecs:
-    """Convert the project to stack specs with tagged images, and print the warnings. Raises Invalid."""
+    """Convert a Compose project to stack specs, and print any warnings. An image without a tag gets `:latest`. Raises
+    Invalid if the project cannot be converted."""
     from compose.deployment import with_tag
 
     with explained():
@@ -221,10 +222,10 @@ def _is_relevant(path: str) -> bool:
 def in_project(
     *, needed: bool = False
 ) -> Callable[[Callable[Concatenate[Scope, P], Awaitable[int | None]]], Callable[P, None]]:
-    """Decorate an async `compose` subcommand so that click can call it.
+    """Return a decorator that turns an async `compose` subcommand into a click callback.
 
-    The subcommand gets a `Scope` with the project's current services and tasks as its first argument, and returns the
-    exit code. With `needed`, a missing Compose file is an error.
+    The subcommand's first argument is a `Scope`, which holds the project's current services and tasks. Its return value
+    becomes the exit code. With `needed`, a missing Compose file is an error.
     """
 
     def wrap(command: Callable[Concatenate[Scope, P], Awaitable[int | None]]) -> Callable[P, None]:

@@ -146,7 +146,11 @@ def _check(options: Mapping[str, Any]) -> None:
 
 
 def _selected(scope: Scope, names: Sequence[str], no_deps: bool) -> StackSpecs:
-    """Return the specs of the selected services, converted for one machine but without node placement or image ids."""
+    """Return the specs of the Compose services in `names`, or of all services if `names` is empty. Their dependencies
+    are included unless `no_deps` is set.
+
+    The specs are not yet pinned to a node or to image ids.
+    """
     project = scope.loaded()
     specs = specs_of(project)
     if names:
@@ -159,7 +163,7 @@ def _selected(scope: Scope, names: Sequence[str], no_deps: bool) -> StackSpecs:
 
 
 def _logged_services(scope: Scope, names: Sequence[str], options: Mapping[str, Any]) -> list[str]:
-    """Return the services whose logs are shown."""
+    """Return the names of the services whose logs `compose up` prints, according to `--attach` and related options."""
     project = scope.loaded()
     if options["attach"]:
         wanted = [local.checked(project, name) and name for name in options["attach"]]

@@ -1,4 +1,7 @@
-"""The data classes of a migration plan. A plan is stored in the journal, so it must not hold the value of a secret."""
+"""The data classes that describe a planned migration from Docker to pyswarm.
+
+A plan is saved along with the migration's progress, so it must never contain the value of a secret.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,7 @@ def anonymous_mounts(container: Json) -> list[Json]:
 
 
 def needs_plugin(volume: str, driver: str) -> str:
-    """Return the message that blocks a stack because a volume's driver is not `local`."""
+    """Return the error message for a stack that cannot be migrated because one of its volumes uses a volume plugin."""
     return (
         f"volume {volume} needs the plugin {driver}, and pyswarm has no volume plugins: move its data to a local or "
         "NFS volume"
@@ -164,10 +167,10 @@ Group = tuple[Stack, ...]
 
 
 def names(group: Group) -> str:
-    """Return the stacks' names separated by spaces, as they are passed to `pyswarm migrate`."""
+    """Return the names of a group of stacks, separated by spaces, for use as arguments of `pyswarm migrate`."""
     return " ".join(each.name for each in group)
 
 
 def copies(group: Group) -> tuple[VolumeCopy, ...]:
-    """Return the group's volumes, each once."""
+    """Return the volumes to copy when this group of stacks is migrated, without duplicates."""
     return tuple(dict.fromkeys(each for stack in group for each in stack.volumes))

@@ -76,7 +76,8 @@ def has_tag(image: str) -> bool:
 
 
 def not_converted(spec: Json) -> list[str]:
-    """Return the names of the settings that the Compose file lacks, including any that a newer Docker has added."""
+    """Return the names of the settings in a Swarm service spec that are lost in the conversion to a Compose file. This
+    includes unknown settings from newer Docker versions."""
     task = spec["TaskTemplate"]
     container, resources = task["ContainerSpec"], task.get("Resources") or {}
     privileges = container.get("Privileges") or {}

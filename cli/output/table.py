@@ -94,8 +94,10 @@ def formatted(rows: Sequence[Struct], layout: Layout, format: str = "", quiet: b
 
 
 def _lines(rows: Sequence[Struct], layout: Layout, source: str) -> list[str]:
-    """Return the header and one tab-separated line per row. Columns that are plain fields bypass the template engine,
-    which takes longer to import than most requests take."""
+    """Return a table's header line and one tab-separated line per row.
+
+    If all columns are plain fields, the template engine is not used. Importing it takes longer than most API requests.
+    """
     if not source and not layout.cells:
         header = "\t".join(map(layout.header, layout.columns))
         return [header, *("\t".join(printed(each[name]) for name in layout.columns) for each in rows)]

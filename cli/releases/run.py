@@ -86,7 +86,8 @@ async def _find(client: Client, stack: str, name: str) -> Service:
 
 
 def _overridden(spec: ServiceSpec, command: tuple[str, ...], options: Mapping[str, Any]) -> ServiceSpec:
-    """Apply the options. As in Docker, a new entrypoint also drops the service's command."""
+    """Return the service spec with the `stack run` options for entrypoint, environment, user and working directory
+    applied. As in Docker, overriding the entrypoint also drops the service's own command."""
     container = spec.task.container
     if options["entrypoint"] is not None:
         try:
@@ -105,7 +106,7 @@ def _overridden(spec: ServiceSpec, command: tuple[str, ...], options: Mapping[st
 
 
 class _Watcher:
-    """Watches one run of a job. Like a deploy, it gives up if the task cannot be scheduled."""
+    """Watches one run of a job service, and gives up if no node is found for its task in time."""
 
     def __init__(self, client: Client, job: Service) -> None:
         self._client = client
@@ -128,7 +129,7 @@ class _Watcher:
         return found, tasks
 
     async def task(self) -> Task | None:
-        """Return the job's task, or None while it has none."""
+        """Return the task of the job run that is being watched, or None if it has no task yet."""
         _, tasks = await self.progress()
         return next(iter(tasks), None)
 
@@ -160,7 +161,7 @@ async def _run_job(client: Client, job: Service) -> int:
 
 
 class _Printer:
-    """Prints the tasks' logs, skipping the lines that it has printed already."""
+    """Prints a task's log. If the same log is requested again, the lines that were already printed are skipped."""
 
     def __init__(self, client: Client) -> None:
         self._client = client

@@ -32,7 +32,8 @@ async def build_image(
     build: BuildImage,
     on_progress: node_client.Say,
 ) -> str:
-    """Build an image from the client's files and return its id."""
+    """Build an image for a BuildKit client, such as `docker buildx`, and return the image id. Local files are fetched
+    from the client through `session`."""
     name = options.get("filename") or "Dockerfile"
     remote = options.get("context", "")
     contexts = build.additional_contexts

@@ -30,8 +30,11 @@ ENDPOINT = ("IPAMConfig", "Links")
 
 
 def unrepresented(body: Json, shown: Json) -> str:
-    """Return, as JSON, the fields of a `POST /containers/create` body that `inspect` could not reconstruct from the
-    container's spec; "" if there are none."""
+    """Return the fields of a `POST /containers/create` request that are lost in the conversion to a pyswarm spec.
+
+    `body` is the request, and `shown` is the `docker inspect` output derived from the spec alone. The result is JSON,
+    or "" if nothing is lost.
+    """
     endpoints: Mapping[str, Json] = (body.get("NetworkingConfig") or {}).get("EndpointsConfig") or {}
     attached: Mapping[str, Json] = shown["NetworkSettings"]["Networks"]
     spellings = {name.lower(): name for name in shown["HostConfig"]}
@@ -83,7 +86,10 @@ def _different(requested: Json, shown: Json) -> dict[str, Any]:
 
 
 def merge_into(shown: Mapping[str, Any], kept: str) -> dict[str, Any]:
-    """Merge the fields stored by `unrepresented` into an `inspect` response."""
+    """Return the `docker inspect` response `shown`, completed with the values in `kept`.
+
+    `kept` is JSON with the fields of the container's create request that its pyswarm spec cannot represent.
+    """
     if not kept:
         return dict(shown)
     extra = cast("Mapping[str, Json]", json.loads(kept))
@@ -117,12 +123,16 @@ def _as_written(mounts: Sequence[Json], host: Json) -> list[Json]:
 
 
 def exposed(kept: str) -> Collection[str]:
-    """Return the ports that the client exposed in addition to the image's, such as `80/tcp`."""
+    """Return the ports, such as `80/tcp`, that a container's create request exposed in addition to the image's ports.
+    `kept` is the JSON in which such details of the request were saved."""
     return json.loads(kept)["Config"].get("ExposedPorts") or () if '"ExposedPorts"' in kept else ()
 
 
 def with_endpoint(kept: str, endpoint: Mapping[str, Json]) -> str:
-    """Return a container's stored extra fields, with the client's settings for a newly connected network added."""
+    """Add the endpoint settings of a `docker network connect` request to `kept`, and return the result.
+
+    `kept` is JSON with the container's settings that `docker inspect` must show but its pyswarm spec cannot represent.
+    """
     given = {
         name: _different({each: (body or {}).get(each) for each in ENDPOINT}, {})
         for name, body in endpoint.items()
@@ -135,11 +145,12 @@ def with_endpoint(kept: str, endpoint: Mapping[str, Json]) -> str:
 
 
 def updated(kept: str, changes: Json, shown: Json) -> str:
-    """Return the JSON of a container's extra fields, changed to reflect a `docker update`. The extra fields (`kept`)
-    are the values from the client that `docker inspect` cannot derive from the container's spec.
+    """Apply a `docker update` to `kept`, and return the result. `kept` is JSON with the container's settings that
+    `docker inspect` must show but its pyswarm spec cannot represent.
 
-    `changes` has the HostConfig values that the client sent in the update, and `shown` those that `docker inspect`
-    would derive from the updated spec. A sent value is stored only if it differs from the derived one."""
+    `changes` holds the HostConfig values that the client sent. `shown` holds the values that `docker inspect` would
+    derive from the updated spec. A value is saved only if the two differ.
+    """
     rest = without(kept, changes.keys())
     extra: dict[str, Any] = json.loads(rest) if rest else {"Config": {}, "HostConfig": {}}
     extra["HostConfig"] |= _different(changes, shown)
@@ -152,8 +163,11 @@ def has_field(kept: str, name: str) -> bool:
 
 
 def without(kept: str, names: Collection[str]) -> str:
-    """Remove these HostConfig fields from a container's stored extra fields, after a change that its spec now
-    reflects."""
+    """Return `kept` without the HostConfig fields in `names`.
+
+    `kept` is JSON with client-supplied values that override a container's spec in `docker inspect`. When a setting
+    changes in the spec, its old value must be removed from `kept`.
+    """
     if not kept:
         return ""
     extra = json.loads(kept)

@@ -91,7 +91,8 @@ async def image_of(client: Client, container: Container) -> Json:
 
 
 async def images_of(client: Client, found: Sequence[Container]) -> Mapping[str, Json]:
-    """Inspect the containers' images on this node, and return them by `image_name`."""
+    """Inspect the images of these containers on this manager's node. Returns the results keyed by image name, and omits
+    images that could not be inspected."""
     names = list(dict.fromkeys(map(view.image_name, found)))
     responses = await asyncio.gather(*(_inspect_cached(client, name) for name in names))
     return {name: image for name, image in zip(names, responses, strict=True) if image}
@@ -104,7 +105,11 @@ MAX_CACHED_IMAGES = 500
 
 
 async def _inspect_cached(client: Client, image: str, node: str = "") -> Json:
-    """Inspect an image. Lookups by id are cached, so the image's names may be stale or those of another node."""
+    """Inspect an image on a node, or return {} if that fails.
+
+    Lookups by image id are cached, in one cache for all nodes. The tags in the result may therefore be out of date, or
+    come from another node.
+    """
     kept = _IMAGES.setdefault(client, {})
     if image in kept:
         return kept[image]

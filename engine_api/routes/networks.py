@@ -1,4 +1,5 @@
-"""Network routes, for the cluster's networks and for `host` and `none`, which every node has."""
+"""The Engine API's `/networks` endpoints. They cover the cluster's networks and the predefined networks `host` and
+`none`, which every node has."""
 
 from __future__ import annotations
 

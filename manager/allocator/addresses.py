@@ -33,7 +33,7 @@ def mac_of(number: int) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Range:
-    """One address pool of a network, as integers."""
+    """The allocatable IP addresses of one subnet of a network. Addresses are represented as integers."""
 
     version: int
     prefix: int
@@ -56,8 +56,11 @@ class Range:
 
 @lru_cache(maxsize=4096)
 def range_of(pool: AllocatedPool, ip_range: str, aux: tuple[str, ...]) -> Range:
-    """Return the range of an allocated pool. IPv4 excludes the network and broadcast addresses. The first usable
-    address is reserved for the gateway, even if there is none."""
+    """Return the range of addresses that can be allocated in a pool's subnet.
+
+    For IPv4, the network and broadcast addresses are excluded. The gateway's address is reserved. If the pool has no
+    gateway, the first usable address is reserved instead.
+    """
     subnet = ipaddress.ip_network(pool.subnet)
     base, top = int(subnet.network_address), int(subnet.broadcast_address)
     first = base + 1
@@ -77,7 +80,8 @@ def range_of(pool: AllocatedPool, ip_range: str, aux: tuple[str, ...]) -> Range:
 
 
 def ipam_of(pool: AllocatedPool, ipam: tuple[IpamPool, ...]) -> IpamPool:
-    """Return the entry of the network's spec that the pool was allocated for."""
+    """Return the entry of a network's IPAM configuration that has the same subnet as `pool`, or an empty entry if none
+    has."""
     for entry in ipam:
         if entry.subnet and ipaddress.ip_network(entry.subnet, strict=False) == ipaddress.ip_network(
             pool.subnet

@@ -36,7 +36,7 @@ class UsedSubnet:
 
 
 def has_addresses(spec: NetworkSpec) -> bool:
-    """Return whether the network gets a subnet, and its tasks addresses."""
+    """Return whether the managers allocate a subnet for this network and IP addresses for its tasks."""
     return spec.driver.name not in NODE_LOCAL_DRIVERS
 
 
@@ -153,10 +153,13 @@ class SubnetAllocator:
         cluster: ClusterSpec,
         connected: Sequence[UsedSubnet] = (),
     ) -> tuple[AllocatedPool, ...]:
-        """Allocate the address pools (subnets) of a network, given all other `networks`. A subnet that the user
-        requested must not overlap an allocated subnet. An automatically chosen subnet also avoids requested subnets
-        and, if possible, the subnets that the nodes are `connected` to. Raises Invalid or Conflict with the reason if
-        no allocation is possible now."""
+        """Allocate the subnets of `network`. `networks` lists the cluster's existing networks.
+
+        A subnet that the user requested must not overlap an allocated one. An automatically chosen subnet also avoids
+        the subnets that other networks have requested. If possible, it avoids the nodes' own subnets (`connected`) too.
+
+        Raises Invalid or Conflict with the reason if no allocation is possible now.
+        """
         spec = network.spec
         others = [other for other in networks if other.id != network.id]
         given = [taken for other in others for taken in allocated_subnets(other)]
@@ -195,10 +198,11 @@ class SubnetAllocator:
         others: Sequence[Network],
         wide: int = 0,
     ) -> IPNetwork:
-        """Choose a free subnet with the prefix length `prefix` from the address pools in `sources`.
+        """Choose a free subnet from the address pools in `sources`. Its prefix length is normally `prefix`.
 
-        To request a larger subnet, pass its prefix length as `wide`. The subnet is then enlarged to that size, but not
-        beyond an eighth of the address pool."""
+        `wide` is an optional shorter prefix length, for a network that needs more addresses. The subnet is enlarged
+        towards that size, but not beyond an eighth of its address pool.
+        """
         for text in sources:
             source = ipaddress.ip_network(text, strict=False)
             if source.version != version:
@@ -254,7 +258,8 @@ def _after_last_chosen(networks: Iterable[Network], source: IPNetwork) -> int:
 
 
 def _first_gap(source: IPNetwork, prefix: int, blocked: Sequence[tuple[int, int]], start: int) -> int | None:
-    """Return the first aligned subnet with this prefix length, at or after `start`, that overlaps no interval."""
+    """Find the first free subnet of this prefix length in `source`, at or after the address `start`. Returns its
+    network address as an integer, or None. `blocked` lists the used address ranges as sorted (first, last) pairs."""
     size = 1 << (source.max_prefixlen - prefix)
     candidate = -(-start // size) * size
     for low, high in blocked:

@@ -36,7 +36,8 @@ class Conversation:
     directions. Closing it ends the streams at both ends."""
 
     def __init__(self, demand: Demand, node_id: str, node_name: str, depth: int = QUEUE_SIZE) -> None:
-        """`node_name` is used in errors. `depth` messages are buffered per direction."""
+        """Create the message queues for the request `demand` to one node. Each direction buffers up to `depth`
+        messages. `node_name` is used in error messages."""
         self.demand = demand
         self.node_id = node_id
         self.node_name = node_name
@@ -84,7 +85,8 @@ class Conversation:
             yield message
 
     async def wait_done(self, pump: asyncio.Future[None]) -> None:
-        """Wait until the task `pump` has queued all of the agent's messages, or the requester has disconnected."""
+        """Wait until `pump` finishes or the requester disconnects. `pump` is the asyncio task that reads the agent's
+        messages into this conversation's queue."""
         await self._unless_closed(asyncio.wait({pump}))
 
     def close(self) -> None:

@@ -1,10 +1,12 @@
-"""Image distribution: copies images between nodes, for a node that needs an image and cannot pull it from a registry,
-as in an air-gapped cluster.
+"""Image distribution: copies an image from another node when a node cannot pull it from a registry, as in an air-gapped
+cluster.
 
 A node sends an image to only a few nodes at a time, and each node that has received it becomes a source for others. The
-node that built the image therefore sends a number of copies that grows only logarithmically with the number of nodes.
-Large transfers go directly from node to node. For the other transfers, the manager forwards the chunks as they arrive,
-and buffers only a few."""
+load on the node that built the image therefore grows only logarithmically with the number of nodes.
+
+Large images go directly from node to node. All other transfers go through the manager, which forwards the chunks as
+they arrive and buffers only a few.
+"""
 
 from __future__ import annotations
 
@@ -51,9 +53,12 @@ class _Distribution:
     a new event."""
 
     async def source(self, candidates: Sequence[str], tried: Sequence[str]) -> str:
-        """Choose the node from which to copy the image, among the `candidates` and the nodes that have just received
-        it, except those already `tried`. If all of them are busy sending it, wait up to `BUSY_SOURCE_WAIT` seconds at a
-        time for a transfer to end. Returns "" if no node is left to try."""
+        """Choose the node to copy the image from. Returns "" if no node is left to try.
+
+        The choice is among `candidates` and the nodes that have just received the image, minus those in `tried`. If all
+        of them are busy sending the image, this waits for one to become free. If no transfer ends for
+        `BUSY_SOURCE_WAIT` seconds, a busy node is chosen.
+        """
         while True:
             nodes = [id for id in (*candidates, *self.received) if id not in tried and not self.fetching[id]]
             free = [id for id in nodes if self.sending[id] < MAX_PER_SOURCE]
@@ -198,7 +203,8 @@ def _architecture(view: View, node_id: str) -> str:
 
 
 def _incoming_tasks(view: View, node_id: str) -> list[Task]:
-    """Return the tasks whose replacements will run on this node, because their volumes are moving to it."""
+    """Return the tasks that use a volume which is being moved to this node. After the move, their replacements will run
+    on this node."""
     moving = [v for v in view.volumes() if v.move is not None and v.move.to == node_id]
     return [task for volume in moving for task in users(view, volume.spec.name, volume.node_id)]
 

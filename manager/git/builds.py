@@ -17,10 +17,14 @@ from pyswarm.objects import GitSource
 
 
 def confined(view: View, command: NodeCommand) -> NodeCommand:
-    """Return the node command that runs an image build requested with administrator rights. If the build is for a
-    deploy from git, it is redirected to that stack's build sandbox, unless the repository was connected with
-    --privileged. Any other build command is returned unchanged. Builds by non-administrators are sandboxed elsewhere
-    (`manager.control.auth.builds`)."""
+    """Rewrite an image build command to run in a sandbox, if the build is part of a deploy from git.
+
+    Each stack has its own sandbox. Other builds are returned unchanged, and so are builds from a repository that was
+    connected with --privileged.
+
+    This handles only builds requested with administrator rights. `manager.control.auth.builds` sandboxes the builds of
+    other users.
+    """
     stack = read(BuildSubject, command.args).stack
     if not stack:
         return command
@@ -41,9 +45,11 @@ def confined(view: View, command: NodeCommand) -> NodeCommand:
 
 
 def _refuse_privileged_image(view: View, stack: str, tag: str) -> None:
-    """Raise PermissionDenied if building the image `tag` from this stack's git repository would replace the image of a
-    privileged service in another stack. After its next deploy, that service would run the repository's code with
-    privileged access to a node."""
+    """Raise PermissionDenied if a privileged service of another stack uses the image `tag`.
+
+    This stack's git repository must not overwrite such an image. At that service's next deploy, the repository's code
+    would run with privileged access to a node.
+    """
     name = _full_name(tag)
     for service in view.services():
         task = service.spec.task

@@ -67,8 +67,11 @@ def opened(settings: GitSettings, credentials: bytes, host_keys: str, private: P
 
 
 def _ssh(settings: GitSettings, text: str, host_keys: str, home: Path) -> Mapping[str, str]:
-    """Return git's settings for SSH. If the secret has `known_hosts` lines after its private key, only those host keys
-    are accepted. Otherwise the server's key is trusted on first use."""
+    """Return the git configuration for reaching a repository over SSH.
+
+    `text` holds the private key, optionally followed by `known_hosts` lines. If there are such lines, only those host
+    keys are accepted. Otherwise the server's key is trusted on first use.
+    """
     key = _KEY.search(text)
     if key is None:
         raise Invalid(f"secret {settings.secret} has no SSH private key, which {settings.url} needs")

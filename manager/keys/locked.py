@@ -1,4 +1,5 @@
-"""Runs a locked manager, which serves only its local socket and reports that it is locked until it gets the key."""
+"""Runs a manager that autolock has locked. Until a user enters the unlock key, it serves only its local socket and
+answers API calls with a "locked" error."""
 
 from __future__ import annotations
 

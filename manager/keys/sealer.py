@@ -29,7 +29,8 @@ def new_key() -> bytes:
 
 
 class Sealer:
-    """Encrypts with the first key and decrypts with any of them, so that a key can be rotated."""
+    """Encrypts and decrypts stored data. It holds a list of keys, so that keys can be rotated: the first key encrypts,
+    and any of them can decrypt."""
 
     def __init__(self, *keys: bytes) -> None:
         if not keys or any(len(key) != KEY_BYTES for key in keys):
@@ -52,7 +53,8 @@ class Sealer:
         return header + nonce + cipher.encrypt(nonce, data, header)
 
     def open(self, sealed: bytes) -> bytes:
-        """Decrypt data. Raises Fatal if its key is missing or it is corrupt."""
+        """Decrypt data. Raises Fatal if the data is corrupt, or was encrypted with a key that this manager does not
+        have."""
         if not sealed:
             return b""
         header, rest = sealed[:_HEADER], sealed[_HEADER:]

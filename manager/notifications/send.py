@@ -24,7 +24,8 @@ _INVALID = (
 
 
 class _Warnings(logging.Handler):
-    """Collects Apprise's log warnings, its only report of why a message failed."""
+    """Collects the warnings that the Apprise library logs. Apprise has no other way to say why sending a notification
+    failed."""
 
     def __init__(self) -> None:
         super().__init__(logging.WARNING)
@@ -50,7 +51,10 @@ def _service(url: str) -> apprise.NotifyBase | None:
 
 
 def send(url: str, message: Mapping[str, str] | None) -> tuple[str, str]:
-    """Send the message, if any. Returns the name of the URL's service, and the error or ""."""
+    """Send a notification to an Apprise URL. If `message` is None, only validate the URL.
+
+    Returns (service name, error). The service name is, for example, "Slack". The error is "" on success.
+    """
     try:
         service = _service(url)
     except ValueError:

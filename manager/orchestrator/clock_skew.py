@@ -1,15 +1,16 @@
-"""Corrects stored timestamps that lie in the future, because the clock was set back or a previous leader's clock was
-ahead (clock skew).
+"""Corrects stored timestamps that lie in the future (clock skew). They occur when the clock was set back, or when a
+previous leader's clock was ahead.
 
 Without this, restarts, updates, cron jobs and backups would wait until that future time, and an exited task would look
 newer than its replacement. All future timestamps are moved back by the same amount, chosen so that the latest one
 becomes the current time. Their order and intervals are kept.
 
-A cron job's last run time is corrected only after `STABLE_AFTER` seconds, in case it is the clock that is wrong. A
-machine without a hardware clock boots with a time in the past, and an immediate correction would make the job run twice
-once the clock is set.
+A cron job's last run time is corrected only after `STABLE_AFTER` seconds, because the timestamp may be right and the
+clock wrong. For example, a machine without a hardware clock boots with a time in the past. An immediate correction
+would make the job run twice once the clock is set.
 
-This reconciler runs when a leader starts, and when the controller sees the clock go back."""
+This reconciler runs when a leader starts, and when the controller sees the clock go back.
+"""
 
 from __future__ import annotations
 
@@ -48,8 +49,8 @@ class ClockSkewReconciler:
 
 
 def _let_jobs_run(view: View, changed: Collection[str], plan: Plan, now: float) -> None:
-    """Reset cron jobs' last-run times that lie in the future to now, so that the jobs run again. This is done only once
-    the clock has been stable for `STABLE_AFTER` seconds."""
+    """Unblock cron jobs whose last run is recorded as being in the future, by setting that time to `now`. This happens
+    only after the clock has been stable for `STABLE_AFTER` seconds."""
     for service in view.services():
         job = service.job_status
         if job is None or max(job.last_execution, job.scheduled_since) <= now:
@@ -98,8 +99,8 @@ def _service(service: Service, shift: _Shift) -> Service:
 
 
 def _task(task: Task, shift: _Shift) -> Task:
-    """Return the task with its timestamps corrected by the function `shift`. The end of its restart delay
-    (`not_before`) is shifted too, so the task waits as long as it still had to when its record was last written."""
+    """Return the task with its timestamps corrected by the function `shift`. This includes the end of its restart delay
+    (`not_before`), so that the remaining delay is preserved."""
     status = replace(
         task.status,
         timestamp=shift(task.status.timestamp),

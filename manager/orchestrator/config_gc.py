@@ -18,7 +18,7 @@ _File = TypeVar("_File", bound=Secret | Config)
 
 
 class VersionCollector:
-    """Removes versions of a stack's secrets and configs that a newer one has replaced."""
+    """Deletes old versions of a stack's secrets and configs once they have been superseded and nothing uses them."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         before, after, obj = change.before, change.after, change.obj

@@ -176,8 +176,12 @@ class ServiceContext:
 
 
 def settle(context: ServiceContext, slot: Slot) -> None:
-    """Reconcile one slot (replica): handle its exited tasks, create a replacement if needed, and start or stop tasks
-    that are due. A slot without any task is left to the service's mode (replicated, global or job) to fill."""
+    """Reconcile one slot (replica) of a service: handle exited tasks, create a replacement if needed, and start or stop
+    tasks.
+
+    This does not create the first task of an empty slot. The code for the service's mode (replicated, global or job)
+    does that.
+    """
     shut_down_exited(context, slot)
     if context.service.spec.stopped:
         context.shut_down(slot)
@@ -203,12 +207,12 @@ def shut_down_exited(context: ServiceContext, slot: Slot) -> None:
 
 
 def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
-    """If a slot (one replica of a service) has several live tasks, stop those that are not needed.
+    """Stop the redundant tasks of a slot (one replica of a service) that has several live tasks. These tasks are kept:
 
-    The newest running task of the service's current spec is kept, along with any newer tasks that are still starting.
-    If no task of the current spec runs yet, one running task of an older spec may be kept too. During the canary phase
-    of an update, when the old and new versions run side by side, the oldest running task is kept as well as the new
-    version's task."""
+    - The newest running task of the service's current spec, and any newer tasks that are still starting.
+    - Possibly one running task of an older spec, if no task of the current spec is running yet.
+    - The oldest running task during an update's canary phase, in which the old and new versions run side by side.
+    """
     tasks = slot.live
     if len(tasks) < 2:
         return
@@ -261,8 +265,8 @@ def completed(slot: Slot) -> bool:
 
 
 def create_successor(context: ServiceContext, slot: Slot) -> Task:
-    """Create a replacement for the newest task of the slot (replica), with the right restart delay and restart
-    counters."""
+    """Create a replacement for the newest task of a slot (replica). The new task's restart delay and restart counters
+    depend on the restart policy and on why the old task ended."""
     old = slot.newest
     assert old is not None
     service = context.service
@@ -304,7 +308,8 @@ def create(
 
 
 def fill(context: ServiceContext, slot: Slot) -> None:
-    """Create the first task of an empty slot (replica). It starts as soon as nothing holds it back."""
+    """Create the first task of an empty slot (replica), and let it start unless it has to wait, for example for a
+    service that it depends on."""
     create(context, slot)
     release(context, slot)
 
@@ -353,8 +358,10 @@ def blocked_by(context: ServiceContext, slot: Slot, task: Task) -> list[Task]:
 
 
 def _may_have_to_wait(slot: Slot, task: Task) -> bool:
-    """Return whether this new task may have to wait for the slot's running task to stop, because the scheduler has not
-    yet found a node with room for both."""
+    """Return whether the new `task` has no node yet while the slot (replica) still has a running task.
+
+    If the scheduler finds no room for the new task, the running task has to stop first.
+    """
     return task.status.state < TaskState.ASSIGNED and slot.runs
 
 
@@ -393,9 +400,10 @@ def rollout_config(service: Service) -> UpdateConfig:
 def failed_rollout(context: ServiceContext, task: Task) -> bool:
     """Return whether the task counts as a failure of a rolling update.
 
-    It does if the update created it and it exited before the end of the update's `monitor` period. A successful exit
-    counts only if the restart policy restarts completed tasks too (condition `any`). A task that is marked with
-    `rollout="failed"` always counts; the tasks that retry a failed one have this mark."""
+    A task counts if the update created it and the task exited within the update's `monitor` period. Exit code 0 counts
+    only with the restart condition `any`. The replacements of such a task are marked with `rollout="failed"`, and
+    always count.
+    """
     if task.rollout == "failed":
         return True
     if task.rollout not in ROLLED_OUT or task.status.state not in SELF_ENDED:

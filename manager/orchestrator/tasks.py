@@ -41,7 +41,7 @@ def new_task(
 
 
 def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task:
-    """Return a template of a task of the service's current spec, without an id or timestamps."""
+    """Build a task from the service's current spec, leaving its id and timestamps unset."""
     ports = service.endpoint.ports if service.endpoint is not None else service.spec.endpoint.ports
     return Task(
         id="",

@@ -41,9 +41,11 @@ def etcd_config(config: NodeConfig) -> EtcdConfig:
 
 
 def _etcd_listen_address(config: NodeConfig) -> str:
-    """Return the address that etcd listens on in addition to loopback. A listen address in the node's configuration
-    takes precedence. Otherwise it is the node's advertised address or, if the machine does not have that address itself
-    (NAT), the wildcard address."""
+    """Return the address that etcd listens on in addition to loopback.
+
+    This is the node's configured listen address, or by default its advertised address. Behind NAT, the advertised
+    address cannot be bound, so the wildcard address is used.
+    """
     if config.listen_addr != ANY_ADDRESS:
         return config.listen_addr
     with socket.socket() as probe:
@@ -87,11 +89,12 @@ def manager_caller(config: NodeConfig) -> joining.CallManager:
 
 
 async def joined(config: NodeConfig) -> tuple[EtcdProcess, Sealer] | None:
-    """Join the Raft group, and return the running etcd and the store's encryption key. Returns None if this manager is
-    already a member or starts a new cluster.
+    """Add this manager to the other managers' Raft group. Returns the running etcd process and the store's encryption
+    key. Returns None if this manager is already a member, or is the first manager of a new cluster.
 
-    If the other managers refuse, this retries indefinitely. Should they refuse because this node has been demoted, the
-    node's agent ends the retries by stopping the manager process."""
+    If the other managers refuse the join, it is retried indefinitely. If this node is demoted meanwhile, its agent
+    stops the manager process, which ends the retries.
+    """
     member = etcd_config(config)
     if joining.is_initialized(member) or bootstrap.is_first(config.state):
         return None

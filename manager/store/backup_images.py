@@ -1,13 +1,15 @@
-"""Images and volumes in a backup: chunked archives that follow the cluster's state, encrypted if the state is.
+"""Writes and reads the images and volumes in a backup file. They are stored as archives after the cluster state. If the
+backup has a passphrase, they are encrypted too.
 
 Images are in Docker's archive format, and volumes are tar archives. The file consists of:
 
 - the state, as `manager.store.backup` writes it;
 - a 16-byte salt and an 8-byte nonce;
 - chunks, each with a four-byte length prefix, a type letter (v: start of the named volume; d: data; e: end of the
-  archive; z: end of all archives) and the data. With a passphrase each is encrypted with AES-256-GCM, using the
-  nonce followed by the chunk's number;
-- the length of the state in eight bytes, and "PYSWARM IMAGES 1\\n"."""
+  archive; z: end of all archives) and the data. With a passphrase each is encrypted with AES-256-GCM, using the nonce
+  followed by the chunk's number;
+- the length of the state in eight bytes, and "PYSWARM IMAGES 1\\n".
+"""
 
 from __future__ import annotations
 
@@ -37,7 +39,8 @@ class Archive:
 
 
 class _Seal:
-    """Encrypts chunks with sequence numbers, so that none can be dropped or reordered."""
+    """Encrypts and decrypts the chunks of a backup, if it has a passphrase. Each chunk's nonce includes its sequence
+    number, so decryption fails if chunks were dropped or reordered."""
 
     def __init__(self, passphrase: str, salt: bytes, nonce: bytes) -> None:
         self._cipher = AESGCM(passphrase_key(passphrase, salt)) if passphrase else None

@@ -141,14 +141,17 @@ async def _await_response(answer: Awaitable[T]) -> T:
 
 
 class _Response(Protocol):
-    """Every etcd response has a header."""
+    """The type of any etcd response message. All of them have a `header` field."""
 
     header: pb.ResponseHeader
 
 
 def _options(address: str) -> Sequence[tuple[str, Any]]:
-    """Return a channel's options. Keepalive pings are rarer on loopback, where a process exit closes the connection
-    anyway and each ping wakes two idle processes."""
+    """Return the gRPC channel options for an etcd member's address.
+
+    Keepalive pings are sent less often on loopback. There, the connection closes anyway when etcd exits, and each ping
+    needlessly wakes both etcd and the manager.
+    """
     keepalive_ms = 12_000 if address.startswith("127.") else 5_000
     return (*_OPTIONS, ("grpc.keepalive_time_ms", keepalive_ms))
 
@@ -380,7 +383,8 @@ class EtcdClient:
     async def call_member(
         self, address: str, call: Call[RequestT, ResponseT], request: RequestT, timeout: float = 2.0
     ) -> ResponseT:
-        """Call one specific member, which need not be an endpoint (for status or defragmentation)."""
+        """Send a request to the etcd member at `address`, for example to get its status or defragment it. The member
+        does not have to be among this client's configured endpoints."""
         known = next((e for e in self._all() if e.address == address), None)
         endpoint = known or _Endpoint(address, self._tls)
         try:
@@ -403,13 +407,17 @@ class EtcdClient:
         return status is not None and bool(status.leader)
 
     def keep_alive(self, lease: int, ttl: float, requested_at: float, lost: Callable[[], None]) -> Renewals:
-        """Renew a lease of `ttl` seconds from a separate thread, and return the renewer, which the caller must close.
-        `requested_at` is the monotonic time at which the lease was requested. `lost` is called if the lease is gone or
-        could not be renewed in time."""
+        """Start a thread that keeps renewing an etcd lease of `ttl` seconds. The caller must close the returned object
+        to stop the thread.
+
+        `requested_at` is the monotonic time at which the lease was requested. `lost` is called if the lease no longer
+        exists or could not be renewed in time.
+        """
         return Renewals(lease, ttl, requested_at, self._connected, LEASE_KEEP_ALIVE.path, lost)
 
     def _connected(self, attempt: int) -> grpc.Channel:
-        """Return a synchronous channel with the current endpoints and certificate."""
+        """Open a synchronous gRPC channel to one etcd endpoint. Successive values of `attempt` cycle through the
+        currently configured endpoints."""
         address = self._addresses[attempt % len(self._addresses)]
         if self._tls is None:
             return grpc.insecure_channel(address, options=_options(address))

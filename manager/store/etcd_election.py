@@ -40,7 +40,8 @@ class Election:
     """The leader election part of `manager.store.Store`."""
 
     def __init__(self, client: EtcdClient, keys: Keys, ended: Callable[[str], None]) -> None:
-        """`ended` is called with this process's election key whenever one of its candidacies ends."""
+        """Set up the election. `ended` is called whenever this process stops being a candidate or the leader. Its
+        argument is the etcd key that represented this process in the election."""
         self._client = client
         self._keys = keys
         self._ended = ended
@@ -81,9 +82,11 @@ class Election:
         return min(_MAX_SIZE_LEASE, 1.0 + found.count / _OBJECTS_PER_LEASE_SECOND)
 
     async def _keep_lease_sized(self, fence: Fence, lease: _Lease, min_ttl: float) -> None:
-        """Keep the leadership lease at the right duration, until cancelled. Whenever a caller requests another duration
-        or the number of stored objects calls for one, the election key is moved to a new lease of that duration.
-        `min_ttl` is the initially requested duration."""
+        """Keep adjusting the TTL of the leader's etcd lease, until cancelled.
+
+        The TTL is at least `min_ttl`, which `request_ttl` can change later, and grows with the number of stored
+        objects. To change the TTL, the leader's election key is moved to a new lease.
+        """
         while True:
             min_ttl = await lease.next_request(min_ttl, _SIZE_CHECK)
             try:
@@ -121,8 +124,8 @@ class Election:
         return _Lease(self._client, answer.ID, float(answer.TTL or seconds), requested_at)
 
     async def _supersede(self, candidate: str) -> None:
-        """Revoke the lease that a killed earlier process of this candidate left, instead of waiting for it to
-        expire."""
+        """Revoke any lease that etcd still holds for this candidate. A manager process that was killed leaves its lease
+        behind, and the new process would otherwise have to wait for it to expire."""
         for kv in await self._candidates():
             if kv.value == candidate.encode():
                 await self._revoke_one(kv.lease, None)
@@ -148,9 +151,11 @@ class Election:
             return queued.result() if queued.done() and not lost.done() else None
 
     async def _queue(self, candidate: str, lease: int, until_gone: UntilGone | None) -> Fence | None:
-        """Enter the leader election behind the existing candidates, wait until all of them are gone, and return the
-        fencing token. Returns None if etcd no longer has this candidate's lease; that can show here before the thread
-        that renews the lease notices it."""
+        """Enter the leader election, wait until all earlier candidates are gone, and return the fencing token.
+
+        Returns None if etcd reports that this candidate's lease no longer exists. The thread that renews the lease may
+        not have noticed that yet.
+        """
         key = self._keys.candidate(lease)
         while True:
             try:
@@ -239,7 +244,8 @@ class Election:
             raise Deposed(NOT_LEADING)
 
     async def _revoke(self, lease: int) -> None:
-        """Revoke the lease now, or remember it for the next campaign if that fails."""
+        """Revoke an etcd lease. If etcd is unavailable, this is retried when the manager next enters the leader
+        election."""
         self._abandoned.add(lease)
         with contextlib.suppress(Unavailable):
             await unbroken(self._revoke_abandoned(timeout=1.0))
@@ -294,7 +300,8 @@ class Election:
 
 
 def _created(key: bytes, revision: int) -> pb.Compare:
-    """Return a comparison that the key was created at this revision (0: that it does not exist)."""
+    """Return an etcd transaction condition that holds if `key` was created at `revision`. With revision 0, it holds if
+    the key does not exist."""
     return pb.Compare(key=key, target=pb.Compare.CREATE, result=pb.Compare.EQUAL, create_revision=revision)
 
 
@@ -302,7 +309,8 @@ class _Lease:
     """A lease that is renewed until it is dropped. `lost` is set if a renewal fails to arrive in time."""
 
     def __init__(self, client: EtcdClient, id: int, ttl: float, requested_at: float) -> None:
-        """`requested_at` is the event loop time at which the lease was requested."""
+        """Start renewing the etcd lease `id`. `requested_at` is the event loop time at which the lease was
+        requested."""
         self.id = id
         self.lost = asyncio.Event()
         self.ttl = ttl
@@ -325,8 +333,8 @@ class _Lease:
         self._background.start(work, f"tend lease {self.id:x}")
 
     async def request_ttl(self, min_ttl: float) -> None:
-        """Ask for the leadership lease to last `min_ttl` seconds without renewal, and wait until that is in effect.
-        Raises Deposed if leadership is lost. Only one caller at a time."""
+        """Set the minimum TTL of the leader's etcd lease to `min_ttl` seconds, and wait until the change is in effect.
+        Raises Deposed if leadership is lost. Must not be called concurrently."""
         done = asyncio.get_running_loop().create_future()
         self._request = min_ttl, done
         self._ttl_requested.set()
@@ -349,7 +357,8 @@ class _Lease:
             self._ttl_requested.clear()
 
     async def replaced_by(self, other: _Lease) -> None:
-        """Switch to the lease `other`, and stop renewing the previous one."""
+        """Make this object track the etcd lease `other`, including its TTL and its loss. The lease that it tracked
+        before is no longer renewed."""
         previous, self._counts, self.ttl = self._counts, other, other.ttl
         self.lose_when(other.lost.wait())
         await previous.stop_renewing()
@@ -373,8 +382,11 @@ class _Lease:
 
 
 class _EtcdLeadership:
-    """Implements `Leadership`. Concurrent `confirm` calls share one etcd request. A call never shares a request that
-    was sent before the call started."""
+    """The etcd implementation of `Leadership`.
+
+    Its `confirm` method asks etcd whether this manager is still the leader. Concurrent calls are batched into one
+    request, but a call never relies on a request that was sent before the call began.
+    """
 
     def __init__(
         self,

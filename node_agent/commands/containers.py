@@ -26,10 +26,11 @@ class ContainerCommands:
         restart: Callable[[str, StopOverrides], Awaitable[None]],
         stopping: Callable[[str, StopOverrides], None],
     ) -> None:
-        """Create the handlers. `kill` sends a signal, by name, to a task's main process.
+        """Create the handlers of the node's container commands. The callbacks act on one task:
 
-        `restart` restarts that process in its container. `stopping` sets the signal and grace period for the
-        task's next stop.
+        - `kill` sends a signal, given by name, to the task's main process.
+        - `restart` restarts that process in its container.
+        - `stopping` sets the signal and grace period for the task's next stop.
         """
         self._storage = storage
         self._files = files

@@ -43,9 +43,9 @@ class ImageCommands:
         netns: Callable[[str], Path],
         direct: DirectImages | None = None,
     ) -> None:
-        """Create the handlers. `scratch` is the directory for archives in transit.
+        """Create the handlers of the node's image commands. `scratch` is a directory for temporary archives.
 
-        `in_use` returns the images that assigned tasks need. `release` unmounts the images that no task uses.
+        `in_use` returns the images that this node's tasks need. `release` unmounts the images that no task uses.
         `netns` returns the path of a task's network namespace.
         """
         self._images = images

@@ -22,7 +22,7 @@ def examine(config: NodeConfig | None, now: float, request: Examine) -> Sequence
 
 
 def connection_tests(managers: Sequence[str]) -> tuple[Way, ...]:
-    """Return the connections to test for these managers, each given as `HOST:PORT`."""
+    """Return one connectivity check for each manager's API address. `managers` holds the addresses as `HOST:PORT`."""
     addresses = (each.rpartition(":") for each in managers)
     return tuple(
         Way(name=host, address=host, port=int(port), what="the managers' API") for host, _, port in addresses

@@ -15,7 +15,8 @@ class ContextFiles:
     """A directory that holds a build's context and its additional contexts."""
 
     def __init__(self, root: Path, listing: Listing | None = None) -> None:
-        """`listing` describes the files in `root`. Without it, the directory is read when a digest is first needed."""
+        """Wrap the directory `root`. `listing` gives the metadata and content digests of its files, if they are already
+        known. Otherwise the directory is scanned on first use."""
         self.root = root
         self._listing = listing
 
@@ -25,8 +26,10 @@ class ContextFiles:
         return "/".join(path.relative_to(self.root).parts) if path.is_relative_to(self.root) else None
 
     async def digest(self, location: str, sources: Sequence[str]) -> str:
-        """Return a digest of the files that match the paths or patterns `sources` in the build context whose directory
-        is `location`. Returns "" if that directory is not inside `root`.
+        """Return a digest of some files in a build context, for use as a cache key.
+
+        `location` is the context's directory, and `sources` selects the files by path or pattern. Returns "" if
+        `location` is not a directory inside `root`.
         """
         folder = self.folder_of(location)
         if folder is None:

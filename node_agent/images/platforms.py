@@ -1,5 +1,5 @@
-"""Platforms as images name them (`linux/amd64`, `linux/arm/v7`), and the node platforms that can run a single-platform
-or multi-arch image."""
+"""Normalizes image platforms such as `linux/amd64` or `linux/arm/v7`, and determines which node platforms can run a
+single-platform or multi-arch image."""
 
 from __future__ import annotations
 
@@ -29,7 +29,8 @@ def normal_platform(text: str) -> str:
 
 
 def known_platforms(described: Iterable[Mapping[str, Any]]) -> Sequence[Mapping[str, str]]:
-    """Return `os`, `architecture` and `variant` of image configurations or index entries, leaving out attestations."""
+    """Extract the platform (`os`, `architecture` and `variant`) from each image configuration or image index entry.
+    Entries whose OS is unknown, such as build attestations, are skipped."""
     names = ("architecture", "os", "variant")
     found = [{name: str(each[name]) for name in names if each.get(name)} for each in described]
     return [each for each in found if each.get("os", "unknown") != "unknown"]

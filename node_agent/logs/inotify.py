@@ -32,8 +32,11 @@ class Subscription:
 
 
 class Inotify:
-    """Calls a subscription's `changed(name)` in the event loop for each event in its directory. `name` is "" if events
-    were lost or the directory was removed; the subscriber must then recheck everything. Close it in the same loop."""
+    """Watches directories with inotify, and runs the subscribers' callbacks in the asyncio event loop.
+
+    A callback gets the name of the file that changed. It gets "" if events were lost or the directory was removed, and
+    must then recheck everything. This object must be closed in the event loop in which it was created.
+    """
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()

@@ -1,5 +1,5 @@
-"""Computes the netlink messages and nftables changes that turn one state of the fabric (the namespace that holds the
-overlay networks) into another."""
+"""Computes the netlink messages and nftables commands that take a node's overlay networks from one planned state to
+another. The *fabric* is the network namespace that holds these networks."""
 
 from __future__ import annotations
 
@@ -109,7 +109,8 @@ def network_changes(old: NetworkPlan, new: NetworkPlan) -> list[netlink.Message]
 
 
 def _by_prefix(cidrs: frozenset[str]) -> list[str]:
-    """Sort gateways before VIPs, because the bridge uses its first address as its source address."""
+    """Sort a bridge's addresses by prefix length, which puts gateway addresses before virtual IPs. A gateway must come
+    first, because a bridge uses its first address as the source of its packets."""
     return sorted(cidrs, key=lambda cidr: (int(cidr.partition("/")[2]), cidr))
 
 

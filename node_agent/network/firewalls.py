@@ -30,7 +30,8 @@ _ZONE = "trusted"
 
 
 def allow_link(rules: nft.Nft, link: str) -> None:
-    """Make other firewalls accept all traffic from and to the link. Idempotent."""
+    """Make the host's own firewalls (iptables, firewalld) accept all traffic from and to the network interface `link`.
+    Idempotent."""
     for table, chain, sign in _CHAINS:
         listing = rules.listing_of_chain(table, chain)
         if sign not in listing or f'"{link}"' in listing:
@@ -50,7 +51,8 @@ def allow_link(rules: nft.Nft, link: str) -> None:
 
 
 def leave(rules: nft.Nft, link: str) -> None:
-    """Remove the rules that `allow_link` added to other firewalls for the link."""
+    """Remove the accept rules for the network interface `link` from the host's own firewalls (iptables, firewalld).
+    This undoes `allow_link`."""
     for table, chain, _ in _CHAINS:
         for handle in rules.handles(table, chain, f'"{link}" accept'):
             rules.run(f"delete rule {table} {chain} handle {handle}")

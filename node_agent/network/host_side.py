@@ -1,5 +1,8 @@
-"""Connects the host to the fabric (the namespace that holds the overlay networks): the veth pair between them, called
-the transit, and the nftables rules and forwarding for published ports and outbound connections."""
+"""Connects the host to the network namespace that holds the overlay networks (the *fabric*).
+
+A veth pair (the *transit*) links the two. This module also sets up the nftables rules and IP forwarding that published
+ports and outbound connections need.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +37,8 @@ class HostSide:
     """
 
     def __init__(self, directory: Path, prefix: str) -> None:
-        """Create the host's side. `directory` stores the host's previous forwarding settings."""
+        """Open the netlink and nftables connections in the host's network namespace. The host's original IP forwarding
+        settings are saved in `directory`, so that they can be restored."""
         self._prefix = prefix
         self._link = f"{prefix}-{TRANSIT}"
         self._table = f"pyswarm_{prefix}"
@@ -51,9 +55,9 @@ class HostSide:
         self.tracked.close()
 
     def remove(self) -> None:
-        """Remove the host's link to the overlay namespace and its nftables rules.
+        """Remove pyswarm's nftables rules from the host, and the veth pair that leads to the overlay namespace.
 
-        The forwarding setting is restored, unless other programs now rely on it.
+        The host's original IP forwarding settings are restored, unless other programs now rely on forwarding.
         """
         self.route.run([link_messages.link_delete(name=self._link)])
         self._nft.delete([f"ip {self._table}", f"ip6 {self._table}"])
@@ -65,11 +69,13 @@ class HostSide:
     # ------------------------------------------------------------------------------------ the machine
 
     def complete_node(self, node: Node) -> Node:
-        """Return `node` with its MTU and the addresses of the veth pair between the host and the overlay
-        namespace filled in.
+        """Fill in the node's MTU and veth addresses, and return the updated `node`.
 
-        The MTU is that of the interface with the node's VXLAN address (1500 if there is none, or it is the
-        loopback). An existing veth pair keeps its addresses; otherwise free ones are chosen.
+        The MTU is taken from the interface that has the node's VXLAN address. It is 1500 if no interface, or only the
+        loopback, has that address.
+
+        The veth pair links the host to the overlay namespace. If it already exists, it keeps its addresses. Otherwise
+        free ones are chosen.
         """
         links = {link.index: link for link in self.route.links()}
         own, taken = "", list[str]()
@@ -165,8 +171,11 @@ class HostSide:
     # ------------------------------------------------------------------------------------ the machine's networks
 
     def join_lans(self, interfaces: Iterable[Interface], netns: int) -> None:
-        """Create a task's macvlan and ipvlan links. The calling thread is in the task's namespace, and `netns` is a
-        descriptor of it. The kernel chooses their indexes. Raises Unavailable if the parent link is missing."""
+        """Create a task's macvlan and ipvlan interfaces. The kernel chooses the interface indexes.
+
+        The calling thread must be in the task's network namespace, and `netns` is a file descriptor for that namespace.
+        Raises Unavailable if a network's parent interface does not exist on the host.
+        """
         wanted = [(interface, interface.lan) for interface in interfaces if interface.lan is not None]
         links = {link.name: link.index for link in self.route.links()} if wanted else {}
         for interface, lan in wanted:
@@ -191,11 +200,13 @@ class HostSide:
 
     @property
     def forwards6(self) -> bool:
-        """Whether the host forwards IPv6 for tasks. That is enabled only when a network needs it."""
+        """Whether the host forwards IPv6 packets for tasks. IPv6 forwarding is turned on only when a network needs
+        it."""
         return self._forwarding6.on
 
     def forward(self, *, v6: bool = False) -> None:
-        """Enable forwarding on the host. For IPv6, call `join` and `write6` afterwards."""
+        """Enable IPv4 forwarding on the host, or IPv6 forwarding with `v6`. After enabling IPv6, the caller must call
+        `join` and `write6` to add the IPv6 addresses, routes and nftables rules."""
         links = [link for link in self.route.links() if link.name != self._link]
         (self._forwarding6 if v6 else self._forwarding).turn_on(links)
 

@@ -1,14 +1,14 @@
-"""Carries encrypted overlay networks between nodes through a WireGuard device in a separate network namespace, the
-*tunnel*.
+"""Carries encrypted overlay networks between nodes over WireGuard.
 
-The device is created in the host's namespace and then moved into the tunnel; its encrypted outer packets keep using
-the host's namespace. The tunnel has only this node's address and one route, both on that device. The VXLAN devices
-of encrypted networks are created from inside the tunnel, so that device is the only path for their packets. Even if
-something fails, the packets reach other nodes either encrypted or not at all, and incoming packets are
-authenticated as coming from their source address.
+The WireGuard device has its own network namespace, the *tunnel namespace*. It is created in the host's namespace and
+then moved, so it still sends its encrypted packets through the host's interfaces.
 
-The kernel's WireGuard is used if available. Otherwise `wireguard-go` provides the same device over TUN; that
-process outlives the agent and exits when its device is removed. All calls block.
+The tunnel namespace has only this node's address and one route, both on the WireGuard device. The VXLAN devices of
+encrypted networks are created from inside that namespace, so their packets can leave only through WireGuard. Even if
+something fails, they are never sent unencrypted. WireGuard also authenticates the source address of incoming packets.
+
+The kernel's WireGuard is used if available. Otherwise `wireguard-go` provides the same device over TUN. That process
+outlives the agent, and exits when its device is removed. All calls block.
 """
 
 from __future__ import annotations
@@ -58,21 +58,20 @@ class Keys:
         self._path = path
 
     def offered(self) -> str:
-        """Return the public key to report to the managers."""
+        """Return this node's newest WireGuard public key, which the agent reports to the managers."""
         return _public(self._private()[0])
 
     def in_force(self, announced: str) -> str:
-        """Return the private key for `announced`, the public key that the managers gave the other nodes for this
-        node.
+        """Return the WireGuard private key that this node should use now.
 
-        If `announced` is not one of this node's keys, return the newest private key, whose public key will be
-        reported to the managers.
+        `announced` is the public key that the other nodes have for this node, and the matching private key is returned.
+        If no key matches, the newest one is returned. Its public key will be reported to the managers.
         """
         keys = self._private()
         return next((key for key in keys if _public(key) == announced), keys[0])
 
     def renew(self, before: float) -> None:
-        """Generate a new key if the current one was created `before` this Unix time."""
+        """Generate a new key if the current one was created earlier than the Unix time `before`."""
         keys = self._private()
         if self._path.stat().st_mtime < before:
             self._write([_new_key(), keys[0]])
@@ -104,9 +103,9 @@ def _public(key: str) -> str:
 
 
 def missing_program() -> MissingProgram | None:
-    """Return an error for the program that this machine lacks for WireGuard, or None.
+    """Check that the programs needed for WireGuard are installed. Returns an error that names the missing one, or None.
 
-    No module is loaded and nothing is started.
+    The check loads no kernel module and starts no process.
     """
     if shutil.which("wg") is None:
         return MissingProgram("wg", "wireguard-tools", "it sets up encrypted networks")
@@ -147,7 +146,8 @@ def _run(*command: str, given: str = "") -> subprocess.CompletedProcess[str]:
 class Tunnel:
     """One agent's WireGuard tunnel for encrypted networks.
 
-    Its namespace is created on first use, and its device with the first peer.
+    The tunnel's network namespace is created on first use. The WireGuard device is created when the first peer is
+    added.
     """
 
     def __init__(self, directory: Path, *, addr: str, port: int) -> None:
@@ -166,7 +166,7 @@ class Tunnel:
         """The settings last applied to the device."""
 
     def use_port(self, port: int) -> None:
-        """Use another UDP port from the next `connect` on."""
+        """Change WireGuard's UDP port. The change takes effect at the next call of `connect`."""
         self._port = port
 
     def offered_key(self, renew_before: float = 0.0) -> str:
@@ -191,7 +191,8 @@ class Tunnel:
 
     @property
     def control(self) -> Path | None:
-        """The control socket of the device's wireguard-go. A connection to it closes when that process exits."""
+        """The path of wireguard-go's control socket, or None if this tunnel does not use wireguard-go. A connection to
+        the socket closes when wireguard-go exits."""
         path = _CONTROL / f"{self._device}.sock"
         return path if self._settings and path.exists() else None
 
@@ -276,8 +277,8 @@ class Tunnel:
             raise Unavailable(f"wireguard-go failed to start: {_last_line(done)}")
 
     def _apply_settings(self, settings: str) -> None:
-        """Apply the settings. A new private key restarts all sessions; otherwise the sessions of remaining peers
-        continue."""
+        """Load a configuration in wg(8) format into the WireGuard device. Sessions with peers that are still listed
+        continue, unless the private key has changed."""
         same_key = settings.splitlines()[1:2] == self._settings.splitlines()[1:2] or not self._settings
         verb = "syncconf" if same_key else "setconf"
         done = namespaces.run_in(
@@ -307,7 +308,8 @@ class Tunnel:
         self._inner, self._settings = None, ""
 
     def remove(self) -> None:
-        """Remove the tunnel; wireguard-go exits with its device. Idempotent."""
+        """Delete the WireGuard device and its network namespace. If wireguard-go provides the device, that process
+        exits. Idempotent."""
         if namespaces.is_mounted(self._path):
             self.route.run([link_messages.link_delete(name=self._device)])
             # A killed wireguard-go leaves its control socket behind.
@@ -317,8 +319,8 @@ class Tunnel:
 
 
 def _enlarge_buffers(device: str) -> None:
-    """Enlarge the UDP socket buffers of the device's wireguard-go. With the default of about 200 kB, it drops thousands
-    of packets while it waits for the CPU."""
+    """Enlarge the UDP socket buffers of the wireguard-go process that serves `device`. With the default size of about
+    200 kB, thousands of packets are dropped while that process waits for the CPU."""
     for command in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):
             if command.read_bytes().split(b"\0")[:2] == [b"wireguard-go", device.encode()]:

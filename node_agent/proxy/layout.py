@@ -109,7 +109,8 @@ def _cookies(backend: Backend) -> Iterator[tuple[str, str]]:
 
 
 def _endpoint(service: ProxyService, position: int, target: ProxyTarget) -> Endpoint:
-    """Return where the target listens for the service's route at `position`."""
+    """Return the address and port to which the proxy sends a route's requests for one task (`target`). `position` is
+    the route's index in `service.routes`."""
     port = target.route_ports[position] if target.route_ports else service.routes[position].port
     return target.address, port or target.port
 
@@ -127,11 +128,11 @@ def task_endpoints(services: Iterable[ProxyService]) -> set[Endpoint]:
 def sites_of(
     service: ProxyService, reachable: Mapping[Endpoint, Endpoint]
 ) -> tuple[list[Site], list[Reason]]:
-    """Return one `Site` for each of a service's routes, and the problems with the service's basic authentication
-    password files.
+    """Build one `Site` (a proxy route with its tasks) for each of a service's routes. Returns the sites and a list of
+    problems.
 
-    A route whose password file is invalid refuses all requests. `reachable` maps each endpoint from
-    `task_endpoints` to the address and port that the proxy connects to.
+    A problem is reported for each invalid password file for basic authentication. A route that uses such a file refuses
+    all requests. `reachable` maps each task's address and port to the address and port that the proxy connects to.
     """
     users: dict[str, Mapping[str, str]] = {}
     problems: list[Reason] = []
@@ -156,7 +157,8 @@ def sites_of(
 
 
 def certificate_file(certificate: ProxyCertificate) -> tuple[str, Certificate]:
-    """Return a certificate's file name and content, without empty lines, which would end a runtime API payload."""
+    """Return the file name and content of a certificate for HAProxy. Empty lines are removed from the PEM text, because
+    HAProxy's runtime API treats an empty line as the end of the data."""
     text = f"{certificate.chain}\n{certificate.key.decode(errors='replace')}"
     pem = "".join(f"{line.strip()}\n" for line in text.splitlines() if line.strip())
     name = rules.digest(" ".join((certificate.id, *certificate.names)))
@@ -174,9 +176,8 @@ def challenge_answers(challenges: Iterable[ProxyChallenge]) -> dict[str, str]:
 
 
 def _by_key(sites: Iterable[Site]) -> dict[str, Site]:
-    """Index the sites by their host name and path (`Site.key`). If a rollback has given two services the same key,
-    the first site is kept.
-    """
+    """Index the sites (proxy routes) by host name and path. Two services can claim the same host name and path after
+    one of them was rolled back. The first site then wins."""
     found: dict[str, Site] = {}
     for site in sites:
         found.setdefault(site.key, site)
@@ -230,7 +231,8 @@ def _identity(server: Server) -> tuple[str, Endpoint]:
 
 
 def _assign_site(backend: Backend, site: Site | None) -> Backend:
-    """Return the backend changed to serve `site`, or emptied for None. Servers that it already has keep their slots."""
+    """Return the HAProxy backend with the route and tasks of `site` assigned to it. If `site` is None, the backend is
+    cleared. A task that is already in the backend stays in the same server slot."""
     if backend.site == site:
         return backend
     new = {_identity(server): server for server in (site.servers if site is not None else ())}

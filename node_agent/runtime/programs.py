@@ -18,12 +18,11 @@ _WELL_KNOWN = ("crun", "kata-runtime", "runc", "runsc", "youki")
 
 
 class OciRuntimes:
-    """runc and compatible runtimes, sharing one state directory."""
+    """Locates and runs this node's OCI runtimes, such as runc or crun. All of them use the same state directory."""
 
     def __init__(self, root: Path, default: str, named: Mapping[str, str], *, systemd: bool) -> None:
-        """Find the runtimes. `named` maps the names of extra OCI runtimes to their programs; the known runtimes in PATH
-        are available anyway. Raises MissingProgram if the default runtime is not installed.
-        """
+        """Set up the OCI runtimes. Common ones such as runc, crun and runsc are found in PATH. `named` adds others, as
+        a mapping from name to program. Raises MissingProgram if the `default` runtime is not installed."""
         self.root = root
         self.environment = {
             "PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),

@@ -91,7 +91,8 @@ class Layers:
             (base / _IMAGE).write_text(image_id)
 
     def _make(self, base: str, root: os.stat_result) -> None:
-        """Create a layer's directories. An existing upper directory is kept, but gets a new work directory."""
+        """Create the overlayfs directories of a writable layer: `upper`, `work` and `merged`. If the layer already
+        exists, the content of `upper` is kept and `work` is emptied."""
         if not make_directory(base):
             shutil.rmtree(f"{base}/work", ignore_errors=True)
         for name in ("upper", "work", "merged"):
@@ -104,7 +105,8 @@ class Layers:
         upper.chmod(stat.S_IMODE(root.st_mode))
 
     def release(self, task_id: str) -> bool:
-        """Unmount the task's root unless other tasks still use it. Returns whether this was the last user."""
+        """Release a task's root file system, and unmount it if no other task shares it. Returns False if another task
+        still uses it."""
         owner = self.owner(task_id)
         users = self._users.get(owner, set())
         users.discard(task_id)
@@ -121,15 +123,14 @@ class Layers:
             shutil.rmtree(self._paths.task_state(owner) / name, ignore_errors=True)
 
     def unused(self) -> Mapping[str, float]:
-        """Return the containers that were never started but had files copied in or out, with the time of the first
-        copy."""
+        """Return the containers that have a writable layer but were never started, as happens with `docker cp` on a
+        newly created container. Each container's id maps to the time at which its layer was created."""
         markers = (self._paths.state / "tasks").glob(f"*/{_UNUSED}")
         return {marker.parent.name: marker.stat().st_mtime for marker in markers}
 
     def strays(self, keep: Collection[str], before: float) -> list[str]:
-        """Return the never-started containers that are not in `keep` and whose writable layer was created
-        earlier than `before`.
-        """
+        """Return the ids of containers that have a writable layer but were never started. Ids in `keep` are omitted,
+        and so are layers created at or after the Unix time `before`."""
         return [
             owner for owner, created_at in self.unused().items() if owner not in keep and created_at < before
         ]

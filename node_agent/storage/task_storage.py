@@ -122,8 +122,9 @@ class Storage:
         return self._layers.sizes()
 
     async def forget_unused(self, containers: Collection[str]) -> None:
-        """Delete the files of each standalone container (as from `docker create`) in `containers` that was never
-        started. Starting a container creates a task, and its files are then cleaned up with its tasks instead.
+        """Delete the files of those `containers` that were created (as by `docker create`) but never started.
+
+        A container that was started has a task, and its files are deleted when its tasks are cleaned up.
         """
         for owner in set(self._layers.unused()) & set(containers):
             await self.forget(owner)
@@ -160,7 +161,8 @@ class Storage:
         self._release_volumes(task_id, used, False)
 
     def _release_volumes(self, task_id: str, used: Sequence[str], keep_layer: bool) -> None:
-        """Remove the task's anonymous volumes, and unmount external volumes that no other task uses."""
+        """Release the volumes that a task has `used`. Its anonymous volumes are removed, unless `keep_layer` is set. A
+        volume with an external source, such as NFS, is unmounted if no other task uses it."""
         if not used:
             return
         self.copies.record_released(used, task_id)

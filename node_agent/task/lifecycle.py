@@ -30,7 +30,7 @@ container uses a few MiB.
 
 
 class Step(Enum):
-    """The next action of a supervisor."""
+    """The next action that the agent takes to move a task through its lifecycle."""
 
     ACCEPT = "accept"
     PREPARE = "prepare"
@@ -91,18 +91,20 @@ def next_step(desired: TaskState, observed: TaskState, container: Container, pre
 
 
 def starts_soon(task: Task, now: float) -> bool:
-    """Return whether to create the container of a waiting task now, ahead of the task's start.
+    """Return whether a waiting task will start soon enough that its container should be created in advance.
 
-    This is true if the task waits only for the old task that it replaces to stop, or for a restart delay that ends
-    within CREATE_AHEAD seconds. It is false if the task waits for other services, which may take indefinitely. It is
-    also false if the service has a separate volume for each replica, because the old task is still using this replica's
-    volume.
+    That is the case if it waits only for its predecessor to stop, or for a restart delay that ends within CREATE_AHEAD
+    seconds.
+
+    Returns False if the task waits for other services, which may take indefinitely. Also returns False if each replica
+    has its own volume, because the predecessor is still using that volume.
     """
     return not task.waiting_for and not task.slot_volumes and task.not_before - now < CREATE_AHEAD
 
 
 def advance(status: TaskStatus, change: TaskStatus) -> TaskStatus:
-    """Return the status after a change. All fields are taken from the change, but the state never goes backwards."""
+    """Return a task's new status: `change`, but with the state of the current `status` if that state is later. A task's
+    state never goes backwards."""
     return change if change.state >= status.state else replace(change, state=status.state)
 
 
@@ -124,7 +126,8 @@ def exit_state(exit_: Exit) -> TaskState:
 
 
 def started_before(manager: TaskStatus, local: TaskStatus | None) -> TaskStatus:
-    """Return the status to resume from: the managers' or the locally saved one, whichever is further along."""
+    """Return a task's status after an agent restart or a reboot. Of the status that the managers know and the one saved
+    on this node, the one with the later state wins."""
     if local is None or local.state < manager.state:
         return manager
     return local

@@ -160,7 +160,8 @@ class Records:
         return _read(Path(self._on_disk(task_id)), TaskStatus)
 
     def save_assignment(self, assignment: Assignments) -> None:
-        """Save the secrets, configs, volumes, network tables and ports (but no tasks) on the tmpfs."""
+        """Save the secrets, configs, volumes, network tables and ports that the managers have assigned to this node.
+        They are written to a tmpfs. Tasks are saved separately."""
         self._write_best_effort(f"{self._directory}/assignment", wire.to_bytes(assignment))
 
     def load_assignment(self) -> Assignments | None:

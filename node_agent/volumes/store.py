@@ -51,7 +51,8 @@ class LocalVolume:
 
 
 def check_name(name: str) -> str:
-    """Return the name if it is a valid volume name, else raise Invalid. It becomes a directory, so no slashes."""
+    """Return `name` if it is a valid volume name, and raise Invalid otherwise. The name is used as a directory name, so
+    it must not contain slashes."""
     if not _NAME.match(name):
         raise Invalid(
             f"volume name {name!r} is invalid: only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed; "
@@ -98,8 +99,8 @@ class VolumeStore:
         With `change`, an existing volume's driver options are replaced with those of `volume`. Containers that are
         already running keep the mount that was made with the old options.
 
-        A new volume's metadata file is written last, so a volume directory without that file is left from an
-        interrupted creation and was never used.
+        The metadata file is written last. If a volume's directory lacks that file, its creation was interrupted and the
+        volume was never used.
         """
         with suppress(NotFound):
             known = self.get(volume.name)
@@ -145,16 +146,19 @@ class VolumeStore:
                 mounts.unmount(data)
 
     def needs_filling(self, name: str) -> bool:
-        """Return whether the volume is empty, or holds only a partial copy of the image's content."""
+        """Return whether the volume still has to be populated with files from the container's image. That is the case
+        if it is empty, or if an earlier copy was interrupted."""
         home = self._root / name
         if (home / _MARKER).exists():
             return True
         return is_empty(home / "_data")
 
     def fill(self, name: str, lower: Path, target: str) -> None:
-        """Copy the image's content at `target` into the volume, with owners, modes, times and extended attributes.
+        """Populate a volume with the files that the image has at the mount path `target`. `lower` is the image's root
+        directory. Owners, modes, times and extended attributes are preserved.
 
-        An interrupted copy starts over next time. If the image has no such directory, the volume stays empty."""
+        An interrupted copy starts over next time. If the image has no such directory, the volume stays empty.
+        """
         home = self._root / name
         data, marker = home / "_data", home / _MARKER
         if marker.exists():
@@ -170,14 +174,14 @@ class VolumeStore:
             marker.unlink(missing_ok=True)
 
     def note_origin(self, name: str, origin: str) -> None:
-        """Record the task and path at which a new anonymous volume is mounted, so that the trash can show
-        where it came from.
-        """
+        """Record which task mounts a new anonymous volume, and where, for example `web.1:/data`. If the volume is later
+        moved to the node's trash of removed volumes, this text identifies it to the user."""
         with suppress(FileExistsError), (self._root / name / _ORIGIN).open("x") as file:
             file.write(origin)
 
     def origin(self, name: str) -> str:
-        """Return the task and path at which an anonymous volume was mounted, or "" if that was not recorded."""
+        """Return which task mounted an anonymous volume, and where, for example `web.1:/data`. Returns "" if that was
+        not recorded."""
         try:
             return (self._root / name / _ORIGIN).read_text()
         except (OSError, ValueError):
@@ -294,8 +298,8 @@ _SERVER = re.compile(r"//([^/@]*@)?(?P<cifs>[^/]+)/|(?P<nfs>\[[^]]+\]|[^/:]+):/"
 
 
 def _with_address(name: str, device: str, options: str) -> str:
-    """Return the options with `addr` set to the server's IP address, resolving the host in the options or the
-    device."""
+    """Return the mount options of an NFS or CIFS share, with `addr` set to the server's IP address. The server's host
+    name is taken from the `addr` or `ip` option, or else from `device`."""
     words = [word for word in options.split(",") if word]
     given = next((word for word in words if word.startswith(("addr=", "ip="))), "")
     server = _SERVER.match(device.replace("\\", "/"))
@@ -331,7 +335,8 @@ def remove_tree(path: Path) -> None:
 
 
 def _delete(*command: str) -> None:
-    """Run a command that deletes files. Walking millions of files in this process would cost memory and stall it."""
+    """Run an external command that deletes files. Deleting millions of files from Python instead would use a lot of
+    memory and stall the agent."""
     done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
     if done.returncode:
         raise Fatal(done.stderr.decode(errors="replace").strip().rpartition("\n")[2])

@@ -12,7 +12,8 @@ from pyswarm.transport.message import Message, dataclass
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GitInputs(Message):
-    """The variables and registry logins for deploys from git, which are not in the repository. Stored encrypted."""
+    """The values that a deploy from git needs from outside the repository: variables and registry logins. They are
+    stored encrypted."""
 
     variables: StrMap = field(default_factory=dict[str, str])
     """The variables for interpolation. They override the repository's `.env`."""

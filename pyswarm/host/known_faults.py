@@ -1,4 +1,4 @@
-"""Releases of the programs that pyswarm uses which have serious bugs, and must not be used. Does no I/O."""
+"""Lists the versions of external programs that pyswarm must not use because they have serious bugs. Does no I/O."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ KNOWN_FAULTS: Sequence[tuple[str, Numbers, Numbers, str]] = (
 
 
 def faults(program: str, version: Numbers) -> Iterator[tuple[Numbers, str]]:
-    """Yield the first fixed version and the description of each bug that this release has."""
+    """Yield the known serious bugs in this version of `program`, each as (version that fixed it, description)."""
     for name, first, fixed, why in KNOWN_FAULTS:
         if name == program and first <= version < fixed:
             yield fixed, why

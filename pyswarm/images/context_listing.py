@@ -68,7 +68,11 @@ def hash_file(path: str, status: os.stat_result) -> str:
 
 
 def scan(files: Iterable[tuple[str, str]], hasher: Hasher = hash_file) -> dict[str, Entry]:
-    """Return the listing of (name in the listing, path on disk) pairs, without sockets. Blocking. Raises OSError."""
+    """Build a build context's listing: the type, mode, modification time and content digest of each file.
+
+    `files` gives each file as (name in the context, path on disk). Sockets are skipped. This call blocks, and may raise
+    OSError.
+    """
     listing: dict[str, Entry] = {}
     linked: dict[tuple[int, int], str] = {}
     for name, path in files:

@@ -1,1 +1,2 @@
-"""Container logs in transit: batches, line formatting and resume positions."""
+"""Code for streaming container logs: batching lines, formatting them for display, and resuming an interrupted stream
+without repeating lines."""

@@ -20,9 +20,11 @@ class ChangeNotifier:
     """Listens for cluster events in the background until it is closed. Each event wakes the caller of `wait`."""
 
     def __init__(self, events: Callable[[], AsyncIterator[object]]) -> None:
-        """`events` is a function that opens a stream of cluster events. Each stream must send an event as soon as it is
-        opened. That event wakes the caller of `wait`, which then notices any changes that were made while no stream was
-        open."""
+        """Start listening in the background. `events` is a function that opens a stream of cluster events.
+
+        Each stream must send one event as soon as it is opened. That wakes the caller of `wait`, so that it notices
+        changes that were made while no stream was open.
+        """
         self._changed = asyncio.Event()
         self._listening = Background()
         self._listening.start(self._listen(events), "news")

@@ -17,9 +17,11 @@ LIVE = ("running", "paused", "restarting")
 
 
 def state(task: Task | None, *, by_hand: bool = False, again: bool = False) -> State:
-    """Return the state of a task's container. `task` is None for a standalone container that was never started.
+    """Return Docker's state for a task's container, such as `running` or `exited`.
 
-    `by_hand` marks a standalone container. `again` means that the container will be restarted if it has exited."""
+    Set `by_hand` for a standalone container (as from `docker run`). `task` is None if such a container was never
+    started. Set `again` if the container will be restarted after it exits.
+    """
     if task is None:
         return "created"
     status = task.status
@@ -45,7 +47,10 @@ def health(status: TaskStatus) -> str:
 
 
 def described(task: Task | None, now: float, *, by_hand: bool = False, again: bool = False) -> str:
-    """Return Docker's status text, such as `Up 5 minutes (healthy)`, `Exited (1) 2 hours ago` or `Created`."""
+    """Return Docker's status text for a container, such as `Up 5 minutes (healthy)` or `Exited (1) 2 hours ago`.
+
+    Set `by_hand` for a standalone container, and `again` if the container will be restarted after it exits.
+    """
     status = task.status if task is not None else TaskStatus()
     match state(task, by_hand=by_hand, again=again):
         case "running" | "paused" as what:
@@ -71,7 +76,8 @@ def _ended(status: TaskStatus, now: float) -> str:
 
 
 def not_started(reason: str, otherwise: int = 126) -> int:
-    """Return Docker's exit code for a runtime error at start: 127 if the command is missing, 126 if not executable."""
+    """Return Docker's exit code for a container that failed to start with the error message `reason`. It is 127 if the
+    command was not found, 126 if permission was denied, and `otherwise` for any other error."""
     words = reason.lower()
     if "not found" in words or "no such file" in words:
         return 127

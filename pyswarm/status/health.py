@@ -52,8 +52,10 @@ class Health:
 
 
 def progress_of(service: Service, tasks: Iterable[Task], now: float, known: Known) -> Progress:
-    """Return the service's progress towards its current spec. Unlike for a deploy, a completed rollback does not count
-    as a failure."""
+    """Return the service's progress towards its current spec, for judging its health.
+
+    A deploy reports a completed rollback as a failure. This function does not, because the service is running again.
+    """
     return assess(service, tasks, now, known, rolling_back=True)
 
 

@@ -32,8 +32,8 @@ def updating(service: Service) -> bool:
 
 
 def held_up(service: Service) -> bool:
-    """Return whether the service's update is paused because it made no progress. Such an update may resume by
-    itself."""
+    """Return whether the service's rolling update is paused because it made no progress. The managers resume such an
+    update automatically once it can continue."""
     status = service.update_status
     found = update_state(status) if status is not None and status.state in PAUSED_UPDATE else None
     return found is not None and any(cause.code == Code.NO_PROGRESS for cause in found.causes)
@@ -84,12 +84,13 @@ def running(task: Task) -> bool:
 
 
 def holds_resources(task: Task) -> bool:
-    """Return whether the task occupies, or may still occupy, its node."""
+    """Return whether the task may be using resources on a node: it has been assigned to one and has not ended yet."""
     return bool(task.node_id) and TaskState.ASSIGNED <= task.status.state <= TaskState.RUNNING
 
 
 def fits_nowhere(task: Task) -> bool:
-    """Return whether no node or address could be found for the task. `status.err` has the reason; it is retried."""
+    """Return whether the task is stuck because the managers found no node or no free IP address for it. They keep
+    trying, and `status.err` has the reason."""
     return live(task) and task.status.state <= TaskState.PENDING and bool(task.status.err)
 
 

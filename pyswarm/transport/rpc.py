@@ -1,8 +1,9 @@
-"""gRPC stubs and servers, built from the list of methods in `pyswarm.api.methods`; credentials for mutual TLS (mTLS);
-and the mapping between errors and gRPC status codes.
+"""Builds gRPC stubs and servers from the list of methods in `pyswarm.api.methods`. Also sets up mutual TLS (mTLS), and
+maps errors to and from gRPC status codes.
 
 An error is sent as a gRPC status: the error's class selects the status code, and its text becomes the status details.
-The class name is sent as trailing metadata, so that the caller gets the same class that was raised."""
+The class name is sent as trailing metadata, so that the caller gets the same class that was raised.
+"""
 
 from __future__ import annotations
 
@@ -180,8 +181,8 @@ def _metadata(context: grpc.aio.ServicerContext[Any, Any]) -> Mapping[str, str]:
 
 
 def identify_tls(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
-    """Identify a caller by its client certificate from the cluster's CA: CN is the node, OU its role and O the
-    cluster."""
+    """Identify a caller by its client certificate, which the cluster's CA issued. In the certificate's subject, CN is
+    the node id, OU is the role and O is the cluster id."""
     from pyswarm.transport.pki import peer_identity
 
     identity = peer_identity(cast("Any", context.auth_context()))
@@ -199,7 +200,8 @@ def identify_tls(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
 
 
 def _original(metadata: Mapping[str, str]) -> Peer:
-    """Return the original caller of a forwarded call. Only a manager is trusted to state this."""
+    """Read from gRPC metadata who originally made a forwarded call. This metadata can be trusted only if a manager sent
+    it."""
     role, node_id, cluster_id = (*metadata[FOR_KEY].split(" "), "", "")[:3]
     if role == "session":
         return Peer("user", session=node_id)
@@ -320,7 +322,8 @@ def _decoder(cls: type[T]) -> Callable[[bytes], T]:
 
 
 def add_service(server: grpc.aio.Server, service: str, handler: object, identify: Identify) -> None:
-    """Serve every method of `service` with `handler`'s coroutines, each checked against the role table."""
+    """Register the methods of the gRPC `service` on `server`, with `handler` as their implementation. Each call is
+    allowed only if `pyswarm.api.methods` permits that method for the caller's role."""
     methods: dict[str, grpc.RpcMethodHandler[Any, Any]] = {}
     for method in METHODS:
         if method.service == service:
@@ -330,7 +333,8 @@ def add_service(server: grpc.aio.Server, service: str, handler: object, identify
 
 
 def to_error(error: grpc.aio.AioRpcError) -> PyswarmError:
-    """Convert a gRPC error to the one that the server raised, or to Unavailable or PyswarmError for gRPC's own."""
+    """Convert a gRPC error back to the pyswarm exception that the server raised. An error from gRPC itself, such as a
+    failed connection, becomes Unavailable or a plain PyswarmError."""
     metadata = {str(key): str(value) for key, value in cast("Any", error.trailing_metadata() or ())}
     text = error.details() or error.code().name
     name = metadata.get(CLASS_KEY, "")
@@ -343,8 +347,11 @@ def to_error(error: grpc.aio.AioRpcError) -> PyswarmError:
 
 @contextlib.contextmanager
 def _translate_errors() -> Generator[None]:
-    """Convert gRPC's errors to ours. If the channel is closed during a call, gRPC raises CancelledError, which would
-    end the waiting task silently; that becomes Unavailable."""
+    """Convert gRPC errors in the `with` block to pyswarm exceptions.
+
+    If the channel is closed during a call, gRPC raises CancelledError, which would silently end the calling asyncio
+    task. Unavailable is raised instead.
+    """
     try:
         yield
     except grpc.aio.AioRpcError as error:
@@ -367,8 +374,11 @@ class Stub:
         forwards: bool = False,
         origin: Peer | None = None,
     ) -> None:
-        """`timeout` is the default for unary calls, in seconds. `forwards` marks every call as one that a manager is
-        forwarding to another manager. `origin`, if given, is the caller on whose behalf all calls are made."""
+        """Create a stub that makes its calls over `channel`. `timeout` is the default for unary calls, in seconds.
+
+        Set `forwards` if a manager uses the stub to forward calls to another manager. `origin`, if given, is the caller
+        on whose behalf all calls are made.
+        """
         self._channel = channel
         self._timeout = timeout
         self._metadata: tuple[tuple[str, str], ...] = ((FORWARDED_KEY, "1"),) if forwards else ()
@@ -435,7 +445,8 @@ class Stub:
     async def duplex(
         self, name: str, requests: AsyncIterator[Any], *, origin: Peer | None = None
     ) -> AsyncGenerator[Any]:
-        """Make a bidirectional streaming call. No more requests are consumed after it ends."""
+        """Make a bidirectional streaming call: send `requests` and yield the responses. Reading from `requests` stops
+        when the call ends."""
         sending = _Requests(requests)
         call = self._call(name)(sending, metadata=self._call_metadata(origin))
         end = _End(call)
@@ -469,15 +480,18 @@ class _Requests:
             yield request
 
     def end(self) -> None:
-        """Stop consuming requests, after a grace period in which the producer can clean up."""
+        """Cancel the asyncio task in which gRPC reads the request iterator. The iterator first gets `AFTERWARDS`
+        seconds to clean up."""
         if self._consumer is not None and not self._consumer.done():
             asyncio.get_running_loop().call_later(AFTERWARDS, self._consumer.cancel)
 
 
 class _End:
-    """Records the status with which the server ended a streaming call. If the server ends it while a message is being
-    sent, gRPC's asyncio client reports a send failure before or instead of that status
-    (https://github.com/grpc/grpc/issues/36066)."""
+    """Records the status with which the server ended a streaming call.
+
+    This works around https://github.com/grpc/grpc/issues/36066. If the server ends a call while the client is sending,
+    gRPC's asyncio client raises a send error. The server's actual status arrives later, or not at all.
+    """
 
     def __init__(self, call: Any) -> None:
         self._status: grpc.aio.AioRpcError | None = None
@@ -485,9 +499,8 @@ class _End:
         call.add_done_callback(self._note)
 
     def _note(self, call: Any) -> None:
-        """Record the call's final status when gRPC reports that the call is done, unless the status is only the failure
-        to send.
-        """
+        """Record the status of a finished gRPC call. A client-side send error is ignored, because it is not the
+        server's status."""
         code, details = _run_sync(call.code()), _run_sync(call.details())
         if details != _NOT_SENT:
             trailing = _run_sync(call.trailing_metadata()) or grpc.aio.Metadata()
@@ -495,8 +508,11 @@ class _End:
             self._ended.set()
 
     async def real_error(self, error: grpc.aio.AioRpcError) -> grpc.aio.AioRpcError | None:
-        """Return the server's real error if gRPC reported only a failure to send. Returns None if the call in fact
-        succeeded."""
+        """Return the error to raise for a failed streaming call, or None if the call actually succeeded.
+
+        gRPC may raise a send error because the server has already ended the call. The server's status then decides the
+        result, if it arrives within a second. In all other cases, `error` is returned.
+        """
         if error.details() != _NOT_SENT:
             return error
         with contextlib.suppress(TimeoutError):
@@ -530,7 +546,8 @@ class TLS:
 
 
 def channel(target: str, *, tls: TLS | None = None) -> grpc.aio.Channel:
-    """Open a channel to `unix:/path` without TLS, or to `ipv4:a:p,b:p` with the cluster's mutual TLS."""
+    """Open a gRPC channel. `target` is either `unix:/path`, used without TLS, or a list of addresses such as
+    `ipv4:10.0.0.1:PORT,10.0.0.2:PORT`, used with the cluster's mutual TLS."""
     if tls is None:
         return grpc.aio.insecure_channel(target, options=OPTIONS)
     credentials = grpc.ssl_channel_credentials(tls.ca, tls.key or None, tls.cert or None)

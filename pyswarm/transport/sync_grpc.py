@@ -36,8 +36,8 @@ class NotUnderstood(Exception):
 
 
 class LocalStub:
-    """Replaces `rpc.Stub` for calls that send all their input before the response. Its coroutines never need an event
-    loop."""
+    """A blocking substitute for `rpc.Stub`. Its methods are coroutines, but they never suspend and so need no event
+    loop. It supports only calls that send all their requests before reading a response."""
 
     def __init__(self, path: Path | Callable[[], socket.socket], timeout: float) -> None:
         """`path` is the socket, or a function that opens a connection to it."""
@@ -105,7 +105,8 @@ class LocalStub:
 
 
 def without_loop(work: Coroutine[Any, Any, T]) -> T:
-    """Return the result of a coroutine that awaits only the calls of a `LocalStub`."""
+    """Run a coroutine without an event loop, and return its result. The coroutine must never suspend, so it may await
+    only blocking calls such as those of `LocalStub`."""
     try:
         work.send(None)
     except StopIteration as done:

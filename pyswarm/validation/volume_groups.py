@@ -39,7 +39,8 @@ def forms_groups(service: ServiceSpec) -> bool:
 def group_of(
     volume: Volume, find: Callable[[str], Volume | None], services_with: ServicesWith
 ) -> Sequence[Volume]:
-    """Return the volume's consistency group, sorted by name. All members have the same home."""
+    """Return the volume's consistency group: the volumes that are replicated, backed up and failed over together with
+    it, because services use them together. They are sorted by name, and all are on the same node."""
     found, pending = {volume.spec.name: volume}, [volume]
     while pending:
         spec = pending.pop().spec
@@ -68,8 +69,8 @@ def users_by_volume(services: Iterable[ServiceSpec]) -> Mapping[str, Sequence[Se
 
 
 def problems(volumes: Sequence[VolumeSpec], services: Sequence[ServiceSpec]) -> Iterator[Problem]:
-    """Yield a problem for each `copies`, `failover` or `backup` setting of a stack's volumes that cannot take effect,
-    given how its services mount them."""
+    """Check the `copies`, `failover` and `backup` settings of a stack's volumes, and yield a problem for each one that
+    cannot take effect. For example, `copies` has no effect if a service writes to the volume on several nodes."""
     users = users_by_volume(services)
     with_home: dict[str, Volume] = {}
     for spec in volumes:
@@ -108,8 +109,8 @@ def _failover_obstacle(
 
 
 def failover_obstacle(group: Sequence[Volume], services_with: ServicesWith) -> str:
-    """Return why a consistency group could not fail over even if its replicas were up to date, and how to fix that; ""
-    if it could."""
+    """Return a message if the configuration prevents this group of volumes from failing over together, or "" if it does
+    not. The message gives the cause and the fix. Whether the replicas are up to date is not checked."""
     for volume in group:
         if volume.spec.copies <= 1:
             return (
@@ -127,12 +128,12 @@ def failover_obstacle(group: Sequence[Volume], services_with: ServicesWith) -> s
 
 
 def unfenced(group: Sequence[Volume], services_with: ServicesWith) -> Iterator[tuple[str, ServiceSpec]]:
-    """Yield (volume name, service) for each service that could keep writing to one of the group's volumes after a
-    failover.
+    """Find the services that could keep writing to this group of volumes on the old node after a failover. Yields
+    (volume name, service).
 
-    A node that is cut off from the managers stops only the services that mount a volume with `failover` set (fencing).
-    So a service is yielded if it writes to a volume of the group, but mounts none of the group's volumes that have this
-    setting."""
+    When a node is cut off from the managers, it stops each service that mounts a volume with `failover` set (fencing).
+    A service that mounts only the group's other volumes would keep running.
+    """
     specs = {volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name): volume.spec for volume in group}
     fenced = {name for name, spec in specs.items() if spec.failover is not None}
     for name in specs:

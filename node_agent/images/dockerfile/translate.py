@@ -42,10 +42,12 @@ _SCRIPT_SHOWN = 60
 
 
 def translate(text: str, request: BuildImage, node_platform: str, inputs: Inputs) -> Translation:
-    """Translate the Dockerfile stages that the request's target depends on into a Dockerfile for buildah.
+    """Translate a user's Dockerfile into one for buildah. Only the stages that the build target needs are included.
 
-    If an input is not in `inputs`, the translation stops there and the result's `missing` field names that input. The
-    request's build arguments, labels and target are already applied in the result. Raises Invalid.
+    The request's build arguments, labels and target are applied in the result. Raises Invalid for a bad Dockerfile.
+
+    `inputs` holds the external facts that the caller has fetched so far, such as the base images. If the translation
+    needs one that is absent, it stops and names it in the result's `missing` field.
     """
     translator = _Translator(list(instructions(text)), request, node_platform, inputs)
     missing = None
@@ -188,11 +190,11 @@ class _Translator:
         return reference, require(self._inputs.digests, Contents(reference, stage=True))
 
     def _finish(self, stage: Stage) -> None:
-        """Append the VOLUME, EXPOSE and ONBUILD instructions that the translator held back, and the build request's
-        labels, to the end of the last stage.
+        """Append the closing instructions to the last stage: its VOLUME, EXPOSE and ONBUILD instructions, which were
+        deferred until now, and a LABEL with the build request's labels.
 
-        VOLUME is moved to the end because buildah 1.28 discards what a later RUN writes below a volume. The labels
-        become a LABEL instruction because that version ignores `--label` if the last step is cached.
+        This works around two faults of buildah 1.28. It discards files that RUN writes below an already declared
+        volume, and it ignores `--label` if the last step is cached.
         """
         final_steps = (
             [f"VOLUME {json.dumps([stage.quote(path) for path in stage.volumes])}"] if stage.volumes else []
@@ -352,7 +354,8 @@ def _identifier(platform: str) -> str:
 
 
 def _assignments(instruction: Instruction, stage: Stage) -> str:
-    """Translate ENV or LABEL. All values of one instruction see the variables as they were before it."""
+    """Translate an ENV or LABEL instruction. Variables are expanded before any assignment takes effect, so in
+    `ENV A=1 B=$A`, B gets the previous value of A."""
     words = instruction.words
     if "=" not in words[0] and len(words) > 1:
         words = [f"{words[0]}={instruction.arguments[len(words[0]) :].strip()}"]
@@ -371,9 +374,9 @@ def _assignments(instruction: Instruction, stage: Stage) -> str:
 def _workdir(instruction: Instruction, stage: Stage, following: Instruction | None) -> Iterator[str]:
     """Translate a WORKDIR instruction for buildah.
 
-    buildah creates the directory only when a later step makes a layer, and does not always make the current USER its
-    owner. So if that user is not root, or the next instruction may not create the directory, this adds a COPY of an
-    empty directory to create it.
+    buildah creates the directory only when a later instruction adds a layer, and may not give it to the current USER.
+    To create it right away, this adds a COPY of an empty directory. The COPY is omitted if the user is root and the
+    next instruction is sure to create the directory.
     """
     path = posixpath.join(stage.working_dir, stage.expand(instruction.rest))
     stage.working_dir = "/" + posixpath.normpath(path).lstrip("/")
@@ -422,7 +425,8 @@ def _each_port(word: str) -> Sequence[str]:
 
 
 def _trigger(instruction: Instruction) -> str:
-    """Return an ONBUILD trigger as the image stores it."""
+    """Return the text to store in the image for an instruction that follows ONBUILD. A RUN with a here-document is
+    rewritten as one line. Raises Invalid for other uses of here-documents."""
     if not instruction.documents:
         return instruction.text
     if instruction.keyword != "RUN" or instruction.documents[0].text.startswith("#!"):

@@ -22,8 +22,8 @@ class ManagerPorts:
 
 
 def manager_ports(managers: Iterable[str], ports: Iterable[int], *, is_manager: bool) -> ManagerPorts:
-    """Build ManagerPorts from `host:port` strings. Host names are skipped, because rules can match only IP
-    addresses."""
+    """Collect the managers' IP addresses and ports for the firewall. `managers` holds `host:port` strings. Those with a
+    DNS name are skipped, because nftables rules can match only IP addresses."""
     found: set[str] = set()
     for manager in managers:
         with suppress(ValueError):
@@ -32,7 +32,8 @@ def manager_ports(managers: Iterable[str], ports: Iterable[int], *, is_manager: 
 
 
 def block_manager_ports(plan: PortPlan, managers: ManagerPorts) -> PortPlan:
-    """Return the plan with these ports blocked for containers, both on other machines and on this one."""
+    """Return the firewall plan, extended so that containers cannot connect to the managers' ports. This covers the
+    managers on other machines and, if there is one, the manager on this machine."""
     own = {str(port): "" for port in managers.ports} if managers.here else {}
     blocked: dict[bool, dict[str, str]] = {True: {}, False: {}}
     for address in sorted(managers.addresses):

@@ -35,8 +35,9 @@ class Zone:
 
 
 def zone(table: NetworkTable) -> Zone:
-    """Build a network's DNS zone: service names (which resolve to the VIP, or to all healthy tasks in the `dnsrr`
-    endpoint mode), `tasks.NAME`, task names and hostnames.
+    """Build a network's DNS zone, with records for service names, `tasks.SERVICE`, task names and hostnames.
+
+    A service name resolves to the service's virtual IP or, in the `dnsrr` endpoint mode, to all its healthy tasks.
     """
     stacks: dict[str, dict[str, dict[str, None]]] = {"": {}}
     reverse: dict[str, str] = {}
@@ -85,7 +86,11 @@ def _service_names(entry: ServiceEntry) -> list[str]:
 
 
 def linked(zones: Sequence[Zone], links: Mapping[str, str], stack: str = "") -> Zone:
-    """Build a zone of one task's link aliases whose targets exist. It takes precedence over all other zones."""
+    """Build the DNS zone for one task's container links (as from `--link target:alias`).
+
+    Each alias resolves to the addresses that its target has in `zones`, and is omitted if the target is not found. This
+    zone takes precedence over all others.
+    """
     names = {
         alias: found for alias, target in links.items() if (found := lookup(zones, target, stack)) is not None
     }
@@ -125,7 +130,8 @@ def by_priority(task: Task) -> tuple[str, ...]:
 
 
 def reverse_lookup(zones: Sequence[Zone], address: str) -> str | None:
-    """Return `NAME.NETWORK` for an address, "" if it is in one of the networks but has no name, or otherwise None."""
+    """Return the DNS name of an IP address as `NAME.NETWORK`. Returns "" if the address belongs to one of the networks
+    but has no name, and None if it belongs to none of them."""
     for candidate in zones:
         if address in candidate.reverse:
             return f"{candidate.reverse[address]}.{candidate.network}".rstrip(".")
