@@ -1,6 +1,7 @@
-"""Caches what a context has learned about its cluster: the managers to fail over to, and the nodes' SSH addresses.
+"""Caches the addresses of a cluster's machines for each CLI context (a saved connection, as in `docker context`).
 
-The cache is `nodes.json` in the context's directory, and can be deleted at any time.
+The cache lists the managers that the CLI can fail over to, and the nodes' SSH addresses. It is the file `nodes.json` in
+the context's directory, and can be deleted at any time.
 """
 
 from __future__ import annotations

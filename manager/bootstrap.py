@@ -125,11 +125,15 @@ def _networks(ids: IdSource, now: float) -> list[Object]:
 
 
 def replace_lost_root(config: NodeConfig, clock: Clock) -> bool:
-    """Create a new root CA, and a certificate from it for this manager, if the manager's current certificate is no
-    longer trusted. That is the case if the certificate has expired, or if the old root CA has expired or cannot sign.
+    """Replace the cluster's root CA if this manager's certificate is no longer trusted. Returns True if it did.
 
-    The new root's key is kept in a file on the tmpfs. When the manager next starts, as the cluster's only manager,
-    `store_new_root` writes the key to the store. Raises Fatal if the node's key is locked (autolock)."""
+    This is a step of `init --force-new-cluster`. A certificate is not trusted if it has expired, or if its root CA has
+    expired or cannot sign. The root is also replaced if an earlier `init --force-new-cluster` did not finish.
+
+    The manager gets a certificate from the new root. The new root's key is kept in the node's run directory, a tmpfs.
+    When the manager next starts, as the cluster's only manager, `store_new_root` writes that key to the store. Raises
+    Fatal if the node's private key is locked (autolock).
+    """
     force_marker = config.state / nodeconfig.FORCE_NEW_CLUSTER
     own = pki.KeyPair(config.cert("node.pem"), config.cert("node.key"))
     if not force_marker.exists() and not tls_check.handshake_error(own, config.cert("ca.pem")):

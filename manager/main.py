@@ -113,7 +113,10 @@ class Manager:
 
     @property
     def _force_new_cluster_marker(self) -> Path:
-        """The marker file that makes this manager the only one (`init --force-new-cluster`)."""
+        """The path of the marker file that `init --force-new-cluster` writes.
+
+        If the file exists at startup, this manager forms a new Raft group with itself as the only member.
+        """
         return self._config.state / nodeconfig.FORCE_NEW_CLUSTER
 
     def _connect(self, address: str) -> Stub:
@@ -186,8 +189,11 @@ class Manager:
                 await server.stop(0.2)
 
     async def _wait_ready(self) -> None:
-        """Wait until the managers have a quorum and this manager is a voting Raft member. In a cluster with several
-        managers, startup also continues without a quorum, so that the manager can report the problem to clients."""
+        """Wait until the managers have a quorum and this manager is a voting Raft member.
+
+        If the wait fails in a cluster with several managers, the error is only logged. Startup then continues, so that
+        this manager can report the missing quorum to clients.
+        """
         try:
             await self._etcd.wait_ready()
             await joining.until_voter(self._etcd.config, node_tls(self._config))
@@ -273,7 +279,7 @@ class Manager:
                 await asyncio.sleep(STORE_RETRY)
 
     async def _follow_leader(self) -> None:
-        """Keep the proxies informed of which other manager is the leader."""
+        """Watch leader elections, and tell each `LeaderProxy` the address of the manager to forward gRPC calls to."""
         async for leader in self._store.leaders():
             for proxy in self._proxies.values():
                 proxy.leader_is(leader if leader != self._address else None)
@@ -316,8 +322,10 @@ class Manager:
             log.info("this manager's keys on disk are %s", "locked" if key else "no longer locked")
 
     async def _use_certificate(self, tls: TLS) -> None:
-        """Switch to a new certificate or new trusted roots, in etcd and in the connections to it and to other
-        managers."""
+        """Start using a new TLS certificate or new trusted root CAs.
+
+        This updates the local etcd server, this manager's etcd client, and the connections to other managers.
+        """
         self._etcd.update_tls(tls)
         await self._store.client.configure(tls=tls)
         for proxy in self._proxies.values():
@@ -394,8 +402,11 @@ def vault_socket(config: NodeConfig) -> Path:
 
 
 async def manage(config: NodeConfig) -> None:
-    """Join the cluster if necessary, wait to be unlocked if the keys are locked, then run until SIGTERM. A manager that
-    was removed from Raft records that, and rejoins at its next start."""
+    """Run the manager until SIGTERM.
+
+    First the manager joins the cluster if necessary. If autolock has locked its encryption keys, it waits for a user to
+    unlock them. If it is removed from the Raft group, it records the removal on disk and joins again at its next start.
+    """
     watch_stalls()
     vault = Vault(config.state, config.run)
     try:

@@ -1,5 +1,8 @@
-"""Plans one iteration (round) of the leader's control loop: the changes that requests stage, and the changes and timers
-that the reconcilers add. Does no I/O."""
+"""Plans one iteration (round) of the leader's control loop. Does no I/O.
+
+API requests first apply their changes to the in-memory cluster state. The reconcilers then add their own changes, and
+set timers for when they need to run again.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +41,11 @@ class Transaction:
         return self._state.view
 
     def put(self, obj: Object) -> None:
-        """Create or replace an object. The controller fills in the version that the store must have."""
+        """Create or replace an object.
+
+        The caller need not set `meta.version`. The control loop fills in the expected version when it commits the
+        write.
+        """
         known = self.view.get(kind_of(obj), obj.id)
         version = UNCOMMITTED if known is not None and known.meta.version else 0
         self._note(self._state.stage(kind_of(obj), obj.id, stamped(obj, self.now, version)))
@@ -84,12 +91,14 @@ class Timers:
         self._at: dict[tuple[int, Key], float] = {}
 
     def replace(self, index: int, reconciled: Iterable[Key], plan: Plan) -> None:
-        """Update the timers of the reconciler number `index` from the `plan` that it has just returned. A timer is the
-        time at which a work key (one item to reconcile) is reconciled again, and `plan.wake` has the requested times.
+        """Update one reconciler's timers from the `plan` that it has just returned. `index` identifies the reconciler.
 
-        For a key that the reconciler has just handled (`reconciled`), the requested time replaces the timer; if there
-        is no requested time, the timer is cancelled. For any other key, the plan can only set a new timer or make an
-        existing one earlier."""
+        A key names one item to reconcile, such as a service. `plan.wake` maps keys to the times at which they should be
+        reconciled again.
+
+        The keys in `reconciled` were just handled, so their old timers are dropped and only the times in `plan.wake`
+        apply. For any other key, the earlier of its existing timer and its time in `plan.wake` applies.
+        """
         answered = set(reconciled)
         for key in answered - plan.wake.keys():
             self._at.pop((index, key), None)
@@ -140,7 +149,7 @@ class Planner:
             self._pending[index] = set(reconciler.everything(self._state.view))
 
     def note(self, changes: Iterable[Changed]) -> None:
-        """Queue, for each reconciler, the work keys that these changes affect."""
+        """Queue the items (such as services or nodes) that each reconciler must check because of these changes."""
         for changed in changes:
             for index, reconciler in enumerate(self._reconcilers):
                 self._pending[index].update(reconciler.keys(changed, self._state.view))

@@ -39,8 +39,9 @@ class Paths:
 
     @property
     def docker_relay(self) -> Path:
-        """The path of the socket on which a worker relays connections to the managers' Engine API, if its
-        containers may use that API.
+        """The path of the Docker socket for containers on a worker node, which relays to the managers' Engine API.
+
+        It is served only if containers on this node are allowed to use that API.
         """
         return self.run / "docker" / "docker.sock"
 
@@ -199,7 +200,10 @@ class RuntimePort(Protocol):
         ...
 
     async def freeze(self, task_id: str, frozen: bool) -> None:
-        """Pause a container briefly, or end that pause. New execs and health checks wait meanwhile."""
+        """Pause a container for a short time, such as for a volume snapshot, or resume it if `frozen` is False.
+
+        During the pause, new execs and health checks wait instead of failing.
+        """
         ...
 
     async def limit(self, task: Task) -> None:
@@ -222,8 +226,10 @@ class RuntimePort(Protocol):
         ...
 
     async def busy(self, task_id: str) -> bool:
-        """Return whether a client may be waiting for a response: the container has a client connection or serves
-        UDP."""
+        """Return whether a client may be waiting for a response from the container.
+
+        That is assumed if the container has an incoming TCP connection open, or has a bound UDP socket.
+        """
         ...
 
     async def known(self) -> Sequence[str]:
@@ -245,12 +251,13 @@ class RuntimePort(Protocol):
     async def attach(
         self, task_id: str, *, rows: int, cols: int, inputs: AsyncIterator[ExecInput], stdin: bool = True
     ) -> AsyncIterator[ExecEvent]:
-        """Attach to the streams of the container's main process, waiting for the container to be created if
-        necessary.
+        """Attach to the streams of the container's main process. The last event is `exit`.
 
-        The last event is `exit`. Closing the iterator leaves the process running. But it closes the process's stdin
-        if `stdin` is True and the container's stdin was opened for a single client (Docker's `StdinOnce`). Raises
-        NotFound if the container does not appear in time.
+        If the container does not exist yet, this waits for it to be created, and raises NotFound if that takes too
+        long.
+
+        Closing the iterator detaches and leaves the process running. Detaching also closes the process's stdin if
+        `stdin` is True and the container has Docker's `StdinOnce` setting.
         """
         ...
 
@@ -359,7 +366,7 @@ class NetworkPort(Protocol):
     """Manages this node's part of the overlay networks, VIPs, DNS and published ports."""
 
     async def start(self) -> None:
-        """Adopt the network state that a previous agent left, and create the base tables."""
+        """Take over the network state that a previous agent left, or else create it and its nftables tables."""
         ...
 
     async def attach(self, task: Task) -> Sequence[BindMount]:
@@ -387,7 +394,11 @@ class NetworkPort(Protocol):
     async def apply(
         self, networks: Mapping[str, NetworkTable], ingress: Sequence[IngressPort], tasks: Mapping[str, Task]
     ) -> None:
-        """Update the kernel and DNS to match these complete tables, changing only what differs."""
+        """Update the kernel's network state and the tasks' DNS to match the arguments, changing only what differs.
+
+        The arguments are the complete desired state, not a delta: each network's tasks, VIPs and DNS names, the routing
+        mesh's ports, and this node's tasks.
+        """
         ...
 
     async def repair(self) -> Sequence[str]:

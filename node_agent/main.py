@@ -365,8 +365,11 @@ class Agent:
             self._config.session_file.unlink(missing_ok=True)
 
     def _record_registration_error(self, reason: PyswarmError) -> None:
-        """Record why no manager accepted this node. An expired certificate is detected here, because the managers just
-        close the connection in that case."""
+        """Record why no manager accepted this node's registration.
+
+        If the node's certificate has expired, the managers close the connection without saying why. So this method
+        checks the certificate itself, and records its expiry instead of `reason`.
+        """
         expired_for = self._clock.now() - pki.identity(self._config.cert("node.pem")).not_after
         if expired_for >= 0:
             ended = f"this node's certificate expired {human.duration(expired_for).lower()} ago"
@@ -501,7 +504,10 @@ class Agent:
                 session.update_description()
 
     async def _follow_subnets(self, session: Session) -> None:
-        """Report networks that the machine is connected to later, such as a VPN, so that new overlays avoid them."""
+        """Periodically check the machine's own subnets, and report changes (a new VPN, say) to the managers.
+
+        The managers avoid those subnets when they allocate new overlay networks.
+        """
         while True:
             await asyncio.sleep(in_step(SUBNETS_PERIOD))
             with contextlib.suppress(PyswarmError):

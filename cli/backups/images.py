@@ -33,7 +33,10 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
 
 
 async def _built_images(client: Client) -> dict[str, list[str]]:
-    """Return the images that were built in the cluster, grouped by a node that has them."""
+    """Return the images that services need and that were built in the cluster, keyed by node id.
+
+    Each image is listed once, under the first ready node that has it.
+    """
     wanted = await needed_by_services(client)
     found: dict[str, list[str]] = {}
     for node in await node_client.ready(client):

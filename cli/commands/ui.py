@@ -95,7 +95,7 @@ def _has_browser() -> bool:
 
 
 def _on_enter(invite: Callable[[], str]) -> None:
-    """Print a new link when the user presses Enter."""
+    """When the user presses Enter, call `invite` to print a new login URL for the web UI."""
     if os.read(0, 4096):
         invite()
     else:

@@ -52,7 +52,10 @@ class ProviderFailed(PyswarmError):
 
 @dataclass(frozen=True, slots=True)
 class Metadata:
-    """The parameters that a provider command accepts; None if the program does not list them."""
+    """The options that one command (`up` or `down`) of a provider program accepts.
+
+    `parameters` is None if the program does not list its options.
+    """
 
     parameters: frozenset[str] | None = None
     required: tuple[str, ...] = ()

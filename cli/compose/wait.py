@@ -203,8 +203,9 @@ def obstacles(
 ) -> list[str]:
     """Return the errors that make it pointless to keep waiting for the containers to start.
 
-    An unhealthy container is such an error if its service is in `ids` or another service depends on its health, unless
-    its task id is in `before` (see `unhealthy`).
+    These are failed containers, dependencies that can no longer be met, and unhealthy containers that must be healthy.
+    A container must be healthy if its service is in `ids`, or if another service depends on its health. `before` has
+    the ids of the tasks that were unhealthy before the wait began; their health is ignored.
     """
     problems = list(found.failed)
     if found.waiting:
@@ -213,8 +214,9 @@ def obstacles(
 
 
 def failure_heading(tasks: Sequence[Task], now: float) -> str:
-    """Return the first line of the error for containers that cannot be scheduled or keep failing, or "" if
-    they may still start.
+    """Return the heading of an error message if some container cannot be scheduled or fails on every start.
+
+    Returns "" if all containers may still start.
     """
     slots: dict[str, list[Task]] = {}
     for task in sorted(tasks, key=age_order):
@@ -340,7 +342,10 @@ async def wait_until_stopped(
 
 
 def _live_tasks(services: Sequence[Service], tasks: Sequence[Task]) -> list[Container]:
-    """Return every task that has or may soon have a process, including a replica's older tasks."""
+    """Return a `Container` for each task of the services that is running a process or may soon start one.
+
+    An older task that has been replaced is included too, until it has stopped.
+    """
     by_id = {service.id: service for service in services}
     own = (task for task in tasks if task.service_id in by_id)
     return [container_of(by_id[task.service_id], task) for task in own if alive(task.status.state)]

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def fix_this_machine(state: Path) -> None:
-    """Load kernel modules, install missing packages, and start the daemons if this machine is a node."""
+    """Load kernel modules and install missing packages. If this machine is a cluster node, also start its daemons."""
     from node_agent.health.facts import LINKS  # needs Linux, unlike the rest of `doctor`
 
     if os.geteuid() != 0:

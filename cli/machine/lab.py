@@ -86,7 +86,7 @@ class Machine:
 
     @property
     def cgroup(self) -> str:
-        """Parent of its containers' cgroups."""
+        """The parent cgroup of the containers on this lab machine."""
         return f"/{self.link}"
 
     @property
@@ -172,7 +172,7 @@ class Machine:
 
     @property
     def connected(self) -> bool:
-        """Whether its link to the bridge is up."""
+        """Whether the network link between this lab machine and the lab's bridge is up."""
         try:
             flags = int(Path(f"/sys/class/net/{self.link}/flags").read_text(), 16)
         except OSError:
@@ -389,10 +389,11 @@ class Lab:
             self._make(machine, prefix)
 
     def _separate_files(self) -> None:
-        """Give each machine its own mount namespace.
+        """Give each lab machine its own mount namespace.
 
-        In that namespace, the machine has its own copy of `private_dirs`, and the other machines' directories are
-        empty. Mounts below the machine's own directory propagate in both directions between the machine and the host.
+        Each machine gets its own copy of the directories listed in `self.private_dirs`, and sees the other machines'
+        directories as empty. Mounts below a machine's own directory propagate from that machine to the host, and from
+        the host to that machine.
         """
         namespaces = self.machines[0].mount_namespace.parent
         namespaces.mkdir()
@@ -530,7 +531,7 @@ class Lab:
             _run_ignoring_failure(*machine.argv(["nft", "delete", "table", "inet", self.table]))
 
     def cuts(self, machine: Machine) -> list[str]:
-        """Return the names of the machines that this one cannot send to."""
+        """Return the names of the lab machines that a simulated partition keeps `machine` from sending packets to."""
         result = machine.exec("nft", "-j", "list", "chain", "inet", self.table, "out")
         return [other.name for other in self.machines if f'"{other.address}"' in result.stdout]
 

@@ -16,7 +16,10 @@ _PIP = "python3 -m venv /opt/pyswarm && /opt/pyswarm/bin/pip install {what} && /
 
 
 def install_command() -> str:
-    """Return the command to run on the other machine, preceded by what to copy there, if anything."""
+    """Return instructions for installing this version of pyswarm on another machine.
+
+    They give the command to run there. If files must be copied there first, the instructions start with that step.
+    """
     found = metadata.distribution("pyswarm")
     checkout = Path(__file__).parents[2]
     if (checkout / "packaging").is_dir():

@@ -81,7 +81,10 @@ def _static_addresses(endpoint: Json) -> Entry:
 
 
 def network(found: Json) -> Entry:
-    """Return the definition of a network. Only a LAN network keeps its driver and subnets; others become overlays."""
+    """Convert a Docker network to its entry in a Compose file.
+
+    A macvlan or ipvlan network keeps its driver and subnets. Any other network becomes an overlay network.
+    """
     if not is_on_lan(found):
         return present(internal=found.get("Internal"), enable_ipv6=found.get("EnableIPv6"))
     pools = [
@@ -108,7 +111,10 @@ def generate(
     networks: Mapping[str, Json],
     volumes: Mapping[str, Json],
 ) -> str:
-    """Return the file's text. `services` has each service's containers, and `details` their images by id."""
+    """Return the text of a Compose file that describes the existing Docker containers of the project `name`.
+
+    `services` maps each service name to its containers. `details` maps image ids to Docker's details of those images.
+    """
     owners = {container["Id"]: key for key, containers in services.items() for container in containers}
     entries = {
         key: _service(name, key, containers[0], details.get(containers[0]["Image"], {}), owners, networks)

@@ -1,4 +1,8 @@
-"""Plans the migration of one Compose project. Its own files are used if they still describe its containers."""
+"""Plans the migration of one Compose project from Docker to pyswarm.
+
+The project's original Compose files are used if they still match its containers. Otherwise a Compose file is generated
+from the containers.
+"""
 
 from __future__ import annotations
 
@@ -58,7 +62,10 @@ def files_of(stack: Stack) -> list[str]:
 
 
 def _paths(stack: Stack, label: str) -> list[str]:
-    """Return the paths in a label. Compose v1 records them relative to the project's directory."""
+    """Return the file paths that Docker Compose recorded, separated by commas, in the container label `label`.
+
+    Compose v1 records relative paths, so those are resolved against the project's directory.
+    """
     labels = _newest_labels(stack)
     directory = labels.get(local.DIRECTORY_LABEL, "")
     return [posixpath.join(directory, each) for each in labels.get(label, "").split(",") if each]
@@ -69,7 +76,10 @@ def _newest_labels(stack: Stack) -> Mapping[str, str]:
 
 
 def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) -> Stack:
-    """Plan the migration of the project with these containers, as `docker inspect` shows them, on this machine."""
+    """Plan the migration of one Compose project from this machine's Docker to pyswarm.
+
+    `containers` has the `docker inspect` output for each of the project's containers.
+    """
     machine = inventory.machines[0]
     containers = sorted(
         containers, key=lambda c: (int(c["Config"]["Labels"].get(NUMBER_LABEL, 0)), c["Name"])
@@ -130,8 +140,11 @@ def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) ->
 
 
 def _health_delay(services: Mapping[str, Sequence[Json]]) -> float:
-    """Return the seconds until all services have had their first health check. The delays add up along a chain of
-    `depends_on`."""
+    """Estimate the seconds from the project's start until every service has had its first health check.
+
+    A service that depends on another's health (`depends_on`) starts only after that service's check, so their delays
+    add up.
+    """
     needs = {name: project_file.dependencies(service[0]) for name, service in services.items()}
     started: dict[str, float] = {}
     healthy: dict[str, float] = {}
@@ -178,8 +191,9 @@ def _address(host_ip: str) -> str:
 
 
 def _anonymous_sources(containers: Sequence[Json]) -> dict[str, str]:
-    """Map the mount path of each of a service's anonymous volumes to the name that the volume gets in pyswarm. As with
-    `pyswarm compose`, the name ends in a placeholder for the replica number.
+    """Return the pyswarm names for a service's anonymous Docker volumes, keyed by mount path.
+
+    Each name ends in a placeholder for the replica number, like the names that `pyswarm compose` gives such volumes.
     """
     return {mount["Destination"]: f"{mount['Name'][:25]}-{SLOT}" for mount in anonymous_mounts(containers[0])}
 
@@ -205,7 +219,10 @@ def load_generated(text: str, name: str) -> Project:
 
 
 def _load(stack: Stack) -> tuple[Project, StackSpecs]:
-    """Load the services that have containers. Raises ComposeErrors."""
+    """Load the project's Compose files, and return the project and its specs. Raises ComposeErrors.
+
+    The specs include only the services that have containers in Docker.
+    """
     if stack.compose_file:
         project = load_generated(stack.compose_file, stack.name)
     else:
@@ -297,8 +314,11 @@ def differences(spec: ServiceSpec, container: Json, image: Json) -> list[str]:
 
 
 def specs_of(stack: Stack, node_id: str) -> StackSpecs:
-    """Return the specs that `pyswarm compose up` would deploy, for the containers that Docker runs now.
-    Raises ComposeErrors."""
+    """Return the specs with which pyswarm takes over a Compose project from Docker. Raises ComposeErrors.
+
+    They are the specs that `pyswarm compose up` would deploy, adjusted to match the project's current Docker
+    containers.
+    """
     project, specs = _load(stack)
     containers = {f"{stack.name}_{key}": each for key, each in by_service(stack.containers).items()}
     running = {name for name, container in containers.items() if is_running(container[0])}
@@ -357,7 +377,7 @@ def _as_running(spec: ServiceSpec, containers: Sequence[Json], running: set[str]
 
 
 def _with_assigned_ports(ports: Sequence[PortConfig], container: Json) -> tuple[PortConfig, ...]:
-    """Keep the port numbers that Docker chose."""
+    """Return `ports` with each unspecified published port set to the number that Docker chose for `container`."""
     fixed = {port.published_port for port in ports}
     chosen = {target: port for _, port, target in _bound(container) if port not in fixed}
     return tuple(

@@ -1,5 +1,8 @@
-"""One run of `pyswarm migrate`: selects the groups of stacks, shows their plan, asks for confirmation, and migrates
-them one after another."""
+"""Runs one `pyswarm migrate` command, which moves stacks from Docker to pyswarm.
+
+Stacks that share a network or a volume form a group, and move together. The command selects the groups, shows their
+migration plan, asks for confirmation, and migrates one group after another.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +58,10 @@ class Session:
             click.echo("Nothing was changed. Fix what is listed under Blocked, and run this again.")
 
     async def apply(self, client: Client) -> None:
-        """Continue interrupted migrations, and then migrate the selected groups. The first failure ends the run."""
+        """Migrate the selected stacks from Docker to pyswarm.
+
+        Migrations of these stacks that were interrupted earlier are finished first. The first failure ends the run.
+        """
         with self.journal.locked():
             for record in filter(lambda each: self._is_selected(each.group), self.journal.records()):
                 await self._continue(client, record)
@@ -88,7 +94,10 @@ class Session:
                 await self._migrate(client, inventory, group)
 
     async def back(self, client: Client, *, carry: bool) -> None:
-        """Return the selected groups to Docker."""
+        """Undo the migration of the selected stacks: remove them from pyswarm and run them in Docker again.
+
+        With `carry`, the data that they wrote since the migration is copied back to Docker.
+        """
         with self.journal.locked():
             records = self.journal.records()
             known = [stack.name for record in records for stack in record.group]
@@ -138,7 +147,10 @@ class Session:
         return inventory, planner.plan(inventory, await docker.read_target(client), self.volume_nodes, moved)
 
     async def _print_plan(self, client: Client | None) -> tuple[Inventory, list[Group]]:
-        """Print the plan of the selected groups, and return them."""
+        """Print the migration plan for the selected stacks.
+
+        Returns the inventory of Docker's objects, and the selected stacks in groups that must migrate together.
+        """
         inventory, all_groups = await self._plan(client)
         known = [
             s.name

@@ -57,7 +57,7 @@ class Checkout:
         return main + override
 
     def warnings(self) -> tuple[str, ...]:
-        """Return a warning if the commit has submodules, whose directories are empty."""
+        """Return a warning if the commit has git submodules. They are not fetched, so their directories are empty."""
         if not self.has(str(self.root / ".gitmodules")):
             return ()
         return ("the repository has submodules, which are not fetched: their directories are empty",)

@@ -1,5 +1,7 @@
-"""Deploys a stack from a directory without user interaction, as deploys from git do. It ignores this process's
-environment variables."""
+"""Deploys a stack from a directory, without user interaction. Deploys from a git repository use this module.
+
+This process's environment variables do not affect the deploy.
+"""
 
 from __future__ import annotations
 

@@ -119,7 +119,10 @@ async def _summary(client: Client) -> tuple[InfoResponse, str]:
 
 
 def _check_context(name: str, address: Address) -> bool:
-    """Return whether the context must be created. Raises Conflict if the name belongs to another connection."""
+    """Return whether a CLI context called `name` still has to be created for the server at `address`.
+
+    Raises Conflict if a context with that name exists but does not connect to that server.
+    """
     context_store.directory(name)
     if name not in context_store.names():
         return True
@@ -263,7 +266,10 @@ async def _check_paths(client: Client, new: set[str], cluster: _Cluster) -> None
 
 
 def _store_ssh_addresses(app: App, logins: dict[str, str]) -> None:
-    """Store the nodes' SSH addresses in the context, so that it can fail over to those that are or become managers."""
+    """Save the nodes' SSH addresses in the current CLI context.
+
+    The CLI can then fail over to any of these nodes that is a manager, or becomes one later.
+    """
     if logins and not app.host and not app.is_local:
         context = app.context or context_store.current()
         known = known_nodes.load(context)
@@ -307,7 +313,10 @@ def _provision(
     concurrency: int,
     done: Callable[[_Job], None] = lambda job: None,
 ) -> None:
-    """Run all jobs, and raise the errors of those that failed."""
+    """Provision the servers over SSH, `concurrency` at a time. Each of `jobs` describes the work for one server.
+
+    If any servers fail, their errors are raised once all jobs have ended.
+    """
     with tempfile.TemporaryDirectory() as scratch:
         wheels = payload.Wheels(Path(scratch))
         files = [
@@ -355,7 +364,10 @@ def _provision(
 
 
 def _advise_on_firewalls(jobs: Sequence[_Job], request: Request, needed: Sequence[str]) -> None:
-    """Print the ports that must be open, unless every server gets firewall rules for them."""
+    """Tell the user which ports must be open between the nodes.
+
+    Prints nothing if this command opens those ports itself (`--open-firewall`) in the firewall of every server.
+    """
     if request.open_to and all(job.facts.firewall for job in jobs):
         return
     warn(f"Firewalls must let the nodes reach each other on {', '.join(needed)}.")

@@ -51,7 +51,10 @@ def on_selected_machine(command: Callable[P, T]) -> Callable[P, T]:
 
 
 def _run(address: Address, arguments: list[str]) -> int:
-    """Run `pyswarm ARGUMENTS` with this terminal, on which sudo and the command can ask their questions."""
+    """Run `pyswarm ARGUMENTS` as root on the server at `address`, and return the exit code.
+
+    The SSH session is attached to the local terminal, so that sudo and pyswarm can prompt the user.
+    """
     from cli.ssh import connection
 
     terminal = sys.stdin.isatty() and sys.stdout.isatty()

@@ -33,7 +33,7 @@ AskPassword = Callable[[Address], str]
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """A login on a server, with the means to become root."""
+    """A remote server that is reached over SSH, with the settings needed to run commands there as root."""
 
     address: Address
     login: str

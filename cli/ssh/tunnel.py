@@ -126,7 +126,10 @@ class Tunnel:
         return ours
 
     def _serve(self, listener: socket.socket, first: socket.socket) -> None:
-        """Forward each connection that gRPC makes to a manager. gRPC keeps one open, and reconnects when it is lost."""
+        """Accept the gRPC client's connections on `listener`, and forward each of them through SSH to a manager.
+
+        The client keeps a single connection open, and makes a new one when that is lost.
+        """
         ready = [first]
         with first, contextlib.suppress(OSError):
             while True:

@@ -1,2 +1,4 @@
-"""The parts of BuildKit's gRPC API that `docker build` with the buildx plugin needs, backed by the nodes' own
-builds."""
+"""Implements the parts of BuildKit's gRPC API that `docker build` needs when it uses the buildx plugin.
+
+BuildKit itself does not run: pyswarm's nodes build the images with buildah.
+"""

@@ -64,7 +64,7 @@ class Session:
         )
 
     async def join_agent(self, id: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Forward a connection to that SSH agent until either side closes it."""
+        """Forward a build step's connection to the client's SSH agent `id`, until either side closes the connection."""
         call = self._channel.stream_stream(
             "/moby.sshforward.v1.SSH/ForwardAgent", pb.Bytes.SerializeToString, pb.Bytes.FromString
         )(None, metadata=(("buildkit.ssh.id", id),))
@@ -87,7 +87,10 @@ class Session:
             writer.close()
 
     async def upload(self, folder: str) -> AsyncGenerator[bytes]:
-        """Stream the context that the client reads from its standard input, identified by a URL path."""
+        """Yield the chunks of a build context that the client reads from its standard input (`docker build -`).
+
+        `folder` is the URL path under which the client offers that upload.
+        """
         call = self._channel.stream_stream(
             "/moby.upload.v1.Upload/Pull", pb.Bytes.SerializeToString, pb.Bytes.FromString
         )(None, metadata=(("urlpath", folder),))
@@ -147,7 +150,7 @@ class _Transfer:
         self._data: dict[int, asyncio.Queue[bytes]] = {}
 
     async def entries(self) -> AsyncGenerator[tuple[tarfile.TarInfo, bytes]]:
-        """Yield all entries, then exchange the final packets with the client."""
+        """Yield the directory's entries and their data. Then send the client a FIN packet, and wait for its FIN."""
         async with (
             run_concurrently(self._receive()) as (receiving,),
             aclosing(self._entries(receiving)) as entries,

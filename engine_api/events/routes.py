@@ -29,9 +29,13 @@ events that this process recorded."""
 
 
 async def events(call: Call) -> web.StreamResponse:
-    """Handle `docker events`: stream events until the time in the `until` parameter, if given. With the `since`
-    parameter, start with the past events that the leader and this process retain. The response headers are sent only
-    after subscribing, so the client gets every event that happens after it has read them."""
+    """Handle `docker events`: stream events to the client, up to the time `until` if that parameter is given.
+
+    With the `since` parameter, the stream starts with the past events that the leader and this process still have.
+
+    The handler subscribes to events before it sends the response headers. A client that has received the headers
+    therefore misses no later event.
+    """
     filters = checked(call.filters())
     known, since = call.request.app[KEY], _since(call)
     if 0 < call.timestamp("until") < since:
@@ -74,8 +78,11 @@ async def events(call: Call) -> web.StreamResponse:
 
 
 def _since(call: Call) -> float:
-    """Return the time from which past events are wanted, or 0 for none. As with dockerd, `since=0` and an `until`
-    without `since` ask for all of them."""
+    """Return the Unix time from which to replay past events, or 0 if the client wants no past events.
+
+    As in dockerd, two kinds of request get all past events: those with `since=0`, and those with `until` but no
+    `since`.
+    """
     return call.timestamp("since") or (EARLIEST if call.text("since") or call.text("until") else 0.0)
 
 
@@ -91,8 +98,9 @@ async def _cluster_events(call: Call, node: str, replayed: asyncio.Event) -> Asy
     """Yield the Docker events for the cluster's objects, resuming after leader changes. If `node` is set, the
     containers of other nodes are left out.
 
-    The first message is empty, and tells the caller that no event from then on will be missed. If the client asked for
-    past events (`since`), the asyncio event `replayed` is set once they have all been yielded."""
+    The first message is empty. It signals that the stream is ready, and that every later event will be delivered. If
+    the client asked for past events (`since`), `replayed.set()` is called after the last past event.
+    """
     since, until = _since(call), call.timestamp("until")
     memory, retries = ObjectCache(node), RetryWindow()
     if since:

@@ -1,5 +1,7 @@
-"""Builds on a user-defined network (`docker build --network NAME`): the steps share the network namespace of a
-container on it."""
+"""Supports `docker build --network NAME` for user-defined networks.
+
+An idle container is started on the network, and the build's steps share that container's network namespace.
+"""
 
 from __future__ import annotations
 
@@ -28,9 +30,12 @@ _IDLE = ("/sbin/docker-init", "-P")
 
 @asynccontextmanager
 async def joined(client: Client, request: BuildImage) -> AsyncGenerator[BuildImage]:
-    """Yield the build request, rewritten so that its steps join the network given with `--network`. For a user-defined
-    network, an idle container runs on that network until the `async with` block ends, and the steps share its network
-    namespace. Raises NotFound for an unknown network or container."""
+    """Yield the build request, rewritten so that the build runs on the network given with `docker build --network`.
+
+    For a user-defined network, this starts an idle container on that network, and the build's steps share the
+    container's network namespace. The container runs until the `async with` block ends. Raises NotFound for an unknown
+    network or container.
+    """
     if request.network in _BUILTIN_MODES:
         yield request
         return

@@ -47,13 +47,14 @@ async def stream(
 ) -> web.StreamResponse:
     """Stream the logs of one or more tasks to the client.
 
-    Without `follow`, a short log is sent together with the response headers, as dockerd does, because some clients do
-    not wait for more data. Errors in reading the logs are reported at the end, because clients stop reading at an
-    error.
+    Unless the client follows the log, a short log is sent together with the response headers. dockerd does the same,
+    and some clients do not wait for more data. Errors in reading the logs are reported at the end, because clients stop
+    reading at an error.
 
-    Set `runs` for a standalone (`docker run`) container, which has one task for each time it was started. An unfinished
-    last line of one task is then not joined with the next task's output, and `details` is the text that
-    `docker logs --details` shows for the container."""
+    Set `runs` if the tasks are the successive runs of one `docker run` container, which gets a new task at every start.
+    An unfinished last line of one run is then kept separate from the next run's output. `details` is the text that
+    `docker logs --details` adds to such a container's lines.
+    """
     kind = media_type(call.request.path, terminal=tty)
     response = await start_stream(call, kind) if wanted.follow else None
     warnings: list[str] = []
@@ -156,13 +157,16 @@ def line(message: LogMessage, *, timestamps: bool, details: str | None) -> bytes
 
 
 def context(message: LogMessage) -> str:
-    """Return the details of a service's log line: its node, service and task ids."""
+    """Return the attributes that `docker service logs --details` adds to a log line: the node, service and task ids."""
     ids = {"node": message.node_id, "service": message.service_id, "task": message.task_id}
     return _details({f"com.docker.swarm.{kind}.id": id for kind, id in ids.items()})
 
 
 def details_of(spec: TaskSpec) -> str:
-    """Return the container labels and variables that its log driver options select."""
+    """Return the attributes that `docker logs --details` adds to each of a container's log lines.
+
+    These are the labels and environment variables that are listed in the log driver's `labels` and `env` options.
+    """
     options = spec.log_driver.options if spec.log_driver is not None else {}
     variables = {name: value for name, _, value in (each.partition("=") for each in spec.container.env)}
     known = {"labels": spec.container.labels, "env": variables}

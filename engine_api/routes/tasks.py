@@ -40,7 +40,11 @@ async def ls(call: Call) -> web.StreamResponse:
 
 
 async def _task_renderer(call: Call) -> Callable[[Iterable[Task]], Iterable[Json]]:
-    """Return a function that renders tasks, omitting those of standalone containers, whose services are hidden too."""
+    """Return a function that converts tasks to the Engine API's JSON format.
+
+    The function skips the tasks of standalone (`docker run`) containers. pyswarm runs each such container as an
+    internal service, which the Engine API does not list either.
+    """
     services = {service.id: service for service in await call.client.services()}
     networks = {network.id: network for network in await call.client.networks()}
     matchers: dict[str, Matcher] | None = None
@@ -57,8 +61,11 @@ async def _task_renderer(call: Call) -> Callable[[Iterable[Task]], Iterable[Json
 
 
 def _is_standalone(task: Task, service: Service | None) -> bool:
-    """Return whether the task belongs to a standalone container. After the container's removal there is no `service` to
-    check, but the task's `layer` field, which is set only for standalone containers, still identifies it."""
+    """Return whether the task belongs to a standalone (`docker run`) container.
+
+    This also works after the container was removed, when `service` is None, because only such tasks have their `layer`
+    field set.
+    """
     return is_standalone(task) or (service is not None and bool(service.spec.standalone))
 
 

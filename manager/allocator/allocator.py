@@ -76,7 +76,10 @@ class _Round:
     ingress_id: str | None = None
 
     def network(self, target: str) -> Network | None:
-        """Find a network by id, or by name for specs that did not go through the control API."""
+        """Return the network whose id or name is `target`, or None.
+
+        Specs normally have network ids. Only a spec that did not go through the control API can still have a name.
+        """
         found = self.networks.get(target) or self.view.get(Network, target)
         if found is None and (named := self.view.by_name(Network, target)) is not None:
             found = self.networks.get(named.id, named)
@@ -142,8 +145,11 @@ class Allocator:
         return keys
 
     def _keys_after_release(self, view: View, network_ids: Iterable[str]) -> list[Key]:
-        """Return a work key for each of these networks that must be reconciled again now that one of its addresses is
-        free. That is the case if some task or service is waiting for an address, or if the network is being removed."""
+        """Return a reconciler key, `("network", id)`, for each of these networks that must be reconciled again.
+
+        Each of the networks has just had an address released. That matters only if some task or service is waiting for
+        an address, or if the network is being removed.
+        """
         waited_for = bool(self.ledger.new_services() or self._blocked)
         keys: list[Key] = []
         for id in network_ids:
@@ -233,7 +239,11 @@ class Allocator:
         self.ledger.assume("network", allocated)
 
     def _add_waiting(self, work: _Round, networks: Iterable[Network], services: dict[str, None]) -> None:
-        """Add the services that were waiting for one of the networks, or that lack a virtual IP on it."""
+        """Add the services whose allocation should be retried to `services`, an ordered set of ids.
+
+        All new or blocked services are added. For each of `networks` that has just been allocated, the services that
+        use it are added too.
+        """
         for id in dict.fromkeys((*self._blocked, *self.ledger.new_services())):
             services[id] = None
         allocated = [network for network in networks if network.id in work.networks]
@@ -531,8 +541,10 @@ _Aged = TypeVar("_Aged", Network, Service)
 
 
 def _check_mac_free(view: View, successor: Task, network: Network, mac: str) -> None:
-    """Delay an update's new task while the task that it replaces still uses the same fixed MAC address on the
-    network."""
+    """Raise _AllocationBlocked if the new task `successor` cannot have the fixed MAC address `mac` yet.
+
+    That is the case during an update, while the task that it replaces still uses that address on `network`.
+    """
     for old in filter(live, view.tasks_of_slot(successor)):
         if any((each.network_id, each.mac_address) == (network.id, mac) for each in old.networks):
             raise _AllocationBlocked(
@@ -580,9 +592,11 @@ def _vip_is_valid(work: _Round, vip: VirtualIP, network: Network | None) -> bool
 
 
 def _in_use(view: View, network: Network) -> bool:
-    """Return whether a service uses the network, or a task that may have a container is attached to it. Tasks that were
-    told to stop on a node that is down do not block the network's removal, because the node stops them when it
-    returns."""
+    """Return whether the network is still in use, and so cannot be removed.
+
+    It is in use if a service refers to it, or if an attached task may still have a container. A task on a node that is
+    down does not count once it has been told to stop, because the node will stop it on returning.
+    """
     if view.services_on_network(network.id):
         return True
     return any(

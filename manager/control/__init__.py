@@ -1,1 +1,1 @@
-"""The control API, which the leader serves: validating, applying and answering requests."""
+"""The control API, through which clients read and change the cluster. The leader validates and handles its requests."""

@@ -47,8 +47,10 @@ def _without_prefix(cidr: str) -> str:
 
 
 def _by_family(cidrs: Iterable[str]) -> tuple[str, str]:
-    """Return (primary address, additional IPv6 address), without prefix lengths. The primary address is IPv4 if there
-    is one. Otherwise it is IPv6, and the second value is "". Any missing address is ""."""
+    """Return a pair of addresses from `cidrs`, without prefix lengths: (IPv4, IPv6) if there are both kinds.
+
+    If there is only one kind, the pair is (address, ""). If there are no addresses, it is ("", "").
+    """
     found = sorted(map(_without_prefix, cidrs), key=lambda address: ":" in address)
     ipv6 = next((address for address in found[1:] if ":" in address), "")
     return (found[0], ipv6 if ":" not in found[0] else "") if found else ("", "")
@@ -83,8 +85,11 @@ def member_of(view: View, task: Task, network_id: str) -> Member | None:
 
 
 def _member_names(task: Task, node: Node, attachment: NetworkAttachment) -> tuple[str, ...]:
-    """Return the DNS names of this one task: its task name, slot name, host name and short id. The service's names are
-    not included. A task without a service also gets its aliases."""
+    """Return the DNS names that resolve to this individual task, rather than to its whole service.
+
+    They are the task's name, `SERVICE.N` for replica number N, the container's host name, and the task's short id. A
+    task that has no service also gets its network aliases.
+    """
     names: dict[str, None] = {}
     if task.service_name:
         names[task.name] = None
@@ -112,7 +117,7 @@ def _hostname(task: Task, node: Node) -> str:
 
 
 def service_entries(view: View, network: Network) -> tuple[ServiceEntry, ...]:
-    """Return the entries of the services on the network, sorted by name."""
+    """Return a `ServiceEntry`, with the virtual IP and DNS names, for each service on the network, sorted by name."""
     services = {service.id: service for service in view.services_on_network(network.id)}
     if network.spec.ingress:
         services.update((s.id, s) for s in view.services() if _vips_on(s, network.id)[0])

@@ -14,9 +14,10 @@ LOG_LINES = 5
 
 
 def unreported(view: View, since: float) -> Iterator[tuple[StackRevision, Notice]]:
-    """Yield each stack revision that ended after `since` and has not been reported yet, with its notification, oldest
-    first. A failed revision is held back until its automatic rollback has ended, so that one notification reports
-    both."""
+    """Yield (stack revision, notification) for each unreported deploy that finished at or after `since`, oldest first.
+
+    A failed deploy is not yielded until its automatic rollback has finished, so that one notification can report both.
+    """
     ended = (each for each in view.all(StackRevision) if each.state in ("succeeded", "failed"))
     due = (
         each

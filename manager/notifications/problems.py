@@ -1,4 +1,7 @@
-"""Finds the cluster problems that deserve a notification. Their text comes from `pyswarm why`. Does no I/O."""
+"""Finds the cluster problems that users should be notified about. Does no I/O.
+
+Each problem is described with the same text that the command `pyswarm why` prints.
+"""
 
 from __future__ import annotations
 

@@ -33,9 +33,12 @@ __all__ = ["Meter", "TaskUse", "reconcilers"]
 def reconcilers(
     use: Mapping[str, TaskUse] | None = None, proxies: Mapping[str, ProxyReport] | None = None
 ) -> tuple[Reconciler, ...]:
-    """Return the orchestrator's reconcilers in order. `use` maps task ids to their resource usage for the autoscaler,
-    and the caller keeps it current. Without `use`, nothing is autoscaled. `proxies` maps node ids to the traffic
-    reports of their reverse proxies, for canary releases."""
+    """Return the orchestrator's reconcilers, in the order in which they run.
+
+    `use` maps task ids to their resource usage. The autoscaler keeps reading this mapping, so the caller must keep it
+    up to date. Without `use`, nothing is autoscaled. `proxies` maps each node id to the traffic report of that node's
+    reverse proxy; canary releases use these reports.
+    """
     return (
         ClockSkewReconciler(),
         RejoinedNodes(),

@@ -106,8 +106,11 @@ def _constraints_changed(before: Service, after: Service) -> bool:
 
 
 def _nodes_affected_by(view: View, before: Volume, after: Volume | None) -> list[str]:
-    """Return the ids of the nodes whose tasks may need eviction, because the volume's home node has changed or it is
-    being moved."""
+    """Return the ids of the nodes whose tasks may have to be evicted after a volume changed from `before` to `after`.
+
+    Tasks are affected if the volume's data now belongs on another node, or if a move of the volume has started,
+    progressed or ended.
+    """
     if after is None or after.node_id in ("", before.node_id):
         same = after is not None and after.move == before.move
         return [before.node_id] if before.node_id and not same else []
@@ -119,9 +122,12 @@ def _nodes_affected_by(view: View, before: Volume, after: Volume | None) -> list
 
 
 def _earlier_reader_nodes(view: View, volume: Volume) -> list[str]:
-    """Return the ids of the nodes, other than the volume's new home node, that have tasks of services that mount the
-    volume. Read-only tasks may have been placed there earlier, because the volume had no home node until a task that
-    writes to it was placed."""
+    """Return the ids of the nodes that may have tasks which mount the volume, although its data is elsewhere.
+
+    A volume is assigned to a node only when the first task that writes to it is placed. Read-only tasks may have been
+    placed on other nodes before that. So this returns all nodes, except the volume's own, that have tasks of services
+    that mount the volume.
+    """
     tasks = (t for s in view.services_with_volume(volume.spec.name) for t in view.tasks_of_service(s.id))
     return sorted({t.node_id for t in tasks if t.node_id and t.node_id != volume.node_id})
 
@@ -131,8 +137,10 @@ def _live(after: object) -> bool:
 
 
 def _on_drained_node(view: View, task: Task) -> bool:
-    """Return whether the task is still live on a drained node. Such a task is only kept running until its replacement
-    runs."""
+    """Return whether the task is on a node that is being drained or shut down, and is still meant to run.
+
+    Such a task keeps running only until its replacement is running.
+    """
     node = view.get(Node, task.node_id) if live(task) else None
     return node is not None and node.empties
 
@@ -249,18 +257,23 @@ def _meets_constraints(view: View, node: Node, task: Task, now: float) -> bool:
 
 
 def _rollout_pending(service: Service, now: float) -> bool:
-    """Return whether a rolling update is replacing, or is about to replace, the service's tasks with tasks of its
-    current spec. If so, an old task that violates the new placement constraints is left for the update to replace. If
-    not, a violation means that the task's node has changed (its labels, say)."""
+    """Return whether a rolling update is replacing the service's tasks, or is about to.
+
+    This shows why a task violates the service's placement constraints. During an update, the constraints may be new,
+    and the update itself will replace the task. Without an update, the task's node must have changed, for example by
+    losing a label.
+    """
     if service.update_status is None:
         return service.meta.updated_at >= now
     return service.update_status.state in (*ACTIVE_UPDATE, *PAUSED_UPDATE)
 
 
 def _has_successor(view: View, service: Service, task: Task) -> bool:
-    """Return whether the slot (replica) of the old task `task` already has a replacement task of the service's current
-    spec. If so, the caller does not evict `task` for violating the new placement constraints, so it keeps running while
-    the replacement starts, and also if the replacement has failed."""
+    """Return whether `task` already has a replacement: a task for the same replica, with the current service spec.
+
+    The caller then does not evict `task`, even if it violates the service's new placement constraints. The old task
+    keeps running while the replacement starts, and also if the replacement fails.
+    """
     placement = service.spec.task.placement
     return any(
         other.spec.placement == placement and same_work(other, service.spec)

@@ -8,7 +8,8 @@ A move is start-first: a second task is started for the same replica (marked wit
 is stopped once the new one runs (see `slots.settle`). If each replica has its own volumes, these are copied to the
 target node while the task runs, and the task is then restarted there (see `volume_migration`).
 
-The whole cluster is reconciled at once, under one work key."""
+Each run of this reconciler considers the whole cluster.
+"""
 
 from __future__ import annotations
 
@@ -132,7 +133,11 @@ class _Balance:
         self.moves = [move for move in self.moves if move not in late]
 
     def move_one(self) -> bool:
-        """Start the most useful move. Returns False if no move helps, or the service is not stable."""
+        """Start moving one of the service's tasks to another node, to spread the service more evenly.
+
+        Returns False if no move would help, or if the service is being updated. It also returns False unless every
+        replica has exactly one active task, and that task is running.
+        """
         if updating(self.context.service):
             return False
         if any(len(slot.live) != 1 or not running(slot.live[0]) for slot in self.slots):
@@ -198,9 +203,12 @@ class _Spread:
         return (*(self._branch_counts[branch] for branch in self._branches(node)), self._on_node[node.id])
 
     def helps(self, source: Node | None, target: Node) -> bool:
-        """Return whether moving one task from `source` to `target` spreads the service more evenly. This compares the
-        task counts of the widest `spread` groups that separate the two nodes (their zones, say), or else of the nodes
-        themselves. The source must have at least two more."""
+        """Return whether moving one task from `source` to `target` spreads the service more evenly.
+
+        It does if the source has at least two more of the service's tasks than the target. With `spread` placement
+        preferences, tasks are counted at the first level at which the two nodes differ. For example, for nodes in
+        different zones, the totals of the two zones are compared.
+        """
         if source is None or source.id == target.id:
             return False
         for source_branch, other in zip(self._branches(source), self._branches(target), strict=True):
@@ -210,7 +218,10 @@ class _Spread:
 
 
 def _fits(view: View, task: Task, node: Node) -> bool:
-    """Return whether the scheduler could place such a task on the node now, along with its per-slot volumes."""
+    """Return whether `task` could move to `node` now, under the scheduler's rules.
+
+    If the task's replica has volumes of its own, they must be able to move to that node too.
+    """
     if task.slot_volumes and (home := view.get(Node, task.node_id)) is not None:
         volumes = volumes_moving_with(view, task)
         free = volumes and not any(volume.move is not None or volume.trouble for volume in volumes)

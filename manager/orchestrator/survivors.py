@@ -1,11 +1,12 @@
-"""When a node that was down returns, keeps those of its tasks that are still running and were not replaced elsewhere.
-Does no I/O.
+"""Undoes the eviction of tasks that survived their node's outage and were not replaced elsewhere. Does no I/O.
 
-When a node goes down its tasks are evicted, so that replacements can start on other nodes. Some tasks have nowhere else
-to go: they are bound to the node by a volume or a constraint, or belong to a global service. Stopping those when the
-node returns would only start them again on the same node, so the eviction is undone. This is the only case in which a
-task's desired state moves backwards, from SHUTDOWN. The agent never sees the SHUTDOWN, because it is undone in the
-transaction that registers the returning node."""
+When a node goes down, its tasks are evicted so that replacements can start on other nodes. Some tasks have nowhere else
+to go: they are bound to the node by a volume or a constraint, or belong to a global service. If they are still running
+when the node returns, stopping them would only start them again on the same node. They are therefore kept.
+
+This is the only case in which a task's desired state moves backwards, from SHUTDOWN. The node's agent never sees the
+SHUTDOWN, because it is undone in the transaction that registers the returning node.
+"""
 
 from __future__ import annotations
 
@@ -20,12 +21,14 @@ from pyswarm.status.tasks import age_order, is_job, iteration_of, live, of_servi
 
 
 def keep_survivors(tx: Transaction, node_id: str, running: Collection[str]) -> None:
-    """Undo the eviction of the tasks that still run on a node that was down and has returned. `running` has their ids.
-    A task is kept only if no replacement for it has been assigned to a node, and its unassigned replacements are
-    removed.
+    """Undo the eviction of tasks that kept running while their node was down. Call this when the node returns.
 
-    The reconcilers run afterwards in the same commit. They evict a kept task again if, in the meantime, the node was
-    drained, a placement constraint changed, or one of the task's volumes got another home node."""
+    `running` has the ids of the tasks that still run on the node. A task is kept only if none of its replacements has
+    been assigned to a node yet. Those pending replacements are then removed.
+
+    The reconcilers run afterwards, in the same commit. They evict a kept task again if, during the outage, the node was
+    drained, a placement constraint changed, or one of the task's volumes was reassigned to another node.
+    """
     for task in sorted(tx.view.tasks_of_node(node_id), key=age_order):
         service = tx.view.get(Service, task.service_id)
         if task.id not in running or service is None or not _can_be_kept(tx.view, service, task, tx.now):
@@ -49,8 +52,9 @@ def _can_be_kept(view: View, service: Service, task: Task, now: float) -> bool:
 def _successors(view: View, task: Task) -> Iterator[Task]:
     """Yield the tasks that were created to replace the evicted task `task`.
 
-    Two kinds of replacement are left out: those that exited or were told to stop before they were assigned to a node,
-    and those that were themselves evicted from the same node as `task`."""
+    A replacement is skipped if it ended, or was told to stop, before it was ever assigned to a node. It is also skipped
+    if it was assigned to the same node as `task` and then evicted too.
+    """
     for other in view.tasks_of_slot(task):
         if other.id == task.id or other.meta.created_at < task.meta.created_at:
             continue

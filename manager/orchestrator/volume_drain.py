@@ -21,7 +21,7 @@ _KEY: Key = ("idle-volumes", "")
 
 
 class IdleVolumeDrain:
-    """The reconciler that moves volumes that no running task uses off drained nodes."""
+    """The reconciler that moves idle volumes off drained nodes. A volume is idle if no running task uses it."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
@@ -54,7 +54,10 @@ def _busy(view: View, volume: Volume) -> bool:
 
 
 def _group(view: View, volume: Volume) -> tuple[list[Volume], list[Task]]:
-    """Return the volumes that have to move together with this one, and the tasks that will mount them."""
+    """Return the volumes that must move to another node together with `volume`, and the tasks that will mount them.
+
+    Volumes that are mounted by the same task must stay on the same node. The list includes `volume` itself.
+    """
     volumes, tasks = [volume], dict[tuple[str, int], Task]()
     for each in volumes:  # the list grows during the loop
         for task in _future_tasks(view, each):

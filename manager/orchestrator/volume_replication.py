@@ -1,10 +1,12 @@
-"""Volume replication and failover: decides which replicas are due for an update, and which one takes over when the home
-node is lost.
+"""Decides when to refresh the replicas of volumes, and which replica takes over when a volume's node is lost.
 
-When a volume's home node has been down for the volume's `failover` time, the node with the newest replica becomes its
-home node. An agent that cannot reach a manager stops the tasks that use the volume before that time is up
-(`node_agent.fence`), so two nodes never write to it at once. The previous home node keeps its data: see
-`node_agent.volumes.moves`."""
+A volume's live data is on one node, its home node. When that node has been down for the volume's `failover` time, the
+node with the newest replica becomes the new home node. The previous home node keeps its data: see
+`node_agent.volumes.moves`.
+
+Two nodes never write to a volume at once. If the old home node is only cut off from the managers, its agent stops the
+volume's tasks before the `failover` time is up (`node_agent.fence`).
+"""
 
 from __future__ import annotations
 
@@ -113,12 +115,13 @@ class VolumeFailover:
 
 
 def _fenced_by(view: View, group: Sequence[Volume], volume: Volume) -> bool:
-    """Return whether the volumes in `group`, which fail over together, can safely do so once the `failover` time of
-    `volume` has passed.
+    """Return whether it is safe to fail over all volumes in `group` once the `failover` time of `volume` has passed.
 
-    The failover is safe only if the unreachable node that has the volumes has by then stopped every service that writes
-    to any of them (fencing). A node that loses contact with the managers stops each service by itself, after a delay
-    that depends on the shortest `failover` time among that service's volumes."""
+    The volumes' node may still be running, and only be cut off from the managers. Such a node stops its services by
+    itself (fencing). It stops each service after a delay that depends on the shortest `failover` time among that
+    service's volumes. The failover is safe only if every service that writes to a volume in `group` has been stopped by
+    then.
+    """
     limit = volume.spec.failover or 0.0
     fenced_in_time = [
         each
@@ -188,8 +191,11 @@ def groups(view: View, wanted: Callable[[Volume], bool]) -> Iterable[Sequence[Vo
 
 
 def due(view: View, now: float) -> ReplicationPlan:
-    """Return the volume replications that are due now, and the volume records whose status needs correcting. A
-    consistency group is replicated at the shortest `every` interval of its volumes."""
+    """Return a plan that lists the volume replications that are due now.
+
+    The plan also has an updated record for each volume whose stored replication error is out of date. Volumes that are
+    replicated together (a consistency group) all use the shortest of their `every` intervals.
+    """
     result = ReplicationPlan()
     for group in groups(view, lambda volume: volume.spec.copies > 1):
         if any(volume.move is not None for volume in group):
@@ -264,11 +270,13 @@ def _backup_time(view: View, volume: Volume, now: float) -> float:
 
 
 def next_backup(volume: Volume, now: float, *, requested: bool = False) -> VolumeBackups:
-    """Return the volume's backup status for a backup attempt that starts now.
+    """Return the volume's backup status, updated for a backup attempt that starts now.
 
-    A volume's first attempt starts a period in which its backups are provisional, meaning that a restore prefers the
-    backups of an earlier volume of the same name (see `PROVISIONAL_PERIOD`). A backup that a user has `requested` ends
-    that period. A volume that was already backed up by a pyswarm version before 0.3.0 has no such period."""
+    A new volume may be an empty replacement for a lost volume of the same name. Its backups are therefore marked as
+    provisional for `PROVISIONAL_PERIOD` after its first attempt, and a restore prefers the lost volume's backups to
+    them. That period ends early if a user has `requested` this backup. A volume that was already backed up by a pyswarm
+    version before 0.3.0 has no such period.
+    """
     done = volume.backups
     if not done.series:
         done = replace(
@@ -278,10 +286,11 @@ def next_backup(volume: Volume, now: float, *, requested: bool = False) -> Volum
 
 
 def with_new_series(volume: Volume, series: str, now: float) -> Volume:
-    """Return the volume's record with `series` as its new backup series id.
+    """Return the volume's record, changed so that its future backups belong to a new series with the id `series`.
 
-    A series is the successive backups of one volume's data, and its id is stored with each of them. A new series begins
-    when the volume no longer has the data that its previous backups were made from."""
+    A series is a sequence of backups of the same evolving data, and each backup stores the id of its series. A new
+    series is needed when the volume no longer holds the data that its previous backups were made from.
+    """
     if volume.spec.backup is None:
         return volume
     return replace(
@@ -291,10 +300,11 @@ def with_new_series(volume: Volume, series: str, now: float) -> Volume:
 
 def _replica_nodes(view: View, group: Sequence[Volume]) -> Sequence[str] | None:
     """Return the ids of the nodes that should hold replicas of the volumes in `group`, which are replicated together.
-    Returns None if the volumes have no home node (the node that has their live data).
 
-    Nodes that already have replicas of the most volumes in the group come first. The list is long enough for the volume
-    with the highest `copies` setting; the other volumes use only its first nodes."""
+    Nodes are sorted by how many of these volumes they already have replicas of, most first. The list has enough nodes,
+    if possible, for the volume with the highest `copies` setting. A volume that needs fewer replicas uses the nodes at
+    the start of the list. Returns None if no node holds the volumes' live data.
+    """
     home = view.get(Node, group[0].node_id)
     if home is None:
         return None
@@ -308,7 +318,10 @@ def _replica_nodes(view: View, group: Sequence[Volume]) -> Sequence[str] | None:
 
 
 def _in_use(view: View, volume: Volume, node: Node) -> bool:
-    """Return whether tasks on the node use their own copy of the volume, as those of global services do."""
+    """Return whether a task on `node` mounts a volume of this name, so that the node cannot also hold a replica.
+
+    This happens with global services, whose tasks each use a separate local volume on their own node.
+    """
     return any(holds_resources(t) and volume.spec.name in volumes_of(t) for t in view.tasks_of_node(node.id))
 
 
@@ -341,7 +354,10 @@ def _is_structural(volume: Volume) -> bool:
 
 
 def with_copy(volume: Volume, copy: VolumeCopy) -> Volume:
-    """Return the volume with a new replica recorded, dropping the oldest replicas if there are too many."""
+    """Return the volume's record with `copy` added to its list of replicas.
+
+    If the list is then longer than the volume's `copies` setting calls for, the oldest replicas are dropped from it.
+    """
     others = sorted((c for c in volume.copies if c.node_id != copy.node_id), key=lambda c: -c.at)
     copied = replace(volume, copies=(copy, *others)[: max(volume.spec.copies - 1, 1)])
     return copied if _is_structural(volume) else with_copy_failure(copied, None)
@@ -365,9 +381,10 @@ def backup_secret(view: View, volume: Volume) -> Secret | None:
 
 
 def meant_for_backups(secret: Secret, volume: Volume) -> bool:
-    """Return whether the volume's backup settings name this secret as the one with the backup credentials. Several
-    secrets can match that name, such as old versions of one secret. This is true for all of them, whereas
-    `backup_secret` picks the one that is used."""
+    """Return whether `secret` matches the name of the credentials secret in the volume's backup settings.
+
+    Several secrets can match, such as the old and new versions of one secret. `backup_secret` picks the one to use.
+    """
     backup, stack = volume.spec.backup, volume.spec.labels.get(STACK_LABEL)
     names = {secret.spec.name, secret.spec.labels.get(VERSION_OF_LABEL)}
     return backup is not None and bool(names & {backup.secret, f"{stack}_{backup.secret}"})

@@ -1,4 +1,4 @@
-"""Diagnoses why etcd exited from its log."""
+"""Reads etcd's log to find out why etcd exited."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class MemberRemoved(Fatal):
 
 
 class PeersUnreachable(Unavailable):
-    """Raised when a joining etcd member could not reach the other members in time. It is then restarted."""
+    """Raised when a joining etcd member could not reach the other members in time. The manager then restarts etcd."""
 
 
 _CORRUPT = re.compile(

@@ -93,7 +93,10 @@ def is_initialized(config: EtcdConfig) -> bool:
 
 
 def record_removal(config: EtcdConfig) -> None:
-    """Record that the cluster has removed this manager's member, so its data is no longer valid."""
+    """Write a marker file which records that this manager was removed from the etcd cluster.
+
+    The marker means that the local etcd data is no longer valid.
+    """
     with contextlib.suppress(FileNotFoundError):  # the whole directory is gone
         (config.directory / "removed").touch()
 
@@ -108,9 +111,11 @@ def stored_member_id(config: EtcdConfig) -> str:
 
 
 def _clear_foreign_data(config: EtcdConfig, member_id: str) -> None:
-    """Ensure that etcd's data directory is empty, unless its data belongs to the etcd member `member_id`. Data from an
-    earlier membership of this node is moved to a directory named "former", where it stays until the node leaves the
-    cluster or is demoted."""
+    """Prepare etcd's data directory for the etcd member `member_id`, keeping any data that belongs to that member.
+
+    The directory may instead hold data from a time when this node was a member under another id. That data is moved
+    aside to the directory `former`, where it stays until the node leaves the cluster or is demoted.
+    """
     if stored_member_id(config) == member_id:
         return
     directory = config.directory
@@ -146,11 +151,12 @@ async def watch_membership(
     others: Callable[[], bool] = lambda: True,
     period: float = 3.0,
 ) -> None:
-    """Return once the other managers report that this manager was removed from the Raft group.
+    """Wait until the other managers report that this manager was removed from the Raft group.
 
-    The group stops talking to a removed member, so the only local sign of a removal is that this manager's etcd has no
-    leader. Whenever that is the case, the other managers are asked. `others` returns whether there are any other
-    managers."""
+    A removed member is not notified: the group just stops talking to it, and its etcd then has no leader. So whenever
+    the local etcd has no leader, this function asks the other managers whether this one is still a member. The callback
+    `others` returns whether the cluster has any other managers.
+    """
     async with EtcdClient([config.local_endpoint], tls()) as client:
         while True:
             if not others():

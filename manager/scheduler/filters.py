@@ -91,8 +91,11 @@ class Request:
 
 
 def request_of(task: Task, view: View, homes: Homes | None = None) -> Request:
-    """Build the placement request of `task`. Pass `homes` if this scheduling pass has already assigned volumes to
-    nodes."""
+    """Return what `task` requires of a node, for the scheduler's filters to check.
+
+    `homes` tracks which node each volume is on. Pass it if the current scheduling pass has already chosen nodes for
+    some volumes.
+    """
     reserved = task.spec.resources.reservations
     return Request(
         service_id=task.service_id,
@@ -167,10 +170,13 @@ def _generic(resources: tuple[GenericResource, ...]) -> tuple[tuple[str, int], .
 
 
 def _stopping(task: Task, view: View) -> frozenset[str]:
-    """Return the nodes on which the task may not start yet, because the task that it replaces is still stopping there
-    and their volume allows only one task at a time. This happens when a node that was down comes back.
+    """Return the ids of the nodes on which `task` must wait for an older task of the same replica to stop.
 
-    Returns no nodes while the task's desired state is READY, because such a task is only prepared and not started."""
+    This applies only if the service has a volume that allows one task at a time. The old task may still be stopping
+    when its node comes back after being down.
+
+    The result is empty while the desired state of `task` is READY, because the task is then only prepared, not started.
+    """
     service = view.get(Service, task.service_id) if task.desired_state >= TaskState.RUNNING else None
     if service is None or not exclusive_volume(view, service):
         return frozenset()
@@ -327,7 +333,10 @@ def static_reason(static: Static, node: Node) -> Reason | None:
 
 
 def volumes(request: Request, node: Node, load: Load, own: int) -> Reason | None:
-    """Require this node to be the home node of each of the task's volumes that has one."""
+    """Require the node to hold the data of the task's volumes. Volumes that are not yet tied to a node are ignored.
+
+    The node is also rejected while an old task that has not stopped yet blocks one of the volumes there.
+    """
     del own
     for name, node_id in request.volumes:
         if node_id != node.id:
@@ -424,7 +433,11 @@ def free_generic(node: Node, load: Load, kind: str) -> int:
 
 
 def claim_generic(node: Node, load: Load, wanted: tuple[tuple[str, int], ...]) -> tuple[GenericResource, ...]:
-    """Choose the generic resources for a task: named ones in the node's order, or a count."""
+    """Choose which of the node's generic resources a task gets. `wanted` has (kind, count) pairs.
+
+    If the node names the units of a kind, such as GPUs by UUID, the task gets the first free names. Otherwise it just
+    gets the count.
+    """
     claimed: list[GenericResource] = []
     for kind, count in wanted:
         names = [

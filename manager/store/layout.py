@@ -85,8 +85,11 @@ def check_distinct(changes: Sequence[Change]) -> None:
 
 @dataclass(frozen=True, slots=True)
 class NameStep:
-    """The change of one unique object name in a commit: the id of the object that must own the name before the commit,
-    and the id that owns it afterwards ("" for none)."""
+    """The effect of a commit on one object name, such as a service's name, which must be unique within its kind.
+
+    `before` is the id of the object that must have the name before the commit. `after` is the id of the object that has
+    it afterwards. "" means that the name is free.
+    """
 
     kind: Kind
     name: str
@@ -95,11 +98,11 @@ class NameStep:
 
 
 def name_steps(changes: Sequence[Change], renamed: Mapping[ObjectKey, str]) -> list[NameStep]:
-    """Return a `NameStep` for each unique object name that the changes take, keep or release, in the order of the
-    changes.
+    """Return, for each object name that `changes` involve, which object has that name before and after the commit.
 
-    `renamed` holds the old names of the objects that are known to be getting a new name. All other objects are assumed
-    to keep their names. Raises StaleWrite if two changes claim the same name."""
+    The names are in the order of the changes. `renamed` maps each object that is known to be renamed to its old name.
+    All other objects are assumed to keep their names. Raises StaleWrite if two changes claim the same name.
+    """
     before: dict[tuple[Kind, str], str] = {}
     after: dict[tuple[Kind, str], str] = {}
     for change in changes:
@@ -115,8 +118,11 @@ def name_steps(changes: Sequence[Change], renamed: Mapping[ObjectKey, str]) -> l
 
 
 def has_name_conflict(changes: Sequence[Change]) -> bool:
-    """Return whether the changes give the same name to two objects that already exist. Names are unique, so at least
-    one of the two is being renamed; finding out which one requires reading their current names from the store."""
+    """Return whether two existing objects have the same name in `changes`.
+
+    Stored names are unique, so at least one of the two objects is being renamed. To find out which, the caller must
+    read their current names from the store.
+    """
     seen: set[tuple[Kind, str]] = set()
     for change in changes:
         if change.obj.meta.version and (name := unique_name(change.obj)):

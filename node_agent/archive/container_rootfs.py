@@ -58,7 +58,7 @@ class Target:
 
 
 def target(request: FilesRequest[Any]) -> Target:
-    """Return the container that a command refers to. Raises Invalid."""
+    """Return the container whose files `request` is for. Raises Invalid if the request names no task or container."""
     if request.container:
         return Target(container=unpacked(request.container))
     if not request.task:

@@ -40,7 +40,7 @@ class Exchange:
         self._replies.put_nowait(NodeReply(kind="data", text=name, data=data))
 
     async def received(self) -> AsyncIterator[bytes]:
-        """Yield the command's input data."""
+        """Yield the chunks of input data that the caller sends with this node command, such as an uploaded archive."""
         yield self._first.data
         if self._first.eof:
             return
@@ -50,7 +50,11 @@ class Exchange:
                 return
 
     async def parts(self) -> AsyncGenerator[tuple[str, bytes]]:
-        """Yield the input as (part name, chunk) pairs. Raises Unavailable if the stream ends without an EOF message."""
+        """Yield the caller's input as (name, chunk) pairs.
+
+        The name identifies the part of the input, such as a file, that the chunk belongs to. Raises Unavailable if the
+        stream ends without an EOF message.
+        """
         async for piece in self._more:
             if piece.eof:
                 return
@@ -58,9 +62,10 @@ class Exchange:
         raise Unavailable("the image transfer from the other node was interrupted")
 
     async def messages(self) -> AsyncGenerator[bytes]:
-        """Yield the command's input messages one by one, until the reader stops iterating.
+        """Yield the input messages that the remote caller sends, one by one.
 
-        Raises Unavailable if the input stream ends while the reader is waiting for another message.
+        The iteration never ends normally, so break out of it after the last expected message. Raises Unavailable if the
+        input ends before that.
         """
         async for piece in self._more:
             if piece.eof:

@@ -53,7 +53,10 @@ class Settings:
         return visible_settings(replace(config, **new))
 
     def _restart(self, manager: bool, agent: bool) -> None:
-        """Terminate the selected daemons. The supervisor or systemd starts them again."""
+        """Restart this node's manager, its agent or both.
+
+        This only sends them SIGTERM. systemd or pyswarm's own supervisor then starts them again.
+        """
         pids = [supervisor.holder(self._config.run / "manager.lock")] if manager else []
         for pid in (*pids, *([os.getpid()] if agent else [])):
             if pid:

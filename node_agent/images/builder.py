@@ -77,7 +77,7 @@ class Commit(ImageMetadata):
 
 
 class Builder:
-    """Creates images in one store."""
+    """Creates container images with buildah, in one local image store."""
 
     def __init__(self, library: Library) -> None:
         self._library = library
@@ -98,9 +98,9 @@ class Builder:
     ) -> str:
         """Build an image from a Dockerfile and return its id. Every line of output goes to `progress`.
 
-        `own_context` means that the build context is a private copy for this build, so it may be modified. `files` is
-        given if the context is the node's cached copy of a client's context (a mirror), from which the files that
-        `.dockerignore` excludes are already absent. Raises Invalid, naming the step that failed.
+        Set `own_context` if the build context is a private copy that this build may modify. Pass `files` if the context
+        is a cached copy of a client's directory. Such a copy already lacks the files that `.dockerignore` excludes.
+        Raises Invalid, naming the step that failed.
         """
         if len(request.platforms) > 1:
             raise Invalid(
@@ -124,7 +124,10 @@ class Builder:
 
     @asynccontextmanager
     async def _local_context(self, request: BuildImage) -> AsyncGenerator[BuildImage]:
-        """Yield the request with a directory as its context. The files behind a URL are fetched first."""
+        """Yield the request with a local directory as its build context.
+
+        If the context is a URL, it is first downloaded to a temporary directory.
+        """
         if not is_remote(request.context):
             yield request
             return

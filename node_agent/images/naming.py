@@ -20,7 +20,7 @@ from pyswarm.images.references import Reference, familiar, other_spelling
 
 
 class Names:
-    """Assigns and moves the names in one store."""
+    """Assigns names (tags) to the images in one local image store, and moves names from one image to another."""
 
     def __init__(self, buildah: Buildah, store: ImageStore, clock: Clock, file: Path) -> None:
         self._buildah = buildah
@@ -37,7 +37,10 @@ class Names:
         await self.given(name)
 
     async def given(self, *names: str) -> None:
-        """Record that a user's command has assigned these names."""
+        """Record the current time for image names (tags) that a user's command has just assigned.
+
+        If nodes have different images under one name, the most recent assignment wins.
+        """
         await self.settle(*names)
         known = {
             name: named_at for name, named_at in self._times().items() if self._store.named(name) is not None
@@ -47,7 +50,11 @@ class Names:
         temporary.replace(self._file)
 
     async def settle(self, *names: str) -> None:
-        """For each newly assigned name, remove its other form (`localhost/` or `docker.io/`) from the store."""
+        """Remove the names that users would see as duplicates of these newly assigned image names.
+
+        For example, `localhost/app:1` and `docker.io/library/app:1` are both shown as `app:1`, so assigning one removes
+        the other.
+        """
         for name in names:
             image, other = self._store.named(name), other_spelling(name)
             if image is not None and self._store.named(other) is not None:

@@ -1,4 +1,7 @@
-"""A file that is replaced atomically, and parsed only once per version."""
+"""Caches the parsed content of a file, and parses the file again only when it has changed.
+
+Writers must replace the file atomically.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,7 @@
-"""Build a translated Dockerfile, which may be multi-stage, one stage at a time, giving buildah only the steps that the
-cache does not have."""
+"""Builds a Dockerfile one stage at a time, and has buildah run only the steps that are not in the build cache.
+
+The input is a `Translation`: the user's Dockerfile, rewritten into a form that buildah supports.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +75,10 @@ class StageBuilder:
         return self._built.get(name, name)
 
     async def files_digest(self, location: str, sources: Sequence[str]) -> str:
-        """Return a digest of files in the context at `location`; "" if they may change during the build."""
+        """Return a digest of the files `sources` in the build context at `location`.
+
+        Returns "" if the context's files may change during the build.
+        """
         return await self._files.digest(location, sources) if self._files is not None else ""
 
     async def _stage(self, translation: Translation, number: int, *, final: bool) -> str:
@@ -100,8 +105,9 @@ class StageBuilder:
             return image_id
 
     async def _inputs(self, translation: Translation, steps: Sequence[Step], reads: resume.Reads) -> str:
-        """Return the text that goes into the cache key of the last step in `steps`. It describes all of that step's
-        inputs except its parent image. Returns "" if they cannot be determined.
+        """Describe the inputs of the last step in `steps` as a string, for use in that step's build cache key.
+
+        The string covers everything except the step's parent image. Returns "" if the inputs cannot be determined.
         """
         request = self._request
         stages = [await self.image_of(translation, name) for name in reads.stages]
@@ -113,11 +119,13 @@ class StageBuilder:
         return ascii((steps[-1].text, request.platforms, stages, files, arguments)) if known else ""
 
     def _cached(self, base: str, inputs: Sequence[str]) -> list[str]:
-        """Look up a stage's steps in pyswarm's build cache, given the cache key text of each step (`inputs`). Returns
-        the image `base`, followed by the cached image of each step up to the first cache miss.
+        """Return the image `base`, followed by the cached image of each step of a stage, up to the first cache miss.
 
-        A step that is found here is never passed to buildah, so buildah cannot export it to an external cache
-        (`--cache-to`). If the build asks for such an export, every step is therefore treated as a miss.
+        `inputs` has one string per step, which describes the step's inputs. That string and the parent image form the
+        step's key in pyswarm's build cache.
+
+        With `--cache-to`, every step counts as a miss. buildah can export only the steps that are passed to it, and
+        cached steps are not.
         """
         images = [base]
         for each in () if self._request.no_cache or self._request.cache_to else inputs:
@@ -148,10 +156,10 @@ class StageBuilder:
 
     @asynccontextmanager
     async def _writable(self, request: BuildImage, *, needed: bool) -> AsyncGenerator[BuildImage]:
-        """Yield the build request, pointed at a temporary copy of its build contexts if `needed` is true.
+        """Yield a build request whose build contexts the build's steps can safely write to.
 
-        `needed` means that the build's steps may write to a context. Cache keys are computed from the original files,
-        so those files must not change.
+        Set `needed` if a step may write to a context. The request then points to temporary copies of the contexts. The
+        original files must not change, because cache keys are computed from them.
         """
         files = self._files
         if not needed or files is None:
@@ -173,14 +181,15 @@ class StageBuilder:
                 await unbroken(asyncio.to_thread(shutil.rmtree, copy, ignore_errors=True))
 
     def _record(self, start: str, result: str, ran: int, inputs: Sequence[str]) -> None:
-        """Add the images that one run of buildah produced to the build cache.
+        """Record in the build cache the images that one run of buildah produced.
 
-        buildah ran `ran` steps, starting from the image `start` and ending with the image `result`. `inputs` has the
-        cache key text for each of the last `len(inputs)` steps.
+        `ran` is the number of steps that buildah ran, from the image `start` to the image `result`. The last
+        `len(inputs)` of those steps are recorded. For each of them, `inputs` has the description of its inputs that
+        goes into its cache key.
 
-        The image of each step is found by following the parents of `result` in the image store. buildah also prints
-        their ids, but a step could print fake ones. Nothing is recorded unless each step added exactly one image and
-        one entry of image history.
+        The image of each step is found by following the parents of `result` in the image store. The ids in buildah's
+        output are not used, because a step could print fake ones. Nothing is recorded unless each step added exactly
+        one image and one entry of image history.
         """
         store = self._library.store
         image = self._library.get(result)

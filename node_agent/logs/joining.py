@@ -29,7 +29,7 @@ Joined = tuple[LogLine, Part | None]
 
 
 class LineJoiner:
-    """Joins the records of one task, which must be added in order."""
+    """Joins the fragments of one task's log output into whole lines. The fragments must be added in order."""
 
     def __init__(self) -> None:
         self._unfinished: dict[str, LogLine] = {}

@@ -13,8 +13,11 @@ _LISTENING_STATES = {"tcp": "0A", "udp": "07"}
 
 
 def sockets(port: PortConfig) -> list[str]:
-    """Return the inodes of the sockets that listen on the port. Outgoing connections from that port are excluded, and
-    so are bound sockets that do not listen (pyswarm's own reservations)."""
+    """Return the inodes of the sockets that listen on the port.
+
+    Outgoing connections from that port are excluded. So are sockets that are bound but not listening, which pyswarm
+    uses to reserve ports.
+    """
     return listeners(port.protocol).get(port.published_port, [])
 
 

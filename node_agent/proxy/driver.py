@@ -1,4 +1,7 @@
-"""Applies the managers' `ProxyTable` to HAProxy, and reports its state. All calls block and must not overlap."""
+"""Configures HAProxy from the routing table that the managers send (`ProxyTable`), and reports HAProxy's status.
+
+All calls are blocking, and must not run concurrently.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +51,7 @@ class Driver:
 
     @property
     def needs_retry(self) -> bool:
-        """Whether the last table is not fully in effect, or HAProxy has exited."""
+        """Whether `apply` must run again: the last routing table is not fully in effect, or HAProxy has exited."""
         return bool(self._held or self._failure) or (self._layout is not None and not self._haproxy.pid)
 
     def apply(self, table: ProxyTable, reachable: Mapping[Endpoint, Endpoint]) -> None:
@@ -110,16 +113,19 @@ class Driver:
         return dict(filter(None, self._certificates.values()))
 
     def _lacks_free_port(self) -> bool:
-        """Return whether HAProxy is not listening on its HTTP or HTTPS port although no other program uses that port.
+        """Return whether the proxy's HTTP or HTTPS port is free: neither HAProxy nor another program is using it.
 
-        Also records, for the status report, which of the proxy's ports other programs use.
+        Also records, for the status report, which of these ports are taken by other programs.
         """
         held = self._haproxy.held_ports()
         self._held = {port: self._held.get(port) or _port_held_reason(port) for port in sorted(held)}
         return bool({self._haproxy.http_port, self._haproxy.https_port} - self._haproxy.ports() - held)
 
     def _change(self, wanted: Layout, sites: Sequence[Site]) -> bool:
-        """Change the running process. Returns False if it has to be reloaded instead."""
+        """Apply the configuration `wanted` to the running HAProxy through its runtime API, without a reload.
+
+        Returns False if that is not possible, and HAProxy must be reloaded instead.
+        """
         old = self._layout if self._haproxy.pid else None
         backends = layout.refitted(old.backends, sites) if old is not None else None
         if old is None or backends is None:
@@ -148,7 +154,10 @@ class Driver:
         self._traffic.restart()
 
     def count(self) -> None:
-        """Add HAProxy's counters to the totals, unless there was no request since the last reading."""
+        """Read HAProxy's request counters for each backend, and add them to this node's traffic statistics.
+
+        This is skipped if HAProxy has had no request since the previous call.
+        """
         if self._layout is None:
             return
         try:
@@ -186,7 +195,7 @@ def _port_held_reason(port: int) -> Reason:
 
 
 def _valid_certificate_file(certificate: ProxyCertificate) -> tuple[str, Certificate] | None:
-    """Return the certificate's file, or None if OpenSSL refuses it."""
+    """Return the name and content of the certificate's PEM file for HAProxy, or None if OpenSSL cannot load it."""
     name, file = layout.certificate_file(certificate)
     with os.fdopen(os.memfd_create("certificate"), "w") as memory:
         memory.write(file.pem)

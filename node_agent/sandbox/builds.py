@@ -172,7 +172,10 @@ class SandboxedBuilds:
 
 
 async def _execute(command: Sequence[str], job: str, on_progress: Callable[[str], None]) -> str:
-    """Run the sandbox with the job on its standard input. Return its error, or "" if it succeeded."""
+    """Run the build sandbox's `command`, and write `job`, the build request as JSON, to its standard input.
+
+    Returns the command's error output if it fails, or "" if it succeeds.
+    """
     errors: deque[str] = deque(maxlen=10)
     # Kill the whole group: a child that `unshare` has only just forked would not die with its parent.
     async with spawn(

@@ -42,7 +42,11 @@ class Installed:
 
 
 class Unpackable(Exception):
-    """The packages do not fit this installation, or it cannot be packed. The message says why."""
+    """Raised when no usable package for a pyswarm upgrade can be provided. The message says why.
+
+    Either none of the given packages suits the node's installation, or the installed pyswarm cannot be packed into a
+    package again.
+    """
 
 
 def installed() -> Installed:
@@ -65,8 +69,9 @@ def origin() -> Mapping[str, Any]:
 
 
 def keep_origin(origin: Mapping[str, Any]) -> None:
-    """Write the original installation source (direct_url.json) into the version that was just installed, and
-    add the file to pip's RECORD.
+    """After an upgrade, restore pip's note of where pyswarm was originally installed from.
+
+    This writes `origin` to the new version's direct_url.json, and lists that file in the distribution's RECORD.
     """
     importlib.invalidate_caches()
     found = metadata.distribution("pyswarm")

@@ -1,11 +1,12 @@
 """The supervisor, which drives one task on this node through its states, from ACCEPTED to a terminal state.
 
 `node_agent.task.lifecycle` chooses each step. A step succeeds, fails the task with a reason, or is cancelled by a stop
-request; errors never escape the supervisor. Progress is recorded on the tmpfs, so that a restarted agent resumes where
-the previous one stopped.
+request; errors never escape the supervisor. Progress is saved in the agent's run directory, a tmpfs, so that a
+restarted agent resumes where the previous one stopped.
 
 A stop request starts a graceful shutdown: connection draining, the `pre_stop` hooks, the stop signal, and SIGKILL if
-the container is still running after `stop_grace_period`."""
+the container is still running after `stop_grace_period`.
+"""
 
 from __future__ import annotations
 
@@ -75,9 +76,9 @@ class Supervisor:
     ) -> None:
         """Create the supervisor of a task.
 
-        `lost` means that the task had already started when the machine rebooted or the agent's tmpfs with its runtime
-        state was lost; such a task is not run again. `clean` means that the task's container and network namespace have
-        been removed. `reported` means that the task's terminal status was reported to the managers.
+        Set `lost` if the task had already started, but the agent has since lost its runtime state, as happens in a
+        reboot. Such a task is not run again. Set `clean` if the task's container and network namespace have already
+        been removed. Set `reported` if the task's terminal status has already been reported to the managers.
         """
         self.task = task
         self.status = status
@@ -170,7 +171,10 @@ class Supervisor:
             self._set(self.status.state, preflight=result)
 
     async def run(self) -> None:
-        """Drive the task from its current state to a terminal one, then clean up everything except its record."""
+        """Drive the task from its current state to a terminal one, and then release its resources.
+
+        The agent's saved record of the task's status is kept.
+        """
         while (step := self._next_step()) is not Step.CLEAN:
             try:
                 await self._run_step(step)
@@ -289,8 +293,11 @@ class Supervisor:
                 raise _Failed(reason(external.pull_error(str(error)), detail=error)) from error
 
     async def _wait_for_start(self) -> None:
-        """Wait until the task may start. The container is created in advance, because that is most of a start's
-        work."""
+        """Wait until the task is allowed to start.
+
+        If the start is expected soon, the container is created during the wait, because creating it takes most of the
+        startup time.
+        """
         if self.container == "absent" and lifecycle.starts_soon(self.task, self._clock.now()):
             await self._run_cancellable(self._create_ahead())
         self._changed.clear()
@@ -423,7 +430,7 @@ class Supervisor:
         self._frozen = True
 
     async def unfreeze(self) -> None:
-        """End the container's freeze, if there is one."""
+        """Resume the container if `freeze` has paused it for a volume snapshot."""
         if not self._frozen:
             return
         self._frozen = False
@@ -434,7 +441,10 @@ class Supervisor:
             self._pause_lock.release()
 
     async def thaw(self) -> None:
-        """Unpause a container that a previous agent left frozen, whether or not its status records it as paused."""
+        """Unpause a container that was paused for a volume snapshot before the agent restarted.
+
+        This works whether or not the task's status shows the container as paused.
+        """
         try:
             await self.pause(False)
         except Conflict:
@@ -496,7 +506,10 @@ class Supervisor:
 
     @contextmanager
     def _marked_restarting(self) -> Generator[None]:
-        """Keep a marker file, so that log followers do not take the container's exit for the task's end."""
+        """Create a marker file that exists for the duration of the block, while the container restarts.
+
+        It tells clients that follow the log (`docker logs -f`) that the container's exit does not end the task.
+        """
         mark = self._paths.restarting(self.id)
         with suppress(OSError):
             mark.touch(0o600)
@@ -521,7 +534,10 @@ class Supervisor:
         )
 
     async def _restart_offline(self, state: TaskState, exit_: Exit) -> bool:
-        """Restart a container that ended in `state` if no manager can replace it. Returns whether it was restarted."""
+        """Restart an exited container locally if no manager is reachable. Returns whether it was restarted.
+
+        Normally the managers replace such a task. `state` is the terminal state that the task would otherwise enter.
+        """
         stable = self._clock.now() - self.status.started_at >= restarts.STABLE
         self._crashes = 0 if state == TaskState.COMPLETE else 1 if stable else self._crashes + 1
         delay = offline_restart.restart_delay(replace(self.task, status=self.status), state, self._crashes)
@@ -573,8 +589,10 @@ class Supervisor:
         )
 
     async def _monitor_with_network_owner(self) -> Reason:
-        """Run the container's hooks and health checks (`_monitor`), but return early if the container whose
-        network namespace it shares exits, which leaves it without a network.
+        """Run the container's hooks and health checks (`_monitor`), and return the reason why it must be stopped.
+
+        A container can share another container's network namespace. If that other container exits, this one is left
+        without a network, and this method returns early.
         """
         mode = self.task.spec.container.network_mode
         if not mode.startswith(SHARED_MODES) or not standalone.stops_with_network_owner(self.task):
@@ -713,7 +731,10 @@ class Supervisor:
         )
 
     async def _retry_cleanup(self, description: str, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Run a cleanup step, retrying while the machine is out of a resource. Other errors are only logged."""
+        """Run a cleanup step, and retry it while it fails for lack of memory, disk space or a similar resource.
+
+        Any other error is logged, and ends the step.
+        """
         while True:
             try:
                 return await work()
@@ -755,7 +776,10 @@ class Supervisor:
 
 
 async def attempt(description: str, task_id: str, work: Coroutine[Any, Any, None]) -> None:
-    """Run a cleanup step and only log its errors, so that the task can still end. Leftovers are swept later."""
+    """Run a cleanup step, and log any error instead of raising it, so that the task can still end.
+
+    The agent later removes whatever a failed step has left behind.
+    """
     try:
         await work
     except Exception:  # No error may crash the supervisor, which would also crash the agent.

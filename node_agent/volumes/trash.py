@@ -63,8 +63,10 @@ class TrashEntry:
 
 
 def eviction_order(entries: Sequence[TrashEntry]) -> list[TrashEntry]:
-    """Sort trash entries in the order in which they are deleted: those whose data another node has, then
-    short-lived volumes, then the rest by age.
+    """Sort the volumes in the trash into the order in which they should be deleted.
+
+    First come volumes whose data also exists on another node. Next come volumes that existed only briefly, such as
+    those from a crash loop. Within each group, and among the rest, the earliest trashed comes first.
     """
     return sorted(
         entries, key=lambda e: (not e.redundant, e.trashed - e.created >= SHORT_LIVED, e.trashed, e.id)

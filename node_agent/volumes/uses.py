@@ -98,9 +98,10 @@ class VolumeUses:
         self._volumes.remove(name, self.users_of(name))
 
     def discard(self, name: str, reason: str, *, owner: str = "", redundant: bool = False) -> None:
-        """Remove a volume automatically, rather than on a user's request: if it holds data, it goes to the
-        trash. Raises Conflict while a task other than `owner` uses it. `redundant` means that another node
-        has the same data.
+        """Remove a volume as part of automatic cleanup. If the volume holds data, it goes to the trash.
+
+        Set `redundant` if another node has the same data; the trash then deletes this volume before others. Raises
+        Conflict if a task other than `owner` uses the volume.
         """
         if users := sorted(set(self.users_of(name)) - {owner}):
             raise Conflict(f"volume {name} is in use by {', '.join(users)}")

@@ -165,10 +165,11 @@ def passes(found: Traits, pairs: Sequence[tuple[str, str]]) -> bool:
 
 
 class Between:
-    """Resolves the `before` and `since` filters, which each name a container, to bounds in a newest-first list of
-    containers.
+    """Finds the range of containers that the `before` and `since` filters of `docker ps` select.
 
-    Call the method `see` for every container, in any order. The method `bounds` then returns the result."""
+    Each of these filters names a container, whose position in the newest-first list is one end of the range. Call `see`
+    for every container, in any order, and then call `bounds` to get the range.
+    """
 
     def __init__(self, pairs: Sequence[tuple[str, str]]) -> None:
         self.named = [pair for pair in pairs if pair[0] in PLACES]
@@ -180,7 +181,10 @@ class Between:
                 self._positions[ref] = min(place, self._positions.get(ref, place))
 
     def bounds(self) -> tuple[Place, Place]:
-        """Return the exclusive bounds. Raises NotFound if a named container was not seen."""
+        """Return the two list positions between which the selected containers lie, both exclusive.
+
+        Raises NotFound if a `before` or `since` filter names a container that was never passed to `see`.
+        """
         first, last = (-math.inf, ""), (math.inf, "")
         for key, ref in self.named:
             if (position := self._positions.get(ref)) is None:

@@ -40,7 +40,10 @@ def found(expression: str, name: str) -> bool:
 
 
 class _Reader:
-    """Compiles a regular expression's tokens into matcher functions for one name. Raises re.error."""
+    """Compiles a regular expression's tokens into functions that match against the fixed string `name`.
+
+    Raises re.error for an invalid expression.
+    """
 
     def __init__(self, tokens: deque[str], name: str, flags: re.RegexFlag) -> None:
         self._tokens = tokens

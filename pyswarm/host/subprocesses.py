@@ -1,4 +1,4 @@
-"""Runs subprocesses that do not outlive their caller, whenever it fails or is cancelled."""
+"""Runs subprocesses, and kills them if the calling code fails or is cancelled, so that they never outlive it."""
 
 from __future__ import annotations
 

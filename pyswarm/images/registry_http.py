@@ -245,7 +245,10 @@ class RegistryHost:
         return self._open_once(request)
 
     def _open_once(self, original: urllib.request.Request) -> Answer:
-        """Send a copy of the request, because urllib rewrites one that goes through a proxy."""
+        """Send the request once, and return the response's headers and body.
+
+        A copy of `original` is sent, because urllib modifies a request object when it uses a proxy.
+        """
         request = urllib.request.Request(
             original.full_url, original.data, original.headers, method=original.get_method()
         )

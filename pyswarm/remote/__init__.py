@@ -1,1 +1,1 @@
-"""Client-side helpers for node commands, terminal sessions and change notifications."""
+"""Client-side helpers for sending commands to nodes' agents, running terminal sessions and watching for changes."""

@@ -39,7 +39,10 @@ class Copy:
     """Whether the task in `writer` still has the volume mounted."""
 
     def use(self, volume: Volume) -> str:
-        """Return a short label for this copy's role, or "" if it is the copy that tasks use."""
+        """Return a short label that describes this node's copy of the volume, such as "former copy" or "not in use".
+
+        Returns "" for the live copy, which tasks mount.
+        """
         if self.node.status.state != NodeState.READY:
             return "does not answer"
         if volume.node_id in ("", self.node.id):
@@ -70,7 +73,10 @@ async def copies_of(client: Client, names: Collection[str] = ()) -> Sequence[Cop
 
 
 async def all_copies(client: Client, volumes: Sequence[Volume]) -> Sequence[Copy]:
-    """Return the copies that nodes report, plus an entry for each unreachable home node."""
+    """Ask the reachable nodes for their copies of these volumes, and return them.
+
+    If the node with a volume's live data is unreachable, the result has a placeholder entry for that node too.
+    """
     if not volumes:
         return ()
     copies = await copies_of(client, [each.spec.name for each in volumes])
@@ -94,8 +100,10 @@ def copy_from_row(node: Node, row: Mapping[str, Any]) -> Copy:
 
 
 async def arrived(client: Client, volume: Volume, say: Callable[[str], object] = str) -> None:
-    """Wait for the volume's current move or restore, and report each phase to `say`. Raises Conflict if it fails or is
-    superseded."""
+    """Wait until the volume's current move or restore has finished, and call `say` with the name of each phase.
+
+    Raises Conflict if the operation fails, or if another change to the volume interrupts it.
+    """
     requested, current, phase = volume.move, volume, ""
     if requested is None:
         return

@@ -335,9 +335,11 @@ def everything(cluster: Cluster) -> list[Answer]:
 
 
 def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
-    """Select the diagnoses worth showing: first those of unhealthy objects, then those of healthy objects that have a
-    notice for the user. If no object is unhealthy, the list starts with the argument `all_healthy`, a diagnosis that
-    says so."""
+    """Return the diagnoses that are worth showing to the user.
+
+    Those of unhealthy objects come first. If there are none, `all_healthy` takes their place. They are followed by the
+    diagnoses of objects that are healthy but have a notice for the user.
+    """
     notices = [each for each in answers if each.well and each.health.notice is not None]
     return [*([each for each in answers if not each.well] or [all_healthy]), *notices]
 
@@ -431,7 +433,11 @@ def _volumes_of(found: Service, tasks: Sequence[Task], cluster: Cluster) -> list
 
 
 def _failover(found: Volume, cluster: Cluster) -> Iterable[str]:
-    """Describe the age of the data that a service restarts from, or has restarted from, after losing its node."""
+    """Yield sentences that tell the user how old a volume's replica is, after the volume's node was lost.
+
+    If the failover to that replica is still to come, they say when it starts, or that automatic failover is off. If it
+    has happened, they say that writes made after the replica was taken are missing.
+    """
     name, home = found.spec.name, cluster.known.node(found.node_id)
     if found.copies and lost(home):
         when = "Automatic failover is off"

@@ -1,6 +1,7 @@
-"""Validates a service's domains, and parses the text forms of their parts. Does no I/O.
+"""Validates a service's domains, and parses the host names, paths, redirects and htpasswd files that they use.
 
-Everything here ends up in the configuration of each node's proxy, so each field is limited to a known grammar."""
+These values end up in the configuration of each node's HTTP proxy, so each is limited to a known grammar. Does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -50,8 +51,11 @@ def canonical_host(text: str) -> str:
 
 
 def split_address(text: str, path: str = "") -> tuple[str, str]:
-    """Split an address such as `shop.example.com/api/` into its canonical host and its path, and append `path` to that
-    path. A URL with a scheme is returned unsplit as the host, so that validation rejects it later."""
+    """Split an address into (canonical host, path): `shop.example.com/api/` gives ("shop.example.com", "/api").
+
+    The argument `path` is appended to the resulting path. If `text` has a scheme such as `https://`, all of it is
+    returned as the host, so that validation rejects it later.
+    """
     if "://" in text:
         return text, "/"
     host, _, prefix = text.partition("/")

@@ -101,8 +101,10 @@ def problems(spec: ServiceSpec) -> Sequence[str]:
 
 
 def invalid_fields(spec: ServiceSpec) -> Sequence[FieldProblem]:
-    """Return the problem with the first of a service's templates that no node could expand; empty if there is none. The
-    templates are tested by expanding them for a placeholder task and node."""
+    """Check the Go templates in a service spec, and return the problem with the first invalid one, if any.
+
+    The check expands them for a placeholder task and node, so it finds the templates that would fail on every node.
+    """
     word = "x" * 64
     task = Task(
         id=word,
@@ -151,8 +153,11 @@ def render_payload(
     secrets: Mapping[str, Secret],
     configs: Mapping[str, Config],
 ) -> bytes:
-    """Return a secret's or config's content for this task. If its spec sets `templating`, it is expanded as a template,
-    which can also use `env "NAME"`, `secret "TARGET"` and `config "TARGET"` of the same task."""
+    """Return the content of the secret or config `item` for this task.
+
+    If `item.spec.templating` is set, the content is expanded as a Go template. The template can read the task's
+    environment with `env "NAME"`, and its other secrets and configs with `secret "TARGET"` and `config "TARGET"`.
+    """
     if item.spec.templating is None:
         return item.spec.data
     where = f"{'secret' if isinstance(item, Secret) else 'config'} {item.spec.name}"

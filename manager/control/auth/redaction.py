@@ -26,7 +26,7 @@ def box(obj: Object) -> ObjectBox:
 
 
 def redacted(obj: Object) -> Object:
-    """Return the object without secret payloads, private keys, registry credentials and users."""
+    """Return the object without secret payloads, private keys, registry credentials or the cluster's user accounts."""
     match obj:
         case Secret():
             return replace(obj, spec=replace(obj.spec, data=b""))

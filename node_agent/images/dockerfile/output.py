@@ -48,7 +48,10 @@ class Translation:
 
     @property
     def text(self) -> str:
-        """The Dockerfile. A line that ends with a backslash gets an empty comment so that it is not continued."""
+        """The text of the Dockerfile for buildah.
+
+        If an instruction ends with a backslash, ` #` is appended, so that buildah does not join it with the next line.
+        """
         lines = (step.text for stage in self.stages for step in stage)
         return "".join(f"{line} #\n" if line.endswith("\\") else f"{line}\n" for line in lines)
 
@@ -67,7 +70,10 @@ class Translation:
         return f"{self.heading or found[1] or ''}STEP {done}/{total}: {original}" if original else ""
 
     def restore_error(self, text: str) -> str:
-        """Return buildah's error with the failed step as the user wrote it."""
+        """Rewrite a buildah error so that it quotes the failed Dockerfile instruction as the user wrote it.
+
+        buildah itself quotes the translated instruction that pyswarm gave it.
+        """
         for step in (step for stage in self.stages for step in stage if step.original):
             text = text.replace(f'STEP "{step.text}"', f'STEP "{step.original}"')
         return text

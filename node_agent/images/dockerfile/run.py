@@ -1,7 +1,7 @@
-"""Translate the command and the mounts of `RUN`, such as bind mounts, cache mounts and build secrets.
+"""Rewrites a Dockerfile's `RUN` instructions, including their bind, cache and secret mounts, for buildah.
 
-buildah 1.28 has no here-documents, accepts only absolute mount targets, provides secrets only as files, and takes a
-step from its cache even if the mounted files have changed.
+The rewriting works around the limits of buildah 1.28. That version has no here-documents, accepts only absolute mount
+targets, and provides secrets only as files. It also reuses a cached step even if the mounted files have changed.
 """
 
 from __future__ import annotations
@@ -108,9 +108,9 @@ def _fields(text: str, stage: Stage) -> dict[str, str]:
 def _mount(fields: dict[str, str], source: Source) -> list[str]:
     """Return buildah's `--mount` flags for one mount of a RUN instruction.
 
-    buildah's cache key is the text of the step, so the text must change when bind-mounted files do. A bind mount
-    therefore gets a second flag: a secret mount whose id contains the digest of the files. No such secret exists, so
-    that flag mounts nothing.
+    buildah caches a step by its text, so it would not notice a change in bind-mounted files. To make the text change
+    with the files, a bind mount gets a second, dummy flag that contains their digest. The dummy flag is a secret mount
+    for a secret that does not exist, so it mounts nothing.
     """
     if fields["type"] != "bind":
         return [_flag(fields)]

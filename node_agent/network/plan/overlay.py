@@ -31,7 +31,11 @@ MTU_OPTION = "com.docker.network.driver.mtu"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Peer:
-    """Another node on the ingress network, and the route for replies to connections that entered through it."""
+    """The routing information for sending replies back through another node of the routing mesh.
+
+    A client may connect to a published port on that node and be forwarded to a task on this one. The replies must
+    return the same way.
+    """
 
     mark: int
     """The conntrack mark that is set on connections that arrive from this peer node. It is also the number of the
@@ -93,14 +97,21 @@ EMPTY_PLAN = NetworkPlan(
 
 
 def tunnel_mtu(node: Node) -> int:
-    """Return the underlay MTU minus the WireGuard (32 bytes), UDP and IP headers, and minus up to 15 bytes of padding,
-    which wireguard-go adds even beyond the MTU."""
+    """Return the MTU of the WireGuard tunnel that carries encrypted overlay networks.
+
+    It is the underlay MTU minus the WireGuard (32 bytes), UDP and IP headers. Room is also left for up to 15 bytes of
+    padding, which wireguard-go adds even if the packet then exceeds the MTU.
+    """
     return node.underlay_mtu - (96 if ":" in node.addr else 80)
 
 
 def overlay_mtu(network: Network, node: Node) -> int:
-    """Return a network's MTU: its option, or the underlay MTU minus the VXLAN overhead (50 bytes, or 70 over IPv6) and,
-    if encrypted, WireGuard's. Raises Invalid if the option is not a valid number."""
+    """Return the MTU of an overlay network.
+
+    The network's MTU driver option is used if it is set. Raises Invalid if that is not a valid number. The default is
+    the underlay MTU minus the VXLAN overhead (50 bytes, or 70 over IPv6). On an encrypted network, WireGuard's overhead
+    is subtracted too.
+    """
     option = network.spec.driver.options.get(MTU_OPTION, "")
     if not option:
         underlay = tunnel_mtu(node) if network.spec.encrypted else node.underlay_mtu
@@ -262,12 +273,11 @@ def _services(
     *,
     v4: bool,
 ) -> Ruleset:
-    """Return those nftables rules of a network that have the same form for IPv4 and IPv6. `v4` selects the address
-    family.
+    """Return a network's nftables load-balancing rules and address sets, for IPv4 if `v4` is true, otherwise for IPv6.
 
-    They consist of the load balancing from each VIP to its `targets`, the set of this node's task addresses, and the
-    set of `refused` addresses, to which connections are rejected. A VIP without a healthy task gets no load balancing
-    rule, so connections to it are rejected too.
+    The rules forward each virtual IP (VIP) to its `targets`. One set has the addresses of this node's tasks. Another
+    has the `refused` addresses, to which connections are rejected. A VIP without a healthy task gets no rule, so
+    connections to it are rejected too.
     """
     chains: dict[str, tuple[str, ...]] = {}
     vips: dict[str, str] = {}

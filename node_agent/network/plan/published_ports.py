@@ -1,5 +1,8 @@
-"""Plans the nftables rules for published ports and the routing mesh, on the host and in the overlay namespace. The
-routing mesh preserves the client's address (source IP)."""
+"""Plans the nftables rules for published ports and the routing mesh, which preserves the client's source IP.
+
+Some rules go on the host. The others go in the overlay namespace, the network namespace that holds all of this node's
+overlay networks.
+"""
 
 from __future__ import annotations
 
@@ -34,8 +37,10 @@ class Published:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PortPlan:
-    """The nftables rules for published ports, on the host and in the overlay namespace (the fabric), with the extra
-    addresses that the rules need on the link between the two.
+    """The nftables rules for this node's published ports, and the extra IP addresses that those rules need.
+
+    The `host` rules go in the host's network namespace. The `fabric` rules go in the overlay namespace, the network
+    namespace that holds this node's overlay networks.
     """
 
     host: Ruleset = field(default_factory=Ruleset)
@@ -55,11 +60,11 @@ class PortPlan:
 
 
 def answer_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]) -> dict[str, str]:
-    """Return the addresses to which the routing mesh forwards published ports for this node's tasks.
+    """Map each local task's ingress network address to the address that the routing mesh should forward to instead.
 
-    The result maps a task's address on the ingress network to its address on the network that has its default route.
-    The latter address is used because a UDP server that is bound to all addresses sends its replies from it. If
-    requests were forwarded to any other address of the task, the replies would come from an unexpected address.
+    A task on several networks has several addresses. A UDP server that is bound to all of them replies from its address
+    on the network that has the default route. Requests must be forwarded to that same address, or the replies would
+    come from an unexpected one.
     """
     ingress = {key for key, table in tables.items() if table.network.spec.ingress}
     found: dict[str, str] = {}
@@ -91,7 +96,7 @@ def outgoing_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """An address and port at which a local task may serve clients of a published port."""
+    """The container port behind one of a local task's published ports, with the task's IPv4 and IPv6 addresses."""
 
     task_id: str
     protocol: str
@@ -104,11 +109,10 @@ class Server:
 def servers6(
     tasks: Iterable[Task], tables: Mapping[str, NetworkTable], host_mode: Mapping[str, str]
 ) -> list[Server]:
-    """Return the addresses and ports at which this node's tasks could serve IPv6 clients of their published ports
-    directly, without being proxied over IPv4.
+    """Return the ports of this node's tasks to which IPv6 clients could be forwarded directly, without an IPv4 proxy.
 
-    Only tasks with an IPv6 route back to external clients are included. `host_mode` maps a task's id to the address
-    to which its host-mode ports are forwarded.
+    Only tasks that publish ports and have an IPv6 route back to external clients are included. `host_mode` maps a
+    task's id to the address to which its host-mode ports are forwarded.
     """
     found: list[Server] = []
     for task in tasks:
@@ -141,9 +145,10 @@ def plan_ports(
     """Plan the nftables rules for all published ports: the routing mesh's ports in `ingress`, and the host-mode ports
     in `published`.
 
-    `answers` maps a task's ingress address to another address of the task to forward to instead (see
-    `answer_addresses`). `outgoing` are the ingress addresses of the tasks that may open outbound connections. `open6`
-    are the local task ports that listen on IPv6 (see `servers6`).
+    Traffic normally goes to a task's address on the ingress network. `answers` maps such an address to another address
+    of the same task, which is then used instead (see `answer_addresses`). `outgoing` lists the ingress network
+    addresses of the tasks that may open outbound connections. `open6` lists the ports on which this node's tasks listen
+    for IPv6 (see `servers6`).
 
     If two entries publish the same port, the first one gets it, and ingress ports come before host-mode ports. Such
     conflicts are normally rejected earlier, by the managers' port allocator or by `NetworkManager.publish`.
@@ -196,11 +201,13 @@ def plan_ports(
 def _plan_ports6(
     wanted: Mapping[tuple[str, str, int], tuple[Sequence[str], int]], node: Node, open6: Iterable[Server]
 ) -> tuple[Ruleset, Ruleset, dict[tuple[str, str, int], tuple[str, ...]]]:
-    """Plan the published ports that nftables can forward over IPv6: those whose backends are all on this node and
-    listen on IPv6.
+    """Plan the IPv6 nftables rules for published ports.
 
-    Returns the host's rules, the overlay namespace's rules and each port's valid backends. The `relay` module
-    proxies the IPv6 clients of all other ports.
+    nftables can forward a port over IPv6 only if all tasks behind it are on this node and listen on IPv6. For other
+    ports, the `relay` module proxies the IPv6 clients.
+
+    Returns the rules for the host, the rules for the network namespace that holds the overlay networks, and the IPv6
+    addresses of the tasks behind each forwarded port.
     """
     served = {(server.address, server.protocol, server.port): server.address6 for server in open6}
     frontend = node.fabric_address6
@@ -246,9 +253,10 @@ def _forwarding(groups: _Groups) -> tuple[dict[str, tuple[str, ...]], dict[str, 
 
 
 def relayed(ports: PortPlan) -> dict[tuple[str, int], tuple[str, int]]:
-    """Return the TCP and UDP ports that are published on all of the node's addresses, as opposed to one host IP.
+    """Return the TCP and UDP ports that are published on all of the node's addresses, rather than on one host IP.
 
-    Each (protocol, port) maps to the address and port in the overlay namespace to which the host forwards it.
+    The result maps each (protocol, port) to the (address, port) that the host forwards it to. That address is in the
+    network namespace that holds this node's overlay networks.
     """
     found: dict[tuple[str, int], tuple[str, int]] = {}
     for key, frontend in ports.host.elements.get("ports", {}).items():
@@ -273,7 +281,10 @@ def bound_host(host_ip: str) -> str:
 
 
 def published_address(task: Task, tables: Mapping[str, NetworkTable], local_address: str) -> str:
-    """Return the task address that host-mode ports forward to. Raises Invalid if none of its networks is reachable."""
+    """Return the IPv4 address of the task to which its host-mode ports are forwarded.
+
+    Raises Invalid if the task has no such address, as when all of its networks are `internal`.
+    """
     if not task.networks and local_address:
         return local_address
     inbound = default_route(task, tables, published=True)

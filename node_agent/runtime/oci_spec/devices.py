@@ -40,7 +40,10 @@ _STANDARD_DEVICES = frozenset(
 
 
 def device_nodes(context: Context) -> list[tuple[str, DeviceNode, str]]:
-    """Return (path in the container, device, permissions) for each path. Later entries win."""
+    """Return (path in the container, device, permissions) for each device node that the container gets.
+
+    If several devices map to the same path, the last one is used.
+    """
     found: dict[str, tuple[str, DeviceNode, str]] = {}
     if context.spec.privileged:
         for node in context.devices.get("/dev", ()):
