@@ -187,7 +187,7 @@ def _default(attribute: Attribute, kind: Any) -> dict[str, Any]:
 def _kind(shape: Shape[Any]) -> Any:
     """Return the Python type that pydantic uses for the values that `shape` parses.
 
-    Calling the type without arguments gives the default value.
+    The type also serves as the `default_factory` of an attribute that declares no default.
     """
     from pydantic import BeforeValidator
 

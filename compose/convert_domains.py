@@ -11,8 +11,10 @@ from pyswarm.validation.domains import redirect_url, split_address
 
 
 def secrets_of(service: model.Service) -> Iterator[tuple[int, str, str]]:
-    """Yield each secret that the service's domains refer to, as (index of the domain, attribute, the secret's
-    key in the file).
+    """Yield each secret that the service's `x-pyswarm.domains` refer to.
+
+    Each item is (index of the domain, attribute, name of the secret in the Compose file). The attribute is
+    `certificate`, `key` or `basic_auth`.
     """
     for index, domain in enumerate(service.pyswarm.domains if service.pyswarm is not None else ()):
         named = {"certificate": domain.certificate, "key": domain.key, "basic_auth": domain.basic_auth}

@@ -1,4 +1,5 @@
-"""Converts individual attributes of a service's model to spec values, without needing the rest of the project."""
+"""Converts single attributes of a Compose service, such as `restart`, to their values in a service spec. These
+conversions do not depend on the rest of the project."""
 
 from __future__ import annotations
 
@@ -45,7 +46,8 @@ def single(service: model.Service) -> bool:
 
 
 def published(text: str) -> range:
-    """Expand a port's `published` value into host ports, where 0 lets the managers choose one.
+    """Return the host ports in a port's `published` value, such as `8080` or `8080-8089`. Port 0 means that the
+    managers choose a port.
 
     As in `docker stack deploy`, every port of a range forwards to the same container port.
     """

@@ -77,9 +77,12 @@ async def check(managers: Managers, request: DeployRequest, volumes: Sequence[st
 
 
 def _needs_revisions(request: DeployRequest) -> bool:
-    """Return whether the deploy uses features that managers older than 0.3.0 would silently ignore: --atomic,
-    `pre_deploy` commands, or a placeholder instead of a secret's value, which asks the managers to keep the stored
-    value.
+    """Return whether the deploy uses a feature that managers older than 0.3.0 would silently ignore. These features
+    are:
+
+    - `--atomic`;
+    - `pre_deploy` commands;
+    - keeping a secret's stored value, which the request asks for by sending a placeholder as the value.
     """
     kept = any(each.data.startswith(KEPT_SECRET) for each in request.secrets)
     return kept or request.release.atomic or any(each.pre_deploy for each in request.services)

@@ -57,7 +57,8 @@ class Substitution:
         return "".join(parts)
 
     def _one(self, template: str, dollar: int, depth: int) -> tuple[str, int]:
-        """Return the replacement for the expression at `dollar`, and the index at which to continue."""
+        """Expand the expression that starts with the `$` at index `dollar`. Returns its value and the index of the
+        first character after the expression."""
         following = template[dollar + 1 : dollar + 2]
         if following == "$":
             return "$", dollar + 2
@@ -117,7 +118,8 @@ def closing_brace(template: str, dollar: int) -> int:
 
 
 def split_braced(body: str) -> tuple[str, str, str]:
-    """Split the text between the braces into name, operator and operand. The name is "" if it is malformed."""
+    """Split the inside of a `${...}` expression into name, operator and operand: `A:-x` gives ("A", ":-", "x"). All
+    three are "" if the expression is malformed."""
     name = _NAME.match(body)
     if name is None:
         return "", "", ""

@@ -77,7 +77,10 @@ def declared_name(spec: SecretSpec | ConfigSpec) -> str:
 
 
 def _declared(spec: _Spec) -> _Spec:
-    """Return the spec of a stored secret or config as the Compose file declared it, without its version."""
+    """Return the spec of a stored secret or config as the Compose file declared it.
+
+    When the content changes, a deploy stores a new version with a name suffix and an extra label. This removes both.
+    """
     labels = {key: value for key, value in spec.labels.items() if key != VERSION_OF_LABEL}
     return replace(spec, name=declared_name(spec), labels=labels)
 

@@ -126,18 +126,16 @@ _ROOT = Rules(SUPPORT)
 
 
 def warned(root: Node) -> Iterator[tuple[str, Node, Node, str]]:
-    """Yield (path, parent mapping, value, warning text) for each attribute in the project that pyswarm
-    ignores or treats differently.
-    """
+    """Yield each Compose attribute in the project that causes a warning, because pyswarm ignores it or treats it
+    differently. Each item is (attribute path, parent mapping, value, warning text)."""
     for path, parent, node, support in without_effect(root):
         if support.kind == "warned":
             yield path, parent, node, support.text
 
 
 def without_effect(root: Node) -> Iterator[tuple[str, Node, Node, Support]]:
-    """Yield (path, parent mapping, value, rule) for each attribute in the project that causes a warning or is
-    refused.
-    """
+    """Yield each Compose attribute in the project that pyswarm warns about or refuses. Each item is (attribute path,
+    parent mapping, value, the attribute's entry in the table `SUPPORT`)."""
     yield from _walk(root, _ROOT, "")
 
 

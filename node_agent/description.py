@@ -50,10 +50,10 @@ def describe(config: NodeConfig, cgroup: str, devices: cdi.Devices) -> NodeDescr
 
 
 def subnets_differ(reported: Iterable[str], current: Iterable[str]) -> bool:
-    """Return whether the machine's subnets have changed and must be reported again.
+    """Return whether the machine's subnets have changed and must be reported to the managers again.
 
-    The subnets of `pyswarm lab` are ignored: they change often, and lie in a range that no address pool uses
-    (RFC 2544).
+    Subnets that `pyswarm lab` creates for its local test clusters are ignored. They change often, and lie in the RFC
+    2544 test range, which no address pool uses.
     """
     changed = map(ipaddress.ip_network, set(reported) ^ set(current))
     return any(subnet.network_address not in _TEST_NETWORKS for subnet in changed)

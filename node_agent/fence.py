@@ -37,8 +37,10 @@ STOP_AFTER, with a grace period of GRACE, and the watchdog kills it after KILL_A
 
 
 class Fence:
-    """Stops tasks that may fail over to another node when contact with the managers is lost, and keeps the
-    watchdog process running and informed.
+    """Fences this node: when it loses contact with the managers, stops the tasks that may fail over to another node.
+
+    This class also keeps a watchdog process running and tells it which tasks those are. The watchdog kills their
+    containers if the agent fails to stop them.
     """
 
     def __init__(
@@ -49,11 +51,11 @@ class Fence:
         stop: Callable[[str, float], None],
         kill_command: Callable[[Task], list[str]],
     ) -> None:
-        """Set up fencing for this node.
+        """Set up fencing, which stops tasks that may fail over when this node loses contact with the managers.
 
-        `directory` holds the files of the watchdog process, which kills fenced containers if the agent cannot stop
-        them. The directory survives an agent restart but not a reboot. `stop` stops a task, killing it after the
-        given number of seconds.
+        A separate watchdog process kills those tasks if the agent cannot stop them. `directory` holds the watchdog's
+        files, and survives an agent restart but not a reboot. `stop` stops a task, killing it after the given number of
+        seconds.
         """
         self._directory = directory
         self._tasks = tasks
@@ -73,7 +75,8 @@ class Fence:
         self._write(LAST_CONTACT, str(self._since))
 
     def task_changed(self) -> None:
-        """Run the fencing check now, so that the watchdog knows about a new task before its container starts."""
+        """Trigger a fencing check, so that the fencing watchdog process learns of a new task before the task's
+        container starts."""
         self._changed.set()
 
     async def run(self) -> None:
@@ -134,7 +137,8 @@ class Fence:
 
 
 def failover_times(tasks: Iterable[Task], volumes: Iterable[Volume]) -> Iterable[tuple[str, float]]:
-    """Yield the id of each task that can fail over, with the shortest `failover` of its volumes."""
+    """Yield (task id, failover time in seconds) for each task that can fail over to another node. The time is the
+    shortest `failover` setting among the volumes that the task mounts."""
     limits = {v.spec.name: v.spec.failover for v in volumes if v.spec.failover is not None}
     for task in tasks:
         if not task.slot or task.status.state > TaskState.RUNNING:

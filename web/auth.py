@@ -28,7 +28,8 @@ class SignedInUser:
 
 
 def highest(grants: Sequence[Grant]) -> tuple[PersonRole, tuple[str, ...]]:
-    """Return the highest role among the grants and the stacks that it applies to; empty means all."""
+    """Return the highest role among the grants, and the names of the stacks for which that role is granted. An empty
+    tuple means all stacks."""
     role = ROLES[max((ROLES.index(grant.role) for grant in grants), default=0)]
     stacks = {grant.stack for grant in grants if grant.role == role}
     return role, () if "" in stacks else tuple(sorted(stacks))
@@ -49,7 +50,8 @@ class Authenticator(Protocol):
         ...
 
     async def user(self, session: str, *, refresh: bool = False) -> SignedInUser | None:
-        """Return the session's user, or None if it is invalid. Cached for a few seconds, unless `refresh` is set."""
+        """Return the session's user, or None if the session is invalid. The result is cached for a few seconds;
+        `refresh` bypasses the cache."""
         ...
 
     def client(self, user: SignedInUser) -> Client:
@@ -79,7 +81,8 @@ class TokenAuth:
     kind: Literal["token", "password"] = "token"
 
     def __init__(self, client: Client, name: str, grants: Sequence[Grant] | None = None) -> None:
-        """`grants` are the roles of the user as whom the command line is connected; None means an administrator."""
+        """Set up authentication for the user who runs `pyswarm ui`. `grants` are that user's roles; None means an
+        administrator."""
         self._client = client
         self.owner = SignedInUser(name, *(highest(grants) if grants is not None else ("admin", ())))
         self._tokens: set[str] = set()

@@ -242,12 +242,14 @@ _PREFIX = re.compile(re.escape(UPLOAD_DIR).replace("/", "/?", 1) + "(?:/|$)")
 
 
 def _strip_upload_dir(text: str) -> str:
-    """Remove the virtual directory from paths in a message."""
+    """Remove the prefix `UPLOAD_DIR`, the virtual directory that holds the uploaded files, from all paths in a
+    message."""
     return _PREFIX.sub("", text)
 
 
 def _file_name(path: str, root: str) -> str:
-    """Return the name of an uploaded file, given its path as a message shows it."""
+    """Convert a path that the Compose loader reported to the name of the uploaded file, which is relative to the
+    directory `root`."""
     return str(Path(path).absolute()).removeprefix(f"{root.rstrip('/')}/")
 
 
@@ -267,7 +269,8 @@ def _serialize_problem(problem: Problem, root: str) -> dict[str, Any]:
 
 
 async def check(call: Call) -> web.StreamResponse:
-    """Return the errors with their lines. The browser calls this while the user types."""
+    """Validate the uploaded Compose files, and return their errors and warnings with line numbers. The browser calls
+    this while the user types."""
     found = await asyncio.to_thread(load, read(await call.body()))
     return json_response(found.serialized)
 
@@ -283,8 +286,10 @@ async def _valid_specs(call: Call) -> tuple[Submission, Loaded, StackSpecs]:
 
 
 def _request(given: Submission, found: Loaded, specs: StackSpecs) -> DeployRequest:
-    """Build the deploy request. If the upload is an edited copy of an earlier deploy's files and `given.resolve` is
-    false, a service whose image name is unchanged keeps the digest that it is pinned to.
+    """Build the deploy request for an upload.
+
+    A user can edit the files of an earlier deploy and upload them again. In that case, unless `given.resolve` is set, a
+    service stays pinned to its image digest if its image name has not changed.
     """
     from compose.deployment import request_of
 
@@ -317,10 +322,9 @@ async def plan(call: Call) -> web.StreamResponse:
 async def deploy(call: Call) -> web.StreamResponse:
     """Deploy the uploaded files in one request to the managers.
 
-    The response lists the `services` to wait for, which the browser passes to the `progress` endpoint to follow the
-    rollout. If the response's `supervised` field is true, the browser follows the stack's history instead. That is the
-    case when the managers have more to do than update the services: run a `pre_deploy` command, or roll an atomic
-    deploy back if it fails.
+    The response tells the browser how to follow the rollout. Normally the browser passes the response's `services` to
+    the `progress` endpoint. If `supervised` is true, it follows the stack's history instead. A deploy is supervised if
+    the managers must first run a `pre_deploy` command, or must roll it back on failure (an atomic deploy).
     """
     given, found, specs = await _valid_specs(call)
     from compose import deployment

@@ -53,12 +53,13 @@ _PARTS = {"task": "task template", "mode": "mode", "endpoint": "ports"}
 
 @dataclass(slots=True)
 class EventFormatter:
-    """Describes events. Pass them in order."""
+    """Turns cluster events into text for the web UI's timeline. Pass the events in order, because each object is
+    compared with its previous version."""
 
     _known: dict[str, Object] = field(default_factory=dict[str, Object])
 
     def tell(self, event: EventMessage) -> dict[str, Any] | None:
-        """Return the event's line for the timeline; None if it is not worth showing."""
+        """Return the entry for this event in the web UI's timeline, or None if the event is not worth showing."""
         if event.action in ("exists", "synced"):
             return None
         if event.kind == "user":
@@ -95,7 +96,8 @@ def _line(event: EventMessage, id: str, description: Description, related: list[
 
 
 def _related_objects(obj: Object) -> list[str]:
-    """Return the service, node and stack that the event also belongs to, for filtering."""
+    """Return the service id, node id and stack name that `obj` belongs to, where it has them. They are used to filter
+    events."""
     match obj:
         case Task():
             return [obj.service_id, obj.node_id, obj.service_labels.get(STACK_LABEL, "")]
@@ -133,7 +135,8 @@ def _describe(obj: Object, before: Object | None, *, created: bool) -> Descripti
 
 
 def _cluster(cluster: Cluster, before: Cluster | None) -> Description | None:
-    """Name the settings that changed, without their values: some are keys."""
+    """Describe a change to the cluster's settings. Only the names of the changed settings are given, because some
+    values are secret keys."""
     if before is None:
         return "settings or certificates changed", "busy"
     changed = [

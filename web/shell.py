@@ -21,7 +21,11 @@ MAX_SIZE = 1_000
 
 
 class _Browser:
-    """The browser's side of the terminal. Keys arrive as bytes; sizes and acknowledgements arrive as JSON."""
+    """The WebSocket connection to a terminal in the browser.
+
+    The browser sends keystrokes as bytes. It sends JSON to report the terminal's size, and to acknowledge the output
+    that it has displayed.
+    """
 
     def __init__(self, socket: Socket, session: Session) -> None:
         self._socket = socket
@@ -31,7 +35,8 @@ class _Browser:
         self._drawn = asyncio.Event()
 
     async def write(self, stream: str, data: bytes) -> None:
-        """Send the container's output to the browser, waiting while too much of it is not drawn yet."""
+        """Send the container's output to the browser. For flow control, first wait while the browser has more than
+        `MAX_UNDRAWN` bytes that it has not yet displayed."""
         del stream
         while self._undrawn > MAX_UNDRAWN:
             self._drawn.clear()

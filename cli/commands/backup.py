@@ -114,8 +114,8 @@ async def _save_state(config: NodeConfig, file: Path, passphrase: str) -> int:
 
 
 async def _sealer(config: NodeConfig) -> Sealer:
-    """Load the store's encryption key from its file, or from the running manager if autolock is on. Raises Locked if
-    the manager has not been unlocked."""
+    """Load the key that encrypts the secrets in the managers' database. It is read from its file or, if autolock is on,
+    requested from the running manager. Raises Locked if the manager has not been unlocked."""
     from manager.keys.lock import Vault
     from manager.keys.sealer import Sealer
     from manager.main import vault_socket
@@ -190,7 +190,8 @@ def restore(
 
 
 async def _restore_data(client: Client, file: Path, passphrase: str) -> None:
-    """Restore the images and volumes, and report the volumes that are lost."""
+    """Restore the images and volumes in the backup file, and the volumes that have their own backup repository. Warn
+    about any volume that could not be restored."""
     from cli.backups import images as image_backup
     from cli.backups import volumes as volume_backup
     from manager.store.backup import is_encrypted

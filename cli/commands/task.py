@@ -71,8 +71,11 @@ def container_row(
     sizes: Mapping[str, int] | None = None,
     images: Mapping[str, Commands] | None = None,
 ) -> Struct:
-    """Build a row of `ps`. `sizes` maps the owner of a writable layer (a task or a standalone container) to its size in
-    bytes; `images` maps an image to its default entrypoint and command."""
+    """Build the row that `pyswarm ps` shows for a task's container.
+
+    `sizes` has the size in bytes of each writable layer, keyed by the id of its task or standalone container. `images`
+    has each image's default entrypoint and command.
+    """
     spec = task.spec.container
     command = human.command(_command_line(spec, (images or {}).get(spec.image, ((), ()))))
     shown = command if full else human.ellipsis(command, COMMAND_WIDTH)

@@ -99,7 +99,8 @@ async def _remove_rest(scope: Scope, keep: bool) -> None:
 
 
 def _mounted_as_external(scope: Scope) -> set[str]:
-    """Return the volumes that the project's services mount without owning them."""
+    """Return the names of the external volumes that the project's services mount. A volume counts as external if its
+    mount lacks the project's label."""
     mounts = (mount for service in scope.services for mount in service.spec.task.container.mounts)
     return {mount.source for mount in mounts if mount.volume_labels.get(STACK_LABEL) != scope.name}
 
@@ -128,7 +129,8 @@ async def _remove_volumes(scope: Scope, external: set[str]) -> None:
 
 
 async def _remove_images(scope: Scope, images: set[str], which: str) -> None:
-    """Remove the images that were built under a generated name (`local`), or all images that the services used."""
+    """Remove the images of the project's services, for `compose down --rmi`. If `which` is "local", remove only the
+    images that Compose named automatically (`<project>-<service>`)."""
     names = sorted(images)
     if which == "local":
         names = [each for each in names if _has_generated_name(scope, each)]
@@ -147,7 +149,7 @@ async def _remove_images(scope: Scope, images: set[str], which: str) -> None:
 
 
 def _has_generated_name(scope: Scope, image: str) -> bool:
-    """Return whether the image has only the generated name `project-service`."""
+    """Return whether the image was named automatically (`<project>-<service>`) because its service sets no `image`."""
     if scope.project is None:
         return image.startswith(f"{scope.name}-")
     builds = build_all_services(specs_of(scope.project).builds)

@@ -58,7 +58,7 @@ class UpOptions:
 
     @classmethod
     def from_flags(cls, **flags: Any) -> UpOptions:
-        """Build the options from the command's parsed flags, ignoring the flags that are not among them."""
+        """Build the options from the command's parsed flags. A flag that is not a field of this class is ignored."""
         return cls(**{each.name: flags[each.name] for each in fields(cls) if each.name in flags})
 
     def forces(self, service: str, stack: str) -> bool:
@@ -68,7 +68,11 @@ class UpOptions:
 
 
 async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[str]:
-    """Build and pull images, run providers, deploy, and restart exited containers. Returns the ids of the services."""
+    """Do the work of `compose up`, and return the ids of the services.
+
+    This builds and pulls images, runs the plugins of services that have a `provider` attribute, deploys the specs, and
+    restarts exited containers.
+    """
     images = await prepare(
         scope,
         specs,
@@ -116,7 +120,8 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
 
 
 def _volume_renewal(options: UpOptions) -> anonymous_volumes.Renewed:
-    """Return when `up` should replace anonymous volumes, according to its flags."""
+    """Return which containers get new anonymous volumes, according to the flags of `compose up`. The result is "never"
+    (none), "changed" (those that are replaced anyway) or "always" (all)."""
     if not options.renew_anon_volumes:
         return "never"
     return "always" if options.force_recreate else "changed"
@@ -164,7 +169,8 @@ def _spec_for_create(scope: Scope, spec: ServiceSpec) -> ServiceSpec:
 
 
 def _without_changes(scope: Scope, specs: StackSpecs) -> StackSpecs:
-    """Keep the current spec of each existing service, except for its replica count and whether it is stopped."""
+    """Return `specs` adjusted for `--no-recreate`: a service that already exists keeps its deployed spec. Only its
+    replica count and whether it is stopped are taken from `specs`."""
     existing = {service.spec.name: service.spec for service in scope.services}
     services = tuple(
         replace(existing[spec.name], mode=spec.mode, stopped=spec.stopped) if spec.name in existing else spec
@@ -191,8 +197,8 @@ async def _orphans(scope: Scope, remove: bool) -> None:
 async def _recreate(
     scope: Scope, services: Sequence[Service], previous: Collection[str], options: UpOptions
 ) -> None:
-    """After the deploy of `compose up`, recreate the containers of each service that has an exited container, or for
-    which `options` force it.
+    """Recreate containers after `compose up` has deployed the project. A service's containers are recreated if one of
+    them has exited, or if `options` force recreation.
 
     `previous` holds the task ids from before the deploy. A service that kept none of those tasks is skipped, because
     the deploy has already given it new containers.
@@ -227,7 +233,7 @@ def with_dependencies(scope: Scope, services: Sequence[Service]) -> list[Service
 
 
 async def start_services(scope: Scope, services: Sequence[Service]) -> list[str]:
-    """Start stopped services, and recreate the containers of services that have exited. Returns the service ids."""
+    """Start the services, and return their ids. If a service has an exited container, its containers are recreated."""
     ids: list[str] = []
     for service in services:
         needs_start = service.spec.stopped or has_exited_container(service, scope.tasks)

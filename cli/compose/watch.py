@@ -141,7 +141,8 @@ def _docker_ignore(context: str, path: str) -> Patterns:
 
 
 def matched(rule: Rule, path: str) -> str | None:
-    """Return the path relative to the rule's path ("." for that path itself), or None if the rule does not match it."""
+    """Match a changed file against a `develop.watch` rule. Returns `path` relative to `rule.path` ("." if the two are
+    the same), or None if the rule does not apply to the file."""
     relative = os.path.relpath(path, rule.path)
     if relative.startswith(".."):
         return None

@@ -169,7 +169,7 @@ async def _request_certificate(target: str, ca: bytes, request: IssueRequest) ->
 
 
 def _certificate_of(host: str, port: int) -> str:
-    """Return the listener's certificate, which is not trusted yet."""
+    """Fetch the TLS certificate (PEM) of the manager at `host:port`, without verifying it."""
     try:
         return ssl.get_server_certificate((host, port), timeout=TIMEOUT)
     except OSError as error:

@@ -26,8 +26,11 @@ class Packages:
 
 
 def resolve(sources: Sequence[str], scratch: Path) -> Packages:
-    """Return the packages that the arguments stand for: files, one version to download, or (without arguments) the
-    version that is installed on this machine."""
+    """Return the packages to install, given the arguments of `pyswarm upgrade` (`sources`).
+
+    The arguments are either package files or a single version number to download. Without arguments, the version that
+    is installed on this machine is packed.
+    """
     if not sources:
         installed = packing.installed()
         try:

@@ -48,7 +48,8 @@ def parked(spec: Json) -> Json:
 
 
 def start_order(stack: Stack) -> list[list[Json]]:
-    """Return a project's running containers in batches, each after those that it depends on."""
+    """Group a Compose project's running containers into batches, in start order. A container's dependencies are always
+    in an earlier batch."""
     services = by_service([container for container in stack.containers if is_running(container)])
     order = graphlib.TopologicalSorter(
         {name: dependencies(service[0]).keys() & services.keys() for name, service in services.items()}
@@ -72,7 +73,8 @@ class DockerSide:
         self._projects = [stack for stack in record.group if stack.containers]
 
     async def hold_volumes(self) -> None:
-        """Create the containers that keep Swarm from deleting anonymous volumes. They are never started."""
+        """Keep Swarm from deleting the anonymous volumes of the tasks that will be stopped. This creates placeholder
+        containers that mount the volumes and are never started."""
         for held in (each for stack in self._record.group for each in stack.held):
             mounts = [{"Type": "volume", "Source": name, "Target": f"/{name}"} for name in held.volumes]
             body = {
@@ -87,7 +89,7 @@ class DockerSide:
                 )
 
     async def stop(self) -> None:
-        """Stop everything, and return when no container runs."""
+        """Stop the migrated stacks' services and containers in Docker, and wait until none of them is running."""
         for service in self._services:
             await self._update(service, parked)
         for stack in self._projects:
@@ -119,7 +121,8 @@ class DockerSide:
         return removed, running
 
     async def resume(self) -> None:
-        """Start everything again. A service or container that the user has since replaced is left alone."""
+        """Start the Docker services and containers that the migration stopped. Any that the user has replaced in the
+        meantime are left alone."""
         services: list[SwarmService] = []
         for service in self._services:
             with suppress(NotFound):
@@ -151,7 +154,8 @@ class DockerSide:
                 await for_all(batch, self._start)
 
     async def wait_until_serving(self) -> None:
-        """Wait until Docker runs everything again. Raises Unavailable with the names of the missing ones."""
+        """Wait until the services and containers that the migration stopped are running in Docker again. On timeout,
+        raises Unavailable with the names of those that are not."""
 
         async def missing() -> list[str]:
             found = await self._not_healthy(
@@ -252,7 +256,8 @@ async def _retry(attempt: Callable[[], Awaitable[object]]) -> None:
 async def _poll_until_empty(
     remaining: Callable[[], Awaitable[list[str]]], state: str = "started", seconds: float = START_TIMEOUT
 ) -> None:
-    """Poll until nothing remains. Raises Unavailable with the names that remain after `seconds`."""
+    """Call `remaining` repeatedly until it returns an empty list of names. If the list is still not empty after
+    `seconds`, raises Unavailable with those names."""
     deadline = asyncio.get_running_loop().time() + seconds
     while names := await remaining():
         if asyncio.get_running_loop().time() > deadline:

@@ -66,11 +66,10 @@ async def follow(client: Client, revision: StackRevision, options: Mapping[str, 
 
 
 async def _outcome(client: Client, revision: StackRevision, options: Mapping[str, Any]) -> StackRevision:
-    """Show progress until the leader has recorded whether the deploy `revision` succeeded, and return the updated
-    revision.
+    """Show the progress of a deploy (`revision`) until it ends, and return its record with the outcome.
 
-    If the progress display concludes that the deploy has failed, keep waiting: only the leader decides whether to roll
-    back.
+    A deploy ends only when the leader records its success or failure. Even if the services seem to have failed, this
+    function keeps waiting, because only the leader decides whether to roll back.
     """
 
     async def show() -> None:

@@ -16,8 +16,11 @@ _EXPORTERS = ("", "moby", "image")
 
 
 def arguments(options: Mapping[str, str], exporter: str, exported: Mapping[str, str]) -> BuildImage:
-    """Convert the Dockerfile frontend's options and the exporter to a build request. Raises Invalid for unsupported
-    options."""
+    """Convert a BuildKit client's request to a `BuildImage` command. Raises Invalid for unsupported options.
+
+    `options` are the options of the Dockerfile frontend. `exporter` is the type of the build's output, and `exported`
+    has that output's attributes, such as the image names.
+    """
     if exporter not in _EXPORTERS:
         raise Invalid(
             f"the output {exporter!r} is not supported: a build always produces an image in the cluster"
@@ -62,5 +65,6 @@ def registries(dockerfile: str, arguments: Mapping[str, str]) -> Sequence[str]:
 
 
 def excluded(ignore: str) -> list[str]:
-    """Convert the patterns of a `.dockerignore` to the form that a session expects."""
+    """Convert the text of a `.dockerignore` file to a list of exclude patterns, for requesting the build context from a
+    BuildKit client."""
     return [f"!{pattern}" if exception else pattern for pattern, exception in ignored(ignore)]

@@ -265,8 +265,10 @@ def _resources(host: Json) -> ResourceRequirements:
 
 
 def requested_changes(body: Json) -> Json:
-    """Return the fields to change from the body of `POST /containers/ID/update`. Empty values are ignored, except for
-    PidsLimit, where 0 removes the limit as -1 does."""
+    """Return the fields that a `POST /containers/ID/update` request wants to change.
+
+    A field with an empty value is ignored. The exception is PidsLimit: both 0 and -1 remove that limit.
+    """
     changes = as_object({name: value for name, value in body.items() if value}, "body")
     if body.get("PidsLimit") is not None and as_int(body["PidsLimit"], "PidsLimit") <= 0:
         return as_object({**changes, "PidsLimit": 0}, "body")
@@ -323,8 +325,8 @@ def _log_driver(value: object) -> Driver | None:
 
 
 def _mounts(host: Json, volumes: Sequence[str]) -> tuple[Mount, ...]:
-    """Collect binds, mounts and tmpfs mounts, plus an anonymous volume for each path in `volumes` that they do not
-    cover."""
+    """Return a container's mounts, from the `Binds`, `Mounts` and `Tmpfs` of its HostConfig. Each path in `volumes`
+    gets an anonymous volume, unless something is already mounted there."""
     found = [bind(text) for text in as_texts(host.get("Binds"), "HostConfig.Binds")]
     found += as_each(host.get("Mounts"), "HostConfig.Mounts", read_mount)
     found += [_tmpfs(*each) for each in as_labels(host.get("Tmpfs"), "HostConfig.Tmpfs").items()]
@@ -600,7 +602,8 @@ def command_line(spec: ContainerSpec, image: Json) -> tuple[list[str], list[str]
 
 
 def _environment(image: Sequence[str], own: Sequence[str]) -> list[str]:
-    """Return the container's own environment variables, followed by the image's variables that they do not override. An
-    entry without `=` hides the image's variable of that name, and is itself returned unchanged."""
+    """Merge a container's environment variables (`own`) with its image's. The container's come first, and override
+    image variables of the same name. An entry without `=` also overrides the image's variable, and is returned
+    unchanged."""
     own_by_name = {each.partition("=")[0]: each for each in own}
     return [*own_by_name.values(), *(each for each in image if each.partition("=")[0] not in own_by_name)]

@@ -135,8 +135,8 @@ async def wait(call: Call) -> web.StreamResponse:
 
 
 async def _wait_for_removal(client: Client, container: Container, service: Service) -> TaskStatus:
-    """Wait for a container's removal and return its last status. An auto-remove container is removed here when it
-    exits."""
+    """Wait until a container has been removed, and return its last status. For an auto-remove (`--rm`) container, this
+    function does the removal itself when the container exits."""
     async with run_concurrently(wait_for_exit(client, container), removal(client, service)) as (ended, gone):
         await until_first(ended, gone)
         if ended.done() and container.auto_remove:
@@ -184,7 +184,8 @@ def _grace(call: Call) -> float | None:
 
 
 async def _stop(client: Client, container: Container, grace: float | None, signal_name: str) -> None:
-    """Stop a container with the signal `signal_name` ("" for its own), and wait until it has exited."""
+    """Stop a container with the signal `signal_name`, and wait until it has exited. If `signal_name` is "", the
+    container's configured stop signal is used."""
     async with run_concurrently(wait_for_exit(client, container)) as (ended,):
         if container.service is not None:
             if container.task is not None and (signal_name or grace is not None):

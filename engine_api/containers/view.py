@@ -74,7 +74,8 @@ class Container:
 
     @property
     def asked(self) -> str:
-        """Return the parts of the client's create request that the spec does not capture (see `ServiceSpec.asked`)."""
+        """Return, as JSON, the fields of the Docker client's create request that have no equivalent in a
+        service spec."""
         return self.service.spec.asked if self.service is not None else ""
 
     @property
@@ -109,9 +110,8 @@ class Container:
 
     @property
     def is_legacy(self) -> bool:
-        """Return whether this is a standalone container that an earlier release of pyswarm started and that is still
-        running. Such a container's writable layer is tied to its current task, so the layer would not survive a
-        replacement of that task."""
+        """Return whether this is a running standalone container that an earlier release of pyswarm started. Its
+        writable layer belongs to its current task, and would be lost if that task were replaced."""
         return (
             self.service is not None
             and self.task is not None
@@ -120,7 +120,7 @@ class Container:
         )
 
     def reference(self) -> ContainerReference:
-        """Return the arguments that identify the container in node commands."""
+        """Return the value that identifies this container in commands sent to its node's agent."""
         if self.service is None or self.is_legacy:
             return {"task": self.task.id if self.task is not None else self.id}
         run = Task(
@@ -289,8 +289,8 @@ def _names(container: Container, first: Iterable[str]) -> list[str]:
 
 
 def with_own_aliases(container: Container, attached: Mapping[str, Json]) -> dict[str, Json]:
-    """Return the container's network endpoints as API versions before 1.45 show them, with the default DNS names among
-    the aliases."""
+    """Return the container's network endpoints in the format of API versions before 1.45. In that format, the `Aliases`
+    on a user-defined network also include the container's short id and host name."""
     return {
         name: endpoint
         if name in (host_config.DEFAULT_NETWORK, *OWN_NETWORKS)

@@ -36,8 +36,8 @@ class BadCommand(NotStarted, Invalid):
 
 
 def changes(client: Client, kind: str, key: str, id: str) -> AsyncGenerator[EventMessage]:
-    """Stream events for the existing objects of a kind that match the filter `key=id`, then for every change to
-    them."""
+    """Watch the cluster objects of type `kind` that match the filter `key=id`. The stream has one event for each
+    existing object, and then one for each change."""
     return resumable_streams.objects(client, [("type", kind), (key, id)])
 
 

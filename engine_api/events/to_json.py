@@ -46,7 +46,8 @@ FILTERS = (
 
 
 def watched(obj: Object | None) -> Watched:
-    """Return the current values of an object's watched attributes."""
+    """Return the attributes of an object whose changes are reported in Docker events, such as a service's image or a
+    node's state."""
     match obj:
         case Service():
             status = obj.update_status
@@ -97,9 +98,9 @@ def messages(
 ) -> list[Message]:
     """Convert one change of the cluster object `obj` to Docker events.
 
-    `before` has the object's attributes before the change, as `watched` returns them, or is None if they are unknown.
-    `own` has the service records that represent standalone (`docker run`) containers, and `networks` has the known
-    networks, both by id."""
+    `before` is the result of `watched` for the object before the change, or None if that is unknown. `own` maps ids to
+    the services that represent standalone (`docker run`) containers. `networks` maps ids to networks.
+    """
     if isinstance(obj, Task):
         service = (own or {}).get(obj.service_id)
         if is_standalone(obj) and service is None:
@@ -182,7 +183,7 @@ def _removal_events(
 
 
 def _stop_signal(container: Container) -> int:
-    """Return the signal with which a container is stopped. A standalone container that is being removed is killed."""
+    """Return the number of the container's stop signal, or SIGKILL for a standalone container that is being removed."""
     if container.service is not None and container.service.pending_delete:
         return SIGKILL
     with suppress(Invalid):

@@ -65,9 +65,9 @@ def _routes(service: Service | None) -> tuple[Route, ...]:
 def _in_use(record: Certificate, source: CertificateSource, inputs: str) -> Certificate:
     """Return a host's certificate record, marked as being used by a reverse proxy route.
 
-    `inputs` is a digest of the settings and secrets from which the certificate is obtained. If it differs from the
-    digest in the record, any certificate order in progress is dropped, and the retry delay from earlier failures is
-    reset."""
+    `inputs` is a digest of the settings and secrets that are used to obtain the certificate. If they have changed since
+    the record was written, any certificate order in progress is dropped, and the retry delay is reset.
+    """
     if record.inputs == inputs:
         return replace(record, unused=False) if record.unused else record
     return replace(
@@ -97,11 +97,13 @@ def _kept_until(record: Certificate) -> float:
 
 
 def _open_orders(records: Mapping[str, Certificate], plan: Plan, now: float) -> dict[str, Certificate]:
-    """Add an order (a request to obtain a certificate) to each record whose certificate is due to be issued or renewed,
-    and return the changed records. For records that are due later, schedule a wake-up in `plan`.
+    """Order each certificate that is due to be issued or renewed, by adding an order to its record. Returns the changed
+    records. For a certificate that is due later, a wake-up is scheduled in `plan`.
 
-    ACME orders are limited in how many may be open at once and, for Let's Encrypt, in their rate, so some records may
-    have to wait. Renewals go before first certificates, and the certificate that expires first is renewed first."""
+    Some certificates may have to wait: only a limited number of ACME orders may be open at once, and orders to Let's
+    Encrypt are also rate-limited. Renewals go before new certificates, and the certificate that expires soonest goes
+    first.
+    """
     from_acme = [each for each in records.values() if each.source.kind == "acme"]
     running = sum(each.order is not None for each in from_acme)
     recent = [each.ordered_at for each in from_acme if each.ordered_at + PACE_PERIOD > now]

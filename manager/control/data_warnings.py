@@ -13,7 +13,8 @@ from pyswarm.validation.constraints import node_matches
 
 
 def data_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
-    """Yield the warnings for services that a deploy creates or changes."""
+    """Yield warnings about data that the services of a deploy could lose. Data is at risk if it is in an anonymous
+    volume, or in a writable bind mount of a service whose tasks may move to another node."""
     for service in services:
         name, tasks = service.spec.name, filter(wanted, view.tasks_of_service(service.id))
         if paths := anonymous_paths(service.spec, tasks):

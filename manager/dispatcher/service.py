@@ -145,8 +145,11 @@ class Dispatcher:
         probe_hosts: Callable[[Collection[str]], Awaitable[Collection[str]]] | None = None,
         docker_socket: Path | None = None,
     ) -> None:
-        """`probe_hosts` probes the given IP addresses and returns those whose machines respond, even if their agents do
-        not. `docker_socket` is this manager's Engine API socket."""
+        """Create the dispatcher.
+
+        `probe_hosts` takes IP addresses and returns those at which a machine responds, whether or not its agent is
+        running. `docker_socket` is the path of this manager's Engine API socket.
+        """
         self._controller = controller
         self._tracker = tracker
         self._broker = broker
@@ -183,7 +186,8 @@ class Dispatcher:
     # ------------------------------------------------------------------------------ sessions
 
     def _spec(self) -> ClusterSpec:
-        """Return the cluster's settings, possibly including a change that is about to be committed."""
+        """Return the cluster's settings from the leader's in-memory state, which may include changes that are not
+        committed yet."""
         return self._controller.state.view.settings
 
     async def session(self, request: SessionRequest, peer: Peer) -> AsyncIterator[SessionMessage]:
@@ -227,8 +231,8 @@ class Dispatcher:
         )
 
     def _trust(self) -> str:
-        """Return the root certificates that nodes must trust, possibly including a change that is about to be
-        committed."""
+        """Return the root certificates that nodes must trust. They are read from the leader's in-memory state, which
+        may include changes that are not committed yet."""
         cluster = self._controller.state.view.cluster
         return trust_of(cluster.root_ca) if cluster is not None else ""
 
@@ -309,7 +313,8 @@ class Dispatcher:
         self._takeover_ends = deadline + RESTART_GRACE
 
     def _extend_deadlines(self, stalled: float) -> None:
-        """Extend all heartbeat deadlines by the `stalled` seconds for which this manager's process was stalled."""
+        """Extend all heartbeat deadlines by `stalled` seconds, the time for which this manager's process could
+        not run."""
         if stalled > 0:
             for session in self._sessions.values():
                 session.last_heartbeat += stalled
@@ -344,8 +349,11 @@ class Dispatcher:
         return node.status.addr if node is not None else ""
 
     def _agent_expected(self, node_id: str, *, registered: bool) -> bool:
-        """Return whether an agent that missed its heartbeats is expected back. It is if it recently announced that it
-        would restart, or if the leader has just changed and the agent has not `registered` with the new one yet."""
+        """Return whether an agent that missed its heartbeats is likely to reconnect. That is assumed in two cases:
+
+        - The agent recently announced a restart.
+        - The leader has just changed, and the agent has not `registered` with the new leader yet.
+        """
         node = self._controller.state.view.get(Node, node_id)
         announced = node.status.restarting_since if node is not None else 0.0
         if announced and abs(self._clock.now() - announced) < ANNOUNCED_RESTART_GRACE:
@@ -397,7 +405,8 @@ class Dispatcher:
                 self._tracker.close(peer.node_id)
 
     def _decrypted(self, assignments: Assignments, node_id: str) -> Assignments:
-        """Return the assignments with their secrets decrypted, in a form that the node's agent can read."""
+        """Return the assignments with their secrets decrypted. For an agent older than 0.3.0, they are also converted
+        to the format that it supports."""
         if not supports_blocks(self._controller.state.view, node_id):
             assignments = with_single_ports(assignments)
         if assignments.proxy is not None:
@@ -534,7 +543,7 @@ def _deadline(session: Session, period: float, grace: float) -> float:
 
 
 def _concerns_agent(before: Node, after: Node) -> bool:
-    """Return whether the node's agent must be notified of this change to its record."""
+    """Return whether a node's agent must be notified when the node's record changes from `before` to `after`."""
     previous, now = before.manager_status, after.manager_status
     wanted = before.certificate_wanted != after.certificate_wanted
     wanted |= before.certificate_serial != after.certificate_serial

@@ -124,7 +124,8 @@ class Authority:
 
     @staticmethod
     def _new_root(request: RotateCARequest, now: float) -> pki.KeyPair:
-        """Return the new root, without a key if an external CA has it."""
+        """Return the root CA that a rotation will switch to: the one in the request, or else a newly generated one. The
+        result has no private key if an external CA holds that key."""
         if not request.cert:
             if request.key or request.external_cas:
                 raise Invalid("the CA's certificate is also required: specify it with --ca-cert FILE")
@@ -160,8 +161,11 @@ class Authority:
         return lock.as_text(self._sealer.open(cluster.unlock_key)) if cluster.unlock_key else ""
 
     def locked(self, cluster: Cluster, *, rotate: bool = False) -> Cluster:
-        """Return the cluster record with an unlock key if autolock is on, and without one otherwise. `rotate` generates
-        a new key."""
+        """Return the cluster record with its unlock key updated to match the autolock setting.
+
+        If autolock is off, the key is removed. If it is on, a key is generated when there is none or when `rotate` is
+        set.
+        """
         if not cluster.spec.autolock:
             return replace(cluster, unlock_key=b"")
         if cluster.unlock_key and not rotate:
@@ -225,7 +229,8 @@ class Authority:
         return await asyncio.to_thread(self.sign, cluster, csr, node)
 
     def _certificate(self, cluster: Cluster, csr: str, subject: pki.Subject, lifetime: float) -> str:
-        """Sign a request locally, or with the external CA, which then decides the lifetime."""
+        """Sign the certificate request `csr`, and return the certificate (PEM). If an external CA holds the signing
+        key, that CA signs the request and `lifetime` is ignored."""
         now, signer = self._clock.now(), signer_of(cluster.root_ca)
         if signer.key:
             chain = signer.chain.encode()
@@ -241,14 +246,13 @@ class Authority:
         return pki.KeyPair(self.sign(cluster, csr, node).encode(), key)
 
     def sign_client(self, cluster: Cluster, name: str, csr: str) -> str:
-        """Sign a client certificate (PEM) with which an administrator connects from another machine (a CLI context)."""
+        """Sign a client certificate (PEM) that lets an administrator use the CLI from another machine."""
         if not name:
             raise Invalid("a client certificate needs a name")
         return self._certificate(cluster, csr, pki.Subject(name, "client", cluster.id), pki.NODE_LIFE)
 
     def sign_user(self, cluster: Cluster, id: str, csr: str) -> str:
-        """Sign a client certificate (PEM) with which the registered user `id` connects to the cluster (a CLI
-        context)."""
+        """Sign a client certificate (PEM) that lets the user `id` connect to the cluster with the CLI."""
         return self._certificate(cluster, csr, pki.Subject(id, "user", cluster.id), pki.NODE_LIFE)
 
 
@@ -327,13 +331,14 @@ class CAService:
         raise Conflict(f"the record of node {node_id} keeps being changed concurrently: try again")
 
     async def _check_etcd(self, version: str) -> None:
-        """Raise Conflict, before anything is created, if a new manager's etcd version is incompatible with the
-        others."""
+        """Raise Conflict if a joining manager's etcd `version` is incompatible with the versions on the existing
+        managers. This is checked before anything is created for the new node."""
         nodes = (await self._store.list("node")).objects
         check_group("this machine", version, versions(node for node in nodes if isinstance(node, Node)))
 
     async def renew(self, request: RenewRequest, peer: Peer) -> IssueResponse:
-        """Issue a new certificate, with its current role, to a node that presents its old one."""
+        """Issue a new certificate to a node that authenticates with its old one. The new certificate carries the node's
+        current role."""
         cluster = await self._cluster()
         if peer.cluster_id != cluster.id:
             raise PermissionDenied(

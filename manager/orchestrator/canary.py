@@ -1,9 +1,12 @@
-"""Ends the canary phase of an update (a canary release): the error rate that the proxies measured decides whether the
-update continues or is rolled back.
+"""Decides whether a canary release continues or is rolled back, from the error rate that the nodes' reverse proxies
+have measured.
 
-`manager.orchestrator.update` begins the phase, and starts a few tasks of the new version next to the old ones. The only
-stored state is `Service.in_canary`. A new leader still reaches the same decision, because the phase is timed from when
-the first new task reached RUNNING, and the request counters are kept by the proxies."""
+`manager.orchestrator.update` begins the canary phase of an update by starting a few tasks of the new version next to
+the old ones. This module ends the phase.
+
+The only stored state is `Service.in_canary`. That is enough for a new leader to reach the same decision: the phase is
+timed from when the first new task reached RUNNING, and the proxies keep the request counters.
+"""
 
 from __future__ import annotations
 
@@ -75,7 +78,8 @@ class CanaryReconciler:
         return plan
 
     def _verdict(self, view: View, service: Service, now: float) -> Service | None:
-        """Return the service, promoted or rolled back, or None while the phase continues."""
+        """Decide the outcome of the service's canary phase. Returns the service's new record, in which the update
+        either continues or is rolled back. Returns None if it is too early to decide."""
         settings, tasks = canary.current(service), view.tasks_of_service(service.id)
         if settings is None:
             return promoted(service, now)

@@ -35,13 +35,13 @@ def job_complete(view: View, service: Service) -> bool:
 
 
 def busy(tasks: Iterable[Task]) -> bool:
-    """Return whether any of the tasks is still live."""
+    """Return whether at least one of the tasks has neither ended nor been told to stop."""
     return any(live(t) for t in tasks)
 
 
 def only_retrying(tasks: Iterable[Task]) -> bool:
-    """Return whether the tasks are only waiting to retry: none is running or starting, and every live task is delayed
-    after a failure."""
+    """Return whether all the tasks are waiting for the restart delay that follows a failure. Tasks that have ended or
+    been told to stop are ignored."""
     return all(task.backoff and task.desired_state == TaskState.READY for task in tasks if live(task))
 
 

@@ -1,10 +1,12 @@
-"""Checks that a replacement task could start (a preflight check), in the case where it cannot be scheduled until the
-old task has stopped. Does no I/O.
+"""Checks that a replacement task could start, before a rolling update stops the old task to make room for it. This is
+called a preflight check. Does no I/O.
 
-An update normally prepares the replacement on its node before it stops the old task. But a replacement that needs the
-old task's host port, reserved resources or IP address has no node yet. For such a task, the update sets `preflight_for`
-on the old task. The old task's node then pulls the replacement's images, checks its bind mounts, and reports the result
-in the old task's status. The old task is stopped only if the check passes."""
+An update normally prepares the replacement on its node while the old task still runs. That is impossible if the
+replacement needs the old task's host port, reserved resources or IP address, because it cannot be scheduled yet. In
+that case the update requests a check by setting `preflight_for` on the old task. The old task's node pulls the
+replacement's images, checks its bind mounts, and reports the result in the old task's status. The old task is stopped
+only if the check passes.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +20,10 @@ from pyswarm.status.tasks import in_preflight
 
 
 def passed(context: ServiceContext, slot: Slot, old: Task, successor: Task) -> bool:
-    """Return whether the preflight check for the replacement task has passed on the old task's node. If not, request
-    the check, or reject the replacement task if the check has failed."""
+    """Return whether the node of the task `old` has confirmed that its replacement, `successor`, could start.
+
+    If the node has reported no result yet, this requests the check. If the check has failed, this rejects `successor`.
+    """
     node = context.view.node(old.node_id)
     if node is None or not node.description.preflight:
         return True
@@ -36,16 +40,18 @@ def passed(context: ServiceContext, slot: Slot, old: Task, successor: Task) -> b
 
 
 def suspend(context: ServiceContext, slot: Slot, successor: Task) -> None:
-    """Stop showing the replacement task `successor` as waiting for its preflight check, which is the check that must
-    pass before the old task is stopped to make room for it. An update calls this when stopping the old task would not
-    currently help `successor` to get a node, so that the check is not what it waits for."""
+    """Clear the status that shows the replacement task `successor` as waiting for its preflight check.
+
+    The check is needed only before the old task is stopped to make room for `successor`. An update calls this function
+    when stopping the old task would not help `successor` to get a node.
+    """
     if in_preflight(successor):
         context.put(slot, with_waiting(successor, None))
 
 
 def failed(task: Task) -> bool:
-    """Return whether the task was rejected by its preflight check. The old task was then never stopped, so there was no
-    downtime."""
+    """Return whether this replacement task was rejected by its preflight check. Such a failure causes no downtime,
+    because the task that it was meant to replace is never stopped."""
     return task.status.reason is not None and task.status.reason.code == Code.PREFLIGHT_FAILED
 
 

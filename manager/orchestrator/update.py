@@ -85,9 +85,11 @@ PAUSED_CHECK_PERIOD = 60.0
 
 
 def advance(context: ServiceContext, slots: Sequence[Slot], paused_slots: Sequence[Slot] = ()) -> None:
-    """Start, continue, pause or complete the service's update. Call it after `slots.settle`. `paused_slots` are on
-    paused nodes: they get no new tasks, but tasks that they are already starting still count towards the update's
-    parallelism."""
+    """Start, continue, pause or complete the service's rolling update. Call this after `slots.settle`.
+
+    `paused_slots` are the slots (replicas) on nodes with availability `pause`. They get no new tasks, but a task that
+    is already starting there still counts towards the update's `parallelism`.
+    """
     status = context.service.update_status
     if status is not None and status.state in PAUSED_UPDATE:
         if not held_up(context.service):
@@ -151,11 +153,12 @@ def _write(context: ServiceContext, status: UpdateStatus) -> UpdateStatus:
 
 
 def _begin(context: ServiceContext, total: int, last: UpdateStatus | None) -> UpdateStatus:
-    """Start a rolling update of `total` slots (replicas), and return its status.
+    """Start a rolling update of `total` outdated slots (replicas), and return its status.
 
-    `last` is the service's existing update status. If that is a completed rollback, the rollback is reopened instead of
-    starting an update. A spec change would have cleared the status, so the outdated slots must be ones that the
-    rollback skipped because they had no live task at the time."""
+    If the service's existing update status (`last`) is a completed rollback, that rollback is reopened instead. Every
+    spec change clears the status, so the spec has not changed since the rollback. The outdated slots must therefore be
+    ones that the rollback skipped because they had no live task at the time.
+    """
     status = UpdateStatus(state="updating", started_at=context.now, progressed_at=context.now, total=total)
     if last is None or last.state != "rollback_completed":
         return _write_reason(context, status, reason(Code.UPDATING))
@@ -164,9 +167,15 @@ def _begin(context: ServiceContext, total: int, last: UpdateStatus | None) -> Up
 
 
 def _begin_canary(context: ServiceContext, slots: Sequence[Slot]) -> None:
-    """Enter the update's canary phase, in which a few new tasks get a share of the HTTP requests next to the old tasks.
-    The phase is entered only if the service has canary settings, its old tasks already serve requests for its
-    `domains`, and no task of the new spec runs yet."""
+    """Start the update's canary phase, in which a few new tasks run next to the old ones and get a share of the HTTP
+    requests.
+
+    Does nothing unless all of these hold:
+
+    - The service has canary settings.
+    - Its old tasks already serve requests for its `domains`.
+    - No task of the new spec is running yet.
+    """
     service = context.service
     if service.spec.canary is None or service.previous_spec is None or not service.previous_spec.domains:
         return
@@ -178,8 +187,11 @@ def _begin_canary(context: ServiceContext, slots: Sequence[Slot]) -> None:
 def _canary_slots(
     context: ServiceContext, settings: Canary, slots: Sequence[Slot], todo: Sequence[Slot]
 ) -> list[Slot]:
-    """Return the slots (replicas) that still need a canary task. The share of slots with a canary task matches the
-    canary's share of the requests (`weight`), so that old and new tasks carry about the same load."""
+    """Return the slots (replicas) that still need a canary task.
+
+    If the canary gets 20% of the requests (`weight`), then 20% of the slots, rounded up, get a canary task. Old and new
+    tasks thus carry about the same load.
+    """
     needed = math.ceil(round(settings.weight * len(slots), 6)) - (len(slots) - len(todo))
     return sorted(todo, key=_most_broken_first)[: max(0, needed)]
 
@@ -208,7 +220,8 @@ def _can_resume(
 
 
 def _write_reason(context: ServiceContext, status: UpdateStatus, new: Reason) -> UpdateStatus:
-    """Store the update status with a new reason. Any note that the update fell back to stop-first order is kept."""
+    """Store the update status with the reason `new`. If the status says that the update had to fall back from
+    start-first to stop-first order, that information is kept."""
     return _write(context, with_update_reason(status, new, stop_first(status), context.now))
 
 
@@ -253,11 +266,14 @@ def _unfinished(context: ServiceContext, slot: Slot) -> bool:
 
 
 def _starting_or_monitored(context: ServiceContext, task: Task, time: float) -> bool:
-    """Return whether `task` was created by an update to replace a running task, and at `time` had neither succeeded nor
-    failed yet. That is, it had not exited, and was either still starting or within the update's `monitor` period.
+    """Return whether `task` is a replacement task whose success was still undecided at `time`.
 
-    The `monitor` period applies only to tasks that are newer than the service's previous spec. An older task has
-    succeeded as soon as it runs, even if the new spec has a longer `monitor` period."""
+    A replacement task is one that an update created to replace a running task. Its success is undecided while it has
+    not exited, and is either starting or within the update's `monitor` period.
+
+    A task of the previous spec, or of an older one, succeeds as soon as it runs. The current spec's `monitor` period
+    does not apply to it.
+    """
     if task.rollout != "replacing" or (task.status.state in SELF_ENDED and ended_at(task) <= time):
         return False
     service, since = context.service, running_since(task)
@@ -266,8 +282,11 @@ def _starting_or_monitored(context: ServiceContext, task: Task, time: float) -> 
 
 
 def _part_of_update(context: ServiceContext, task: Task, status: UpdateStatus) -> bool:
-    """Return whether the task belongs to this update: it was created after the update started, or an earlier update
-    created it and it was still starting or being monitored when this one started."""
+    """Return whether the task belongs to the current update.
+
+    All tasks created since the update started belong to it. So do an earlier update's tasks that were still starting,
+    or within their `monitor` period, when the current update started.
+    """
     return task.meta.created_at >= status.started_at or _starting_or_monitored(
         context, task, status.started_at
     )
@@ -287,7 +306,7 @@ def _in_flight(context: ServiceContext, slot: Slot, status: UpdateStatus) -> Tas
 
 
 def _failure(context: ServiceContext, slot: Slot, status: UpdateStatus) -> Task | None:
-    """Return the slot's newest task of the current spec if that task counts as a failure of this update, otherwise
+    """Return the slot's newest task of the current spec if it is part of this update and has failed. Otherwise return
     None."""
     for task in reversed(slot.tasks):
         if context.clean(task):
@@ -434,8 +453,8 @@ def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -
 
 
 def _unschedulable_last(slots: Sequence[Slot], capacity: CapacityCheck) -> Iterator[Slot]:
-    """Yield the slots, with those whose replacement task fits on no node at the end. In a start-first update, such a
-    task would stay pending and block the slots after it."""
+    """Yield the slots (replicas) in the order in which to update them. A slot goes last if its new task would fit on no
+    node. In a start-first update, that task would stay pending and block the slots after it."""
     last: list[Slot] = []
     for slot in slots:
         if len(last) < MAX_SKIPPED_SLOTS and slot.runs and capacity.reason_after_stop(slot):
@@ -479,8 +498,11 @@ def _most_broken_first(slot: Slot) -> tuple[bool, int, str]:
 
 
 def _replace(context: ServiceContext, slot: Slot, start_first: bool) -> None:
-    """Add a task of the current spec to the slot (replica), and stop the slot's old tasks. A running old task is left
-    running for now if the update is start-first, or if the new task can be prepared while it runs."""
+    """Add a task of the current spec to the slot (replica), and stop the slot's old tasks.
+
+    A running old task is not stopped yet in two cases: the update is start-first, or the new task can be prepared
+    before the old one stops.
+    """
     if not slot.live:
         new = create_successor(context, slot)
         context.put(slot, replace(new, rollout="filling", not_before=0.0))
@@ -507,9 +529,11 @@ def _ready_to_switch(context: ServiceContext, slot: Slot, task: Task) -> bool:
 
 
 def _irreplaceable(context: ServiceContext, slot: Slot, task: Task) -> bool:
-    """Return whether, if the update's new task `task` failed, another task could not be started in its place. That is
-    the case if its node has been set to availability `pause` since the task was scheduled, and no other node could run
-    such a task."""
+    """Return whether there would be no node for a retry if the update's new task `task` failed.
+
+    This happens when the task's node was set to availability `pause` after the task was scheduled, and no other node
+    can run the task.
+    """
     node = context.view.node(task.node_id)
     accepted = is_global(context.service) or (node is not None and takes_new_tasks(node, context.service))
     return not accepted and CapacityCheck(context).reason_after_stop(slot) is not None
@@ -519,9 +543,10 @@ def _switch_over(context: ServiceContext, slots: Sequence[Slot]) -> None:
     """In a stop-first update, stop each old task whose replacement is ready to start. The replacement starts when the
     old task has exited.
 
-    There is one exception: if the replacement failed, there might be no node on which to try again (see
-    `_irreplaceable`). To avoid that downtime, the replacement is stopped and the old task keeps running. The update
-    then reports that it is waiting for a node."""
+    The switch is too risky if no node would be available for a retry should the replacement fail (see
+    `_irreplaceable`). In that case the replacement is stopped instead, the old task keeps running, and the update
+    reports that it is waiting for a node.
+    """
     for slot in slots:
         task = next((each for each in slot.live if _ready_to_switch(context, slot, each)), None)
         if task is None:
@@ -541,23 +566,27 @@ def _stop_for(context: ServiceContext, slot: Slot, successor: Task, old: Sequenc
 
 
 def _record_exclusive_volume(context: ServiceContext) -> None:
-    """Record in the update's status that it stops old tasks first despite `order: start-first`, because the old and new
-    tasks cannot share their volume."""
+    """Record in the update's status that `order: start-first` is overridden, if the service has a volume that old and
+    new tasks cannot share. Such an update stops the old tasks first."""
     if rollout_config(context.service).order == "start-first" and context.exclusive_volume:
         volume = "" if context.service.spec.volumes_per_slot else context.exclusive_volume
         _record_stop_first(context, reason(Code.VOLUME_EXCLUSIVE, volume=volume))
 
 
 def _free_capacity(context: ServiceContext, slots: Sequence[Slot]) -> bool:
-    """During an update, stop old tasks that hold resources which their replacement tasks need in order to be scheduled.
-    Returns whether any task was stopped.
+    """During an update, stop old tasks to free the resources that their replacements need. Returns whether any task was
+    stopped.
 
     An old task is stopped only if its replacement would then fit on some node. If the replacement would fit on the old
     task's own node, that node must first confirm that the replacement could start (see `preflight`).
 
-    The update's `parallelism` normally limits how many old tasks are stopped at once. It does not cover a replacement
-    that has missed the update's progress deadline, or that retries a failed task. For such replacements, and whenever
-    the update is paused for lack of progress, this function stops only one old task at a time."""
+    The update's `parallelism` normally limits how many old tasks are stopped at once. That limit has no effect in the
+    following cases, so this function then stops only one old task at a time:
+
+    - The replacement has missed the update's progress deadline.
+    - The replacement is a retry of a failed task.
+    - The update is paused for lack of progress.
+    """
     capacity, stopped_any = CapacityCheck(context), False
     for slot in slots:
         successor = _unplaced_successor(context, slot)
@@ -587,8 +616,11 @@ def _free_capacity(context: ServiceContext, slots: Sequence[Slot]) -> bool:
 
 
 def _unplaced_successor(context: ServiceContext, slot: Slot) -> Task | None:
-    """Return the slot's replacement task if no node has room for it. Returns None if an earlier attempt to replace
-    the slot's running task with the current spec has already failed."""
+    """Return the slot's replacement task if it is pending because no node has room for it, and otherwise None.
+
+    Also returns None if the task is a retry after an earlier replacement with the same spec has failed. A failed
+    preflight check does not count as such a failure.
+    """
     for task in slot.live:
         if task.rollout in ("replacing", "failed") and context.clean(task) and fits_nowhere(task):
             attempts = slot.tasks[slot.tasks.index(slot.live[0]) :]

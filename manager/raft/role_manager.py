@@ -47,7 +47,7 @@ _RETRY = 0.3
 
 
 async def _ignore_single_manager(single_manager: bool) -> None:
-    """The default `single_manager` callback, which does nothing."""
+    """Do nothing. This is the default for the `on_single_manager` callback of `RoleManager`."""
 
 
 class Resign(Exception):

@@ -54,7 +54,8 @@ def _watched(view: View) -> list[Service]:
 
 
 def _rejected_images(view: View, service: Service) -> Iterator[str]:
-    """Yield the images that a failed revision introduced, and those that a rollback replaced."""
+    """Yield the images that automatic updates of the service must skip. These are the images that a failed deploy of
+    its stack introduced, and the images that were rolled back."""
     for before, revision in pairwise(view.revisions(recorded_stack(service.spec))):
         if revision.state == "failed" and service.spec.name in revision.changed:
             yield from sorted(set(revision.images) - set(before.images))
@@ -78,7 +79,8 @@ def watch_of(view: View, service: Service) -> ImageWatch:
 
 
 def _outdated(view: View) -> tuple[list[ImageWatch], list[ImageWatch]]:
-    """Return the `ImageWatch` records that must be updated, and those whose service is gone."""
+    """Return two lists of the services' auto-update records (`ImageWatch`): new or changed records to store, and
+    records whose service no longer exists."""
     wanted = {service.id: watch_of(view, service) for service in _watched(view)}
     changed = [each for id, each in wanted.items() if each != (view.get(ImageWatch, id) or ImageWatch(id=id))]
     return changed, [each for each in view.all(ImageWatch) if view.get(Service, each.id) is None]
@@ -144,7 +146,8 @@ class ImageUpdater:
         return self._checked.get(service.id, -math.inf) + (min(every, RETRY_DELAY) if retrying else every)
 
     async def _round(self) -> float:
-        """Check the tags that are due, and return the seconds until the next one is."""
+        """Check for a new image for each service whose check is due. Returns the seconds until the next check
+        is due."""
         if any(await self.controller.read(_outdated)):
             await self.controller.submit(_refresh_records)
         watched, services = await self.controller.read(
@@ -167,8 +170,8 @@ class ImageUpdater:
         return min(map(self._due_at, services), default=math.inf) - self.clock.monotonic()
 
     async def _check(self, stack: str, services: Sequence[Service]) -> None:
-        """Update the services whose tag has a new digest. They change in a single stack revision, so services that
-        share an image run the same version."""
+        """Update each of the stack's `services` whose image tag points to a new digest. All of them are updated in one
+        deploy, so that services with the same image run the same version."""
         errors, moved = dict.fromkeys((each.id for each in services), ""), list[tuple[Service, ServiceSpec]]()
         for service in services:
             try:

@@ -84,7 +84,8 @@ class _Placed:
 
 @dataclass(frozen=True, slots=True)
 class _Waiting:
-    """A task that waits for a node, or for its preassigned node to be confirmed."""
+    """A task that waits for the scheduler, either to choose a node for it or to confirm that it fits on the node that
+    it was created for."""
 
     service_id: str
     group: WaitingGroup
@@ -195,7 +196,7 @@ class Usage:
             self.replace(task_id, view.get(Task, task_id))
 
     def replace(self, task_id: str, task: Task | None) -> None:
-        """Replace the task's previous contribution with that of `task`."""
+        """Update the cache with the current state of one task. If `task` is None, remove the task from the cache."""
         after = _record(task) if task is not None else None
         if isinstance(after, _Placed) and after == self._records.get(task_id):
             return
@@ -207,8 +208,8 @@ class Usage:
             self._count(task_id, after, 1)
 
     def assume(self, task: Task) -> None:
-        """Count a task's assignment to a node before it is committed. The next `sync` checks it against the stored
-        state."""
+        """Add a newly scheduled task to its node's load before the assignment is committed. The next `sync` rereads the
+        task from the cluster state."""
         self.replace(task.id, task)
         self._dirty[task.id] = None
 
@@ -310,7 +311,8 @@ class Usage:
         return counts
 
     def snapshot(self) -> object:
-        """Return a comparable value of the whole cache. Two caches of the same view have equal snapshots."""
+        """Return the cache's whole content as a value that can be compared with `==`. Two caches built from the same
+        cluster state give equal values."""
         loads = {
             id: (
                 load.nano_cpus,

@@ -1,1 +1,2 @@
-"""Volume copies, which the leader directs and the agents carry out: moves, replicas and backups."""
+"""Moves, replicates and backs up volumes. The leader coordinates these operations, and the nodes' agents copy
+the data."""

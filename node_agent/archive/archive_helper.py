@@ -1,15 +1,18 @@
-"""A helper process that accesses a container's files and processes after a chroot into the container's root.
+"""A helper process that chroots into a container's root, and then accesses the container's files or lists its
+processes.
 
 Arguments: `PLACE stat PATH | read PATH | write PATH [keep] [owner=UID:GID] [any-kind] [handed-over] | ps`.
 
-PLACE is a JSON object with the container's `root` and the `mounts` (source, target, read-only) to set up in it. The
-first three options of `write` are described at the function `write`. With `handed-over`, standard input is a socket
-from the Engine API server (see `streams.receive_archive`).
+PLACE is a JSON object with the container's `root` and the `mounts` (source, target, read-only) to set up in it. For
+`keep`, `owner` and `any-kind`, see the function `write`. With `handed-over`, standard input is a socket from the Engine
+API server (see `streams.receive_archive`). An error is written to standard error as one line of JSON.
 
-The container may be hostile, and its image may be empty. So the kernel resolves every path below the container's root,
-no program from the image is run, and no code is loaded from it (a library loaded late caused CVE-2019-14271 in
-`docker cp`). All modules, nearly all from the standard library, are imported up front. An error is written to standard
-error as one line of JSON.
+The container may be hostile, and its image may be empty. Therefore:
+
+- The chroot makes the kernel resolve every path inside the container's root.
+- No program from the image is run.
+- No code is loaded from the image, which was the cause of CVE-2019-14271 in `docker cp`. All modules are imported
+  before the chroot, and nearly all are from the standard library.
 """
 
 from __future__ import annotations
@@ -94,7 +97,8 @@ _OF_DESCRIPTOR, _THROUGH_LINKS = 0x4, 0x10
 
 
 def enter(view: Mapping[str, Any]) -> None:
-    """Change this process's root to the container's, set up its mounts, and clear the module search path."""
+    """Chroot into the container's root file system, and set up its mounts. This also clears `sys.path`, so that no
+    Python module can be imported from the container."""
     mounts: Sequence[tuple[str, str, bool]] = view.get("mounts") or ()
     libc = ctypes.CDLL(None, use_errno=True)
     if mounts:
@@ -199,8 +203,8 @@ _KERNELS = ("dev", "proc", "sys")
 def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False, owner: str = "") -> None:
     """Extract a tar archive into the directory `path`.
 
-    The files get the owner `owner` (`UID:GID`) if it is given. Otherwise they keep the owners in the archive if `keep`
-    is set, and belong to root if not. With `any_kind`, a directory may replace a non-directory, and vice versa.
+    By default, the files belong to root. With `keep`, they keep the owners recorded in the archive. `owner` (`UID:GID`)
+    overrides both. With `any_kind`, a directory may replace a non-directory, and vice versa.
     """
     if not stat.S_ISDIR(Path(path).stat().st_mode):
         raise HelperError("Invalid", "extraction point is not a directory")

@@ -110,7 +110,8 @@ class Upgrades:
             time.sleep(0.05)
 
     def confirm(self, *, healthy: bool, text: str) -> None:
-        """Handle `node.judge`: tell the installer whether to keep the new version or roll back."""
+        """Handle the `ConfirmUpgrade` command: tell the installer process to keep the new version if `healthy`, and
+        otherwise to roll back."""
         if installing.read(self._directory).phase == "trying":
             (self._directory / ("good" if healthy else "bad")).write_text(text)
 

@@ -1,7 +1,8 @@
 """The entry point to the node's image store.
 
-buildah's locks make it safe for several processes to open the store. A task finds an image that was built on its node
-without a registry."""
+buildah's locks make it safe for several processes to open the store. An image that was built on this node is in the
+same store, so the node's tasks can use it without a registry.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +29,8 @@ from pyswarm.images.access import RegistryAccess
 
 
 class Images:
-    """Every operation on the node's images, each implemented in its own module. Implements `ImagePort`."""
+    """Provides all operations on the node's images (the `ImagePort` interface), by delegating to the other modules of
+    this package."""
 
     def __init__(
         self, paths: Paths, *, access: RegistryAccess | None = None, clock: Clock | None = None

@@ -1,4 +1,5 @@
-"""Implements `ProxyPort`: keeps HAProxy running with the newest table, in the background of the agent."""
+"""The node's HTTP reverse proxy (the `ProxyPort` interface). The agent keeps HAProxy running in the background,
+configured with the latest routing table from the managers."""
 
 from __future__ import annotations
 
@@ -69,7 +70,7 @@ class Proxy:
             self._pending.set()
 
     async def settled(self) -> bool:
-        """Wait until the latest table is in effect. Returns False if that takes too long."""
+        """Wait until HAProxy uses the latest routing table. Returns False on timeout."""
         return await within(SETTLE_TIMEOUT, self._applied.wait())
 
     async def remove(self) -> None:
@@ -77,7 +78,8 @@ class Proxy:
         await asyncio.to_thread(self._driver.stop)
 
     async def reports(self) -> AsyncIterator[ProxyReport]:
-        """Yield the current report, unless it is empty, and then each new one."""
+        """Yield the proxy's status report (its certificates, problems and request counts) each time that it changes.
+        The current report is yielded first, unless it is empty."""
         sent = ProxyReport()
         while True:
             if self._report == sent:
@@ -134,7 +136,7 @@ class Proxy:
         self._reported = asyncio.Event()
 
     async def _wait(self, seconds: float | None) -> None:
-        """Wait until a new table arrives or HAProxy exits, for at most `seconds`."""
+        """Wait until a new routing table arrives or HAProxy exits, for at most `seconds`."""
         await within(seconds, first_result(self._pending.wait(), self._exit()))
 
     async def _exit(self) -> None:

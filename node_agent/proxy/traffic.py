@@ -15,7 +15,7 @@ from pyswarm.objects import RouteTraffic, TaskTraffic
 
 
 class Traffic:
-    """The totals of the routes and tasks that the proxy serves."""
+    """Running totals of the HTTP requests that the reverse proxy has served, per route and per task."""
 
     def __init__(self) -> None:
         self._routes: dict[tuple[str, str], RouteTraffic] = {}
@@ -24,11 +24,12 @@ class Traffic:
         """The counters at the last reading, by backend and server."""
 
     def restart(self) -> None:
-        """Forget the last reading, because a new HAProxy process counts from zero."""
+        """Forget the counter values last read from HAProxy, because a new HAProxy process counts from zero."""
         self._seen.clear()
 
     def add(self, backends: Iterable[Backend], stats: str) -> None:
-        """Add what these backends have counted since their last reading. `stats` is the response to `show stat`."""
+        """Add to the request totals the amount by which HAProxy's counters for `backends` have grown since they were
+        last read. `stats` is the output of HAProxy's `show stat` command."""
         head, *lines = stats.splitlines() or [""]
         used = [line for line in lines if _was_used(line)]
         rows = {(row["# pxname"], row["svname"]): row for row in csv.DictReader([head, *used])}
@@ -72,9 +73,8 @@ class Traffic:
             )
 
     def follow(self, layout: Layout) -> None:
-        """Update the totals to match a new layout: start totals for its new routes, and drop those of the routes
-        and tasks that it no longer has.
-        """
+        """Adjust the request totals to a new HAProxy configuration (`layout`). New routes start at zero, and the totals
+        of removed routes and tasks are dropped."""
         sites = [backend.site for backend in layout.backends if backend.site is not None]
         routes = {(site.service_id, site.key): site for site in sites}
         tasks = {server.task_id for site in sites for server in site.servers}
@@ -91,7 +91,8 @@ class Traffic:
 
 
 def _was_used(line: str) -> bool:
-    """Return whether a row has counted a session (`stot`, the eighth column). Parsing all rows would be slow."""
+    """Return whether a CSV line of HAProxy's `show stat` has a nonzero session count (`stot`, the eighth column). This
+    quick test avoids parsing every line, which would be slow."""
     return line.split(",", 8)[7:8] != ["0"]
 
 

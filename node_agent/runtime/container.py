@@ -115,11 +115,11 @@ class Container:
         self._end_orphaned_execs()
 
     def _read_pids(self) -> None:
-        """Find the container's init process from the bundle's file `init`, which the agent writes after it has created
-        the container.
+        """Find the container's init process. Its pid is read from the file `init` in the bundle directory, which the
+        agent writes after creating the container.
 
-        If the agent was killed before writing that file, use the OCI runtime's pid file instead. That pid is trusted
-        only while conmon, the parent of the init process, is still running.
+        If the agent was killed before writing that file, the OCI runtime's pid file is used instead. That pid is
+        trusted only while conmon, the parent of the init process, is still running.
         """
         pid, _, started = read_text(self.bundle / "init").partition(" ")
         if started.isdecimal():

@@ -97,8 +97,8 @@ def read_pid(text: str) -> int:
 
 
 def alive(descriptor: int) -> bool:
-    """Return whether the process of a pidfd is still running. The descriptor is polled, because a zombie can still be
-    signalled."""
+    """Return whether the process of a pidfd is still running. This polls the pidfd instead of sending signal 0, which
+    would also succeed for a zombie."""
     poll = select.poll()
     poll.register(descriptor, select.POLLIN)
     return not poll.poll(0)

@@ -1,8 +1,8 @@
-"""Sets up a build's sandbox: `python -m node_agent.sandbox.jail DIRECTORY FILES`.
+"""Sets up the sandbox for an image build: `python -m node_agent.sandbox.jail DIRECTORY FILES`.
 
-It runs as root, as the first process of new mount and PID namespaces. It replaces the root file system, and
-runs the module `build_process` in a user namespace. DIRECTORY contains `store` and `work`, which the build may
-change. FILES contains the build's `hosts` and `resolv.conf`.
+This script runs as root, as the first process of new mount and PID namespaces. It replaces the root file system, and
+then runs the module `build_process` in a user namespace. DIRECTORY contains the subdirectories `store` and `work`,
+which the build may write to. FILES is the directory with the build's `hosts` and `resolv.conf`.
 """
 
 from __future__ import annotations

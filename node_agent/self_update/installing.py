@@ -89,7 +89,8 @@ def note(directory: Path, phase: Phase, text: str = "") -> None:
 
 
 def installer_command(python: str, directory: Path, *, systemd: bool) -> list[str]:
-    """Return the command that runs the installer. Under systemd it gets its own unit, to outlive the agent's."""
+    """Return the command that runs the installer. Under systemd, the installer runs in a separate unit, so that it
+    keeps running when the agent's unit is stopped."""
     unit = ["systemd-run", "--quiet", "--collect", "--unit=pyswarm-upgrade"] if systemd else []
     return [*unit, python, "-I", str(directory / "program.pyz"), str(directory)]
 
@@ -179,11 +180,15 @@ def _restart(python: str, job: Job) -> None:
 
 
 def _wait_until_confirmed(job: Job, directory: Path) -> None:
-    """Wait until the upgrade is confirmed.
+    """Wait until `pyswarm upgrade` confirms that the newly installed version works. Raises Failure if:
 
-    Raises Failure if the upgrade is rejected, a daemon keeps crashing, the agent does not connect to a manager in
-    time, or no confirmation comes in time. The timeouts are paused while the daemons are using or waiting for the
-    CPU or a disk, so that a slow machine does not fail.
+    - the upgrade is rejected;
+    - a daemon keeps crashing;
+    - the agent does not connect to a manager in time;
+    - no confirmation arrives in time.
+
+    The timeouts are paused while the daemons are using or waiting for the CPU or a disk, so that an upgrade does not
+    fail just because the machine is slow.
     """
     state, run = Path(job.state), Path(job.run)
     systemd = json.loads((state / "node.json").read_text()).get("service_manager") == "systemd"

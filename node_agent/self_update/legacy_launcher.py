@@ -36,7 +36,8 @@ class Agent:
         return self.command[-1]
 
     def host_path(self, path: str) -> Path:
-        """Return the path through which this container can access `path` in the agent's mount namespace."""
+        """Return the path at which this script, which runs in a container, can access the agent's file `path`. The
+        result leads into the agent's mount namespace through `/proc/<pid>/root`."""
         return Path(f"/proc/{self.pid}/root") / path.lstrip("/")
 
 
@@ -118,7 +119,8 @@ def _write_job(agent: Agent, directory: Path) -> None:
 
 
 def _join_groups(agent: Agent) -> None:
-    """Move this process into the agent's cgroups, so that it is not killed when the container stops."""
+    """Move this process from the cgroups of the container that it started in to the agent's cgroups. Otherwise it would
+    be killed when that container stops."""
     for line in _groups(agent.pid):
         _, names, path = line.split(":", 2)
         for name in (names.removeprefix("name="),) if names else ("", "unified"):

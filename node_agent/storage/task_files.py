@@ -86,8 +86,8 @@ def _file_target(where: str, reference: FileReference, name: str, base: str) -> 
 
 
 def _write(path: Path, content: bytes, reference: FileReference, where: str) -> None:
-    """Write a file that stays private until its owner and mode are set. An existing file is replaced atomically, so a
-    container that mounts its directory never finds it missing."""
+    """Write a secret or config file, keeping it private until its owner and mode are set. An existing file is replaced
+    atomically, so that a running container never finds the file missing."""
     if not (reference.uid or "0").isdecimal() or not (reference.gid or "0").isdecimal():
         raise Invalid(f"{where}: uid and gid must be numbers, not {reference.uid!r} and {reference.gid!r}")
     path.parent.mkdir(parents=True, exist_ok=True, mode=0o755)

@@ -70,7 +70,8 @@ def listens(pid: int, ports: Collection[int]) -> bool:
 
 
 def open_ports(sockets: str) -> frozenset[int]:
-    """Return the server ports not bound to loopback in a kernel socket list (/proc/net/tcp, tcp6, udp or udp6)."""
+    """Return the ports on which servers are listening, ignoring those bound to a loopback address. `sockets` is the
+    text of /proc/net/tcp, tcp6, udp or udp6."""
     found: set[int] = set()
     for line in sockets.splitlines()[1:]:
         _, local, _, state, *_ = line.split()

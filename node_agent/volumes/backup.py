@@ -55,7 +55,7 @@ cd "$1"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackupJob:
-    """The settings for backing up one volume of a group that is backed up together."""
+    """The settings for backing up one volume. Volumes that are backed up together each have their own job."""
 
     repository: Repository
     data: Path
@@ -138,10 +138,11 @@ class VolumeBackups:
                         yield name, piece
 
     async def load(self, repository: Repository, snapshot: str, target: Path) -> str:
-        """Restore the backup `snapshot`, which may be `latest`, to the directory `target`.
+        """Restore the backup `snapshot`, which may be `latest`, to the directory `target`. Raises NotFound if there is
+        no such backup.
 
-        Returns the backup's series, which identifies the volume that it was made from. Raises NotFound if
-        there is no such backup.
+        Returns the backup's series id. All backups of one volume share this id, which tells them apart from those of an
+        earlier volume with the same name.
         """
         async with self._restored(repository, snapshot) as (backup, tree, _):
             await asyncio.to_thread(remove_tree, target)
@@ -176,9 +177,8 @@ class VolumeBackups:
             yield backup, directory / MIRROR, size
 
     async def list(self, repository: Repository) -> Sequence[Backup]:
-        """Return all backups under the volume's name, oldest first, including those of earlier volumes with
-        that name.
-        """
+        """Return the backups of the volume named `repository.volume`, oldest first. They include the backups of any
+        earlier volume that had the same name."""
         chosen = ("--host", "pyswarm", "--tag", repository.volume)
         output = await self._run(repository, Path("/"), "snapshots", "--no-lock", "--json", *chosen)
         snapshots: Sequence[Mapping[str, Any]] = json.loads(output or "[]") or ()

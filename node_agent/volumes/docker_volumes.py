@@ -27,7 +27,8 @@ from pyswarm.remote import dockerd
 
 class DockerVolumes:
     def __init__(self, root: Path, storage: Storage) -> None:
-        """Create the copier. `root` is the directory of the node's volumes."""
+        """Set up copying of volumes between pyswarm and the local Docker daemon. `root` is the directory of the node's
+        pyswarm volumes."""
         self._root = root
         self._storage = storage
         self._locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
@@ -69,10 +70,11 @@ class DockerVolumes:
             return False
 
     async def copy_out(self, request: ask.ExportDockerVolume) -> int:
-        """Copy this node's volume, in full or incrementally, into a separate Docker volume (the spare volume), whose
-        contents `swap` later exchanges with those of the original Docker volume.
+        """Copy a pyswarm volume, in full or incrementally, into a temporary Docker volume (`request.spare`). Returns
+        the inode number of the temporary volume's directory.
 
-        Returns the inode of the spare volume's directory.
+        The original Docker volume is not changed yet: the method `swap` later exchanges the contents of the two Docker
+        volumes.
         """
         async with self._locks[request.docker_name]:
             source = self._storage.moves.data(request.name)
@@ -135,7 +137,8 @@ _DIFFERS = (
 
 
 async def _directory(socket: str, name: str) -> Path:
-    """Return the directory of a Docker volume. Raises NotFound, or Invalid if its content is stored elsewhere."""
+    """Return the directory of a Docker volume. Raises NotFound if there is no such volume, and Invalid if it is not a
+    plain local directory (an NFS volume, for example)."""
     found = await dockerd.call(socket, "GET", f"/volumes/{quote(name, safe='')}")
     path = Path(found["Mountpoint"])
     if found["Driver"] != "local" or (found.get("Options") or {}).get("device") or not path.is_dir():
@@ -144,9 +147,10 @@ async def _directory(socket: str, name: str) -> Path:
 
 
 async def _create_spare(socket: str, name: str, spare: str) -> Path:
-    """Create the spare Docker volume that receives the data when migrating back, and return its directory.
+    """Create the temporary Docker volume `spare`, and return its directory. It receives the data of the volume `name`
+    during a migration from pyswarm back to Docker.
 
-    Raises Conflict if the name belongs to an unrelated volume.
+    Raises Conflict if an unrelated Docker volume is already named `spare`.
     """
     created = await dockerd.call(
         socket, "POST", "/volumes/create", {"Name": spare, "Labels": {KEPT_OF: name}}

@@ -71,7 +71,8 @@ class JoinRaftResponse(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UnlockRequest(Message):
-    """Sends a locked manager the key that decrypts its keys on disk."""
+    """A request to unlock a manager that autolock has locked. `key` is the unlock key, with which the manager decrypts
+    the keys that it stores on disk."""
 
     key: str
 

@@ -155,7 +155,8 @@ class TagImage(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemoveImages(NodeRequest[list[dict[str, str]]]):
-    """Remove images. Returns rows of `Untagged` and `Deleted`."""
+    """Remove images. As in the Engine API, the result has an `Untagged` entry for each removed name and a `Deleted`
+    entry for each deleted image."""
 
     verb = "image.rm"
     references: tuple[str, ...]
@@ -331,8 +332,8 @@ class BuildImage(NodeRequest[Identified]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BuildSubject(NodeRequest[Identified]):
-    """The subset of a `BuildImage` command's arguments that the leader needs to read. The node that runs the build
-    validates the other arguments."""
+    """The arguments of a `BuildImage` command that the leader reads before it forwards the command to a node. The other
+    arguments are validated by the node that runs the build."""
 
     verb = BuildImage.verb
     tags: tuple[str, ...] = ()
@@ -341,8 +342,11 @@ class BuildSubject(NodeRequest[Identified]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BuildInSandbox(BuildImage):
-    """Build an image in a sandbox that has no access to the node. The leader replaces a `BuildImage` command with this
-    one if the build is for a deploy from git, or if a user who is not an administrator requested it."""
+    """Build an image in a sandbox that has no access to the node.
+
+    The leader sends this command to the node instead of `BuildImage` in two cases: the build is part of a deploy from
+    git, or the requesting user is not an administrator.
+    """
 
     verb = "image.build_in_sandbox"
     owner: str
@@ -366,7 +370,8 @@ class CopyImage(NodeRequest[Nothing]):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SendImage(NodeRequest[Nothing]):
     """Send an image directly to another node, and reply with one progress line when the transfer starts. If that node
-    cannot be reached, stream the image to the caller instead, as `CopyImage` does. Since 0.3.0."""
+    cannot be reached, stream the image to the caller instead, as `CopyImage` does. Requires agent version 0.3.0 or
+    later."""
 
     verb = "image.send"
     reference: str
@@ -523,11 +528,12 @@ class SendVolume(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SnapshotVolumes(NodeRequest[Nothing]):
-    """Take snapshots of several volumes during a single pause of their containers. A later `SendVolume` with the same
-    transfer id (`number`) sends them.
+    """Take snapshots of several volumes, pausing their containers only once. To send a snapshot to another node, the
+    caller then issues `SendVolume` with the same transfer id (the field `number`).
 
     When the snapshots are ready, the agent replies with one data message: the length of the pause in seconds. It keeps
-    the snapshots until the caller ends this command's input stream or the connection is lost."""
+    the snapshots until the caller ends this command's input stream or the connection is lost.
+    """
 
     verb = "volume.snapshot"
     number: str
@@ -671,7 +677,7 @@ class GroupBackedUp(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackUpVolumes(NodeRequest[GroupBackedUp]):
-    """Back up the volumes of a consistency group as of one moment."""
+    """Back up several volumes at the same point in time, so that their backups are consistent with each other."""
 
     verb = "volume.backup-group"
     volumes: tuple[str, ...]
@@ -743,8 +749,8 @@ class RestoreVolume(NodeRequest[Restored]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeepReplica(NodeRequest[Nothing]):
-    """Protect the node's replica of a volume from being deleted. If an incoming copy later replaces the replica, the
-    node preserves the replica's data as a separate volume with the suffix `.kept-DATE`."""
+    """Protect the node's replica of a volume from being deleted. If the node later receives a new copy of the volume,
+    it saves the replica's data as a separate volume, whose name ends in `.kept-DATE`."""
 
     verb = "volume.keep-replica"
     name: str
@@ -752,8 +758,8 @@ class KeepReplica(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiscardVolume(NodeRequest[Nothing]):
-    """Delete the incoming copy of a volume, whether partly or fully received, that `SettleVolume` has not yet made the
-    volume's data."""
+    """Abandon a volume transfer: delete the copy that the node has received so far, whether complete or not. This
+    applies only until `SettleVolume` has replaced the volume's data with the copy."""
 
     verb = "volume.discard"
     name: str
@@ -807,8 +813,11 @@ class DockerVolumeRequest(NodeRequest[Answer]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImportDockerVolume(DockerVolumeRequest[Nothing]):
-    """Copy a volume from the Docker daemon on the node's machine, in one incremental transfer. Docker's volume is only
-    read. `SettleVolume` then swaps the copy into place."""
+    """Copy a volume from the Docker daemon on the node's machine into pyswarm. Docker's volume is only read.
+
+    If the field `since` has the id of an earlier transfer, only the changes since then are copied. The copy does not
+    replace the pyswarm volume's data until `SettleVolume` is sent.
+    """
 
     verb = "docker.volume-import"
     number: str
@@ -820,16 +829,19 @@ class ImportDockerVolume(DockerVolumeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CompareDockerVolume(DockerVolumeRequest[bool]):
-    """Return whether the volume's files have the same metadata as those in Docker's volume."""
+    """Return whether the files in a pyswarm volume have the same metadata as those in the corresponding Docker
+    volume."""
 
     verb = "docker.volume-compare"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExportDockerVolume(DockerVolumeRequest[int]):
-    """Copy a pyswarm volume into a temporary Docker volume, in one incremental transfer. The field `spare` has the name
-    of the temporary volume, which this command creates. Returns the inode number of its directory, for
-    `SwapDockerVolume`."""
+    """Copy a pyswarm volume into a temporary Docker volume, which is created with the name in the field `spare`.
+
+    If the field `since` has the id of an earlier transfer, only the changes since then are copied. Returns the inode
+    number of the temporary volume's directory, which `SwapDockerVolume` needs.
+    """
 
     verb = "docker.volume-export"
     spare: str
@@ -1162,7 +1174,8 @@ class Commit(FilesRequest[Identified]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UpdateContainer(FilesRequest[Nothing]):
-    """Apply the resource limits in the container's spec, if it is running."""
+    """Apply the resource limits in a container's spec to the running container. Does nothing if the container is not
+    running."""
 
     verb = "container.update"
 
@@ -1202,7 +1215,7 @@ class AwaitRemoval(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ForgetContainer(NodeRequest[Nothing]):
-    """Remove the files of a standalone container, given by id, that was never started."""
+    """Remove the files of a standalone container that was never started. The field `container` is its id."""
 
     verb = "container.forget"
     container: str

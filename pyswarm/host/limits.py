@@ -34,8 +34,8 @@ _EXHAUSTED = frozenset(
 
 
 def raise_file_limit() -> None:
-    """Raise the open file limit as far as the machine allows. An agent needs a dozen descriptors per container, and a
-    manager one per client, authenticated or not."""
+    """Raise the open file limit as far as the machine allows. An agent needs about a dozen file descriptors per
+    container. A manager needs one for every connected client, even an unauthenticated one."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with suppress(OSError, ValueError):
         ceiling = max(hard, int(Path("/proc/sys/fs/nr_open").read_text()))
@@ -61,11 +61,12 @@ def raise_inotify_limit(setting: Path = Path("/proc/sys/fs/inotify/max_user_inst
 
 
 def keep_threads_at_fork() -> None:
-    """Turn off gRPC's fork support, which stops gRPC's threads before each fork and restarts them afterwards.
+    """Turn off gRPC's fork support, which would stop gRPC's threads before each fork and restart them afterwards.
 
-    Fork support is needed only if a child process keeps using gRPC, and pyswarm's children exec immediately. It also
-    does harm when the machine cannot create any more processes: the whole daemon then blocks until it can, and gRPC is
-    left without threads."""
+    pyswarm does not need it, because its child processes exec immediately and never use gRPC. It is also harmful when
+    the machine has reached its process limit: the whole daemon blocks until a process can be created again, and gRPC is
+    left without threads.
+    """
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "false")
 
 

@@ -119,8 +119,8 @@ class NodeConfig:
 
     @property
     def store_roots(self) -> Path:
-        """The file with the root CAs (PEM) that this manager's etcd trusts: those that the node trusted when etcd
-        started."""
+        """The file with the root CAs (PEM) that this manager's etcd trusts. It is a copy of the node's trusted roots,
+        made when etcd started."""
         return self.state / "etcd/trusted.pem"
 
     @property

@@ -33,7 +33,8 @@ def directory() -> Path | None:
 
 
 def write_on_signal(name: str) -> None:
-    """Make SIGUSR1 write and reset this daemon's totals."""
+    """Install a SIGUSR1 handler that writes this daemon's call counts and timings to `<name>.json`, and then resets
+    them. Does nothing if measuring is off."""
     target = directory()
     if target is None:
         return

@@ -196,8 +196,8 @@ async def keep(state: Path, run: Path) -> None:
 
 
 def _detach() -> None:
-    """Move the supervisor to the background if PYSWARM_DETACH is set: fork, and exit in the parent process. The
-    function `ensure`, which starts the supervisor, waits for the parent process to exit."""
+    """Move the supervisor to the background if PYSWARM_DETACH is set, by forking and exiting in the parent. The process
+    that started the supervisor (see `ensure`) waits only for that parent."""
     if os.environ.pop("PYSWARM_DETACH", "") and os.fork():
         os._exit(0)
 
@@ -205,7 +205,8 @@ def _detach() -> None:
 def supervise(
     daemons: list[Daemon], stop: Iterable[int], reload: Callable[[list[Daemon]], None] = lambda daemons: None
 ) -> None:
-    """Keep the daemons running until a signal number arrives on `stop`. SIGHUP calls `reload` instead."""
+    """Keep the daemons running until this process receives a signal other than SIGHUP. On SIGHUP, call `reload` and
+    continue. `stop` has the file descriptors from which the signal numbers are read."""
     stop = list(stop)
     while True:
         now = time.monotonic()

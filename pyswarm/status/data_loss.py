@@ -1,4 +1,8 @@
-"""Pure functions that find the data a command would delete or leave behind, and the volumes that it must keep."""
+"""Pure functions that protect users from losing data.
+
+They find the data that a command would delete or leave behind on a node, and the volumes that a command must not
+delete.
+"""
 
 from __future__ import annotations
 
@@ -38,9 +42,12 @@ def mounted_names(services: Iterable[Service]) -> Callable[[str], bool]:
 
 
 def kept_by_down(volume: Volume, declared: Collection[str] | None, external: Collection[str]) -> str:
-    """Return why `compose down -v` keeps a volume that has the project's label, or "" if it deletes the volume.
-    `declared` has the names of the volumes that the Compose file's services use, or is None if the command runs without
-    a Compose file."""
+    """Return the reason why `compose down -v` must keep one of the project's volumes, or "" if the volume can be
+    deleted.
+
+    `declared` names the volumes that the Compose file's services use, and is None if the command runs without a Compose
+    file. `external` names the external volumes.
+    """
     labels = volume.spec.labels
     names = {volume.spec.name, labels.get(SLOT_OF_LABEL, volume.spec.name)}
     if KEPT_OF in labels:
@@ -89,7 +96,7 @@ def node_to_remove(nodes: Iterable[Node], ref: str) -> str:
 def removal_warnings(
     node: Node, nodes: Sequence[Node], volumes: Iterable[Volume], services: Sequence[Service]
 ) -> list[str]:
-    """Return a warning for each volume whose home node is about to be removed."""
+    """Return the warnings to show before `node` is removed: one for each volume whose current data is stored on it."""
     host, hosts = node.description.hostname, {each.id: each.description.hostname for each in nodes}
     warnings: list[str] = []
     for volume in (each for each in volumes if each.node_id == node.id):
@@ -110,9 +117,11 @@ def removal_warnings(
 
 
 def second_writer_warning(volume: Volume, nodes: Iterable[Node]) -> str:
-    """Return a warning for a user who gives the volume a new home node while the old one is unreachable, because the
-    old node may still be writing to its own copy. Returns "" if the old node is reachable or is known to have stopped
-    its tasks."""
+    """Return a warning about reassigning a volume to another node while its current node is unreachable.
+
+    The unreachable node may still be writing to its own copy. Returns "" if that node is reachable, or is known to have
+    stopped its tasks.
+    """
     home = next((node for node in nodes if node.id == volume.node_id), None)
     if home is not None:
         why = node_status(home.status)

@@ -22,7 +22,7 @@ def mounted(container: ContainerSpec) -> tuple[Mount, ...]:
 
 
 def shared_with(node: Node) -> bool:
-    """Return whether containers on the worker may use the managers' socket."""
+    """Return whether a worker has the node label that lets its containers use the managers' Docker socket."""
     return node.spec.labels.get(NODE_LABEL, "").lower() == "true"
 
 

@@ -24,8 +24,8 @@ from pyswarm.validation.constraints import node_matches
 
 
 class Cluster(Protocol):
-    """The cluster state that is needed to decide whether a task is up to date: the nodes, and the services that its
-    service depends on."""
+    """Looks up nodes and services. Whether a task is up to date depends on its node, and on the services listed in its
+    service's `depends_on`."""
 
     def node(self, id: str) -> Node | None: ...
     def service_named(self, name: str) -> Service | None: ...
@@ -33,8 +33,8 @@ class Cluster(Protocol):
 
 @dataclass(slots=True)
 class Known:
-    """A client-side implementation of `Cluster`, filled with the nodes and services (by id) fetched from the
-    managers."""
+    """The nodes and services that a client has fetched from the managers, by id. Implements this module's `Cluster`
+    protocol."""
 
     nodes: dict[str, Node] = field(default_factory=dict[str, Node])
     services: dict[str, Service] = field(default_factory=dict[str, Service])
@@ -48,7 +48,8 @@ class Known:
 
 @dataclass(slots=True)
 class Matcher:
-    """Checks whether tasks match one service's current spec. Each spec version is compared only once."""
+    """Checks whether tasks match one service's current spec. The comparison is cached, so tasks that were created from
+    the same version of the spec are compared only once."""
 
     cluster: Cluster
     service: Service
@@ -83,12 +84,12 @@ class Matcher:
 
 
 def _stale_before(cluster: Cluster, service: Service) -> float:
-    """Return a cutoff time: the service's tasks that started before it must be replaced, because a service that they
-    depend on (`depends_on` with `restart: true`) has been created or updated since.
+    """Return a cutoff time: the service's tasks that started before it must be replaced.
 
-    The cutoff is the latest time at which such a dependency was created, or began an update that has since completed.
-    The update's beginning is used rather than its end: a task that started after the beginning has already waited for
-    the dependency's new tasks."""
+    `depends_on` with `restart: true` restarts a service whenever its dependency is created or updated. The cutoff is
+    the time of the latest such event. An update counts only once it has completed, but its start time is used, because
+    any task that started later has already waited for the dependency's new tasks.
+    """
     latest = 0.0
     for dep in service.spec.depends_on:
         other = cluster.service_named(dep.service) if dep.restart else None
@@ -107,8 +108,8 @@ def up_to_date(service: Service, task: Task) -> bool:
 
 
 def same_work(task: Task, spec: ServiceSpec) -> bool:
-    """Return whether the task matches `spec`, ignoring placement. A standalone container also matches with different
-    limits or networks, because its node changes those in place."""
+    """Return whether the task matches `spec`, ignoring placement. For a standalone container, resource limits and
+    networks are ignored too, because its node can change them without replacing the container."""
     template = spec.task
     if is_standalone(task):
         wanted = template.container

@@ -1,12 +1,15 @@
-"""The templates for the text of every `Reason` (the record of why an object is in its state), and for the advice that
-users get with it. The texts are only displayed: no program logic depends on them.
+"""Message templates for status reasons. A `Reason` records why an object is in its current state.
 
-A template is a format string, or a function for text with optional parts. Both kinds get these fields: the reason's
-arguments by name, `cause` (the text of its first cause) and `causes` (the texts of all causes, separated by commas). A
-field that is not set is the empty string.
+The templates produce each reason's text, and the advice that is shown with it. The texts are only displayed: no program
+logic depends on them.
+
+A template is a format string, or a function if the text has optional parts. It can use the reason's arguments by name,
+`cause` (the text of the reason's first cause) and `causes` (the texts of all causes, separated by commas). A field that
+is not set is the empty string.
 
 Texts marked "Docker" are Swarm's own, which Docker's clients and users' scripts look for. Texts marked "0.2.0" are
-matched by managers or clients of that release: keep them for as long as such nodes can be part of a cluster."""
+matched by managers or clients of that release: keep them for as long as such nodes can be part of a cluster.
+"""
 
 from __future__ import annotations
 
@@ -359,7 +362,11 @@ def text(reason: Reason) -> str:
 
 
 def advice(*reasons: Reason | None, name: str = "") -> str:
-    """Return the best advice for these reasons and their causes, for the service `name`; "" if there is none."""
+    """Return advice on how to resolve the problem that `reasons` describe for the service `name`, or "" if there is
+    none.
+
+    If several of the reasons or their causes have advice, the one listed first in `ADVICE` is used.
+    """
     by_code: dict[str, Reason] = {}
     for reason in filter(None, reasons):
         for each in reason.walk():

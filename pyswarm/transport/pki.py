@@ -154,7 +154,8 @@ def _authority(
     path_length: int,
     key_id: bytes = b"",
 ) -> x509.CertificateBuilder:
-    """Start building a CA certificate. `key_id` is the key's identifier, if it already has one."""
+    """Return a builder for a CA certificate. `key_id` is the subject key identifier, which by default is derived from
+    the key `public`."""
     return (
         x509.CertificateBuilder()
         .subject_name(subject)
@@ -175,9 +176,12 @@ def _authority(
 
 
 def cross_sign(new_root: bytes, old: KeyPair, now: float) -> bytes:
-    """Return a certificate (PEM) for the new root's key, signed by the old root. Sent as an intermediate during a
-    rotation, it makes nodes that trust only the old root accept the new one's certificates. Raises Invalid if the old
-    root cannot sign another CA."""
+    """Return a certificate (PEM) for the new root's key, signed by the old root. Raises Invalid if the old root cannot
+    sign another CA.
+
+    During a CA rotation, nodes present this certificate as an intermediate. Peers that still trust only the old root
+    then accept certificates that the new root has issued.
+    """
     target = load_certificates(new_root)[0]
     issuer = load_certificates(old.cert)[0]
     if not _can_sign_ca(issuer):
@@ -278,8 +282,8 @@ def check_root_certificate(root: bytes | str, now: float) -> None:
 
 
 def _check_authority(certificate: x509.Certificate) -> None:
-    """Check what TLS libraries require of a CA that signs node certificates; otherwise they reject those
-    certificates."""
+    """Raise Invalid unless the certificate meets the requirements of TLS libraries for a CA. Otherwise those libraries
+    would reject every node certificate that this CA signs."""
     extensions = _extensions(certificate)
     constraints = extensions.get(x509.BasicConstraints)
     if not isinstance(constraints, x509.BasicConstraints) or not constraints.ca:
@@ -330,7 +334,8 @@ def create_request(key: bytes, common_name: str = "") -> bytes:
 
 
 def check_request(pem: bytes) -> ec.EllipticCurvePublicKey:
-    """Return a request's public key, after checking that it proves possession of the private key. Raises Invalid."""
+    """Verify a certificate signing request (PEM), and return its public key. The request's signature must prove that
+    the requester has the private key. Raises Invalid."""
     try:
         request = x509.load_pem_x509_csr(pem)
     except ValueError as error:
@@ -444,7 +449,8 @@ def is_for(certificate: bytes, request: bytes) -> bool:
 
 
 def root_request(root: KeyPair) -> bytes:
-    """Create a request (PEM) for a root's own key and name, for another CA to cross-sign."""
+    """Create a certificate signing request (PEM) with the key and subject of `root`, so that another CA can cross-sign
+    that root."""
     subject = load_certificates(root.cert)[0].subject
     builder = x509.CertificateSigningRequestBuilder().subject_name(subject)
     return builder.sign(_load_key(root.key), hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
@@ -462,8 +468,7 @@ def check_cross_signed(certificate: bytes, root: bytes | str, request: bytes) ->
 def issue(
     root: KeyPair, subject: Subject, now: float, life: float = NODE_LIFE, chain: bytes = b""
 ) -> KeyPair:
-    """Generate a key, and a certificate for it that the root CA signs. This is used for the first manager, which is
-    itself the CA, and for the client certificates of remote command lines (`pyswarm context`)."""
+    """Generate a private key and a certificate for `subject`, signed by the CA `root`."""
     key = new_key()
     return KeyPair(sign(root, create_request(key, subject.node_id), subject, now, life, chain), key)
 
@@ -591,7 +596,8 @@ def new_token_secret() -> str:
 
 
 def ca_digest(trust: bytes | str) -> str:
-    """Return the CA digest of a join token: the SHA-256 of the certificates (DER, in order), in base 36."""
+    """Return the digest by which a join token identifies the cluster's CA. It is the SHA-256 of the root certificates
+    in `trust`, concatenated in DER form, and is written in base 36."""
     der = b"".join(c.public_bytes(serialization.Encoding.DER) for c in load_certificates(trust))
     return base36(int.from_bytes(hashlib.sha256(der).digest(), "big"), _DIGEST_LENGTH)
 

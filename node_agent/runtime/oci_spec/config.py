@@ -28,7 +28,8 @@ from pyswarm.validation.system_paths import MASKED, READ_ONLY
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Bundle:
-    """An OCI configuration without its seccomp section, which `text` inserts as pre-rendered JSON."""
+    """A container's OCI configuration. The seccomp section is kept separate, and is inserted as ready-made JSON when
+    the method `text` renders config.json."""
 
     config: Json
     """The OCI configuration. `linux` must be its last key, so that `text` can append the seccomp profile."""
@@ -40,7 +41,8 @@ class Bundle:
     warnings: tuple[str, ...] = ()
 
     def text(self, seccomp: str = "") -> str:
-        """Return config.json, with this JSON text as `linux.seccomp`."""
+        """Return the text of config.json. `seccomp` is a seccomp profile as JSON text, which is inserted as
+        `linux.seccomp`."""
         text = json.dumps(self.config, separators=(",", ":"), ensure_ascii=False)
         return f'{text[:-2]},"seccomp":{seccomp}}}}}' if seccomp else text
 

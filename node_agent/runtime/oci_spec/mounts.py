@@ -78,7 +78,8 @@ def _clean(target: str) -> str:
 
 
 def root_propagation(mounts: Sequence[BindMount]) -> str:
-    """Return the root propagation that the mounts' own propagation needs (as in Docker), or "" for the default."""
+    """Return the propagation mode for the container's root mount, or "" for the default. As in Docker, it is `shared`
+    if any bind mount is shared, and otherwise `rslave` if any is a slave mount."""
     options = {option for mount in mounts for option in mount.options}
     if options & {"shared", "rshared"}:
         return "shared"
