@@ -19,8 +19,8 @@ THRESHOLDS = (10_000, 20, 1_000_000)
 
 
 class GcTuner:
-    """Observes the controller's commits, and periodically runs the garbage collector and freezes the surviving objects
-    (`gc.freeze`)."""
+    """Runs the garbage collector after a fixed number of changes to the cluster state. The surviving objects are then
+    excluded from later collections (`gc.freeze`)."""
 
     def __init__(self) -> None:
         self._changes = 0

@@ -56,9 +56,11 @@ class _LeaderChanged(Unavailable):
 
 
 class LeaderProxy:
-    """Serves one gRPC service on any manager, by calling the local handler on the leader or forwarding the call to the
-    leader. It tracks two facts, which may be reported in any order: whether this process is the leader
-    (`leader_is_self`, `resigned`), and which other manager is (`leader_is`)."""
+    """Routes the calls of one gRPC service to the leader. If this manager is the leader, a local handler serves the
+    call. Otherwise the call is forwarded.
+
+    Call `leader_is_self` or `resigned` when this process gains or loses leadership. Call `leader_is` when another
+    manager becomes the leader. These calls may come in any order."""
 
     def __init__(
         self,
@@ -69,9 +71,10 @@ class LeaderProxy:
     ) -> None:
         """Create the proxy for the gRPC service named `service`.
 
-        `info` describes this manager. When a call is forwarded to the leader, it is used to keep "this node" meaning
-        this manager, in the request and in the response. The callback `etcd_failure` returns why this manager cannot
-        take part in Raft, or ""."""
+        `info` describes this manager. The proxy uses it to rewrite forwarded requests and their responses, so that
+        "this node" still means this manager rather than the leader.
+
+        The callback `etcd_failure` returns why this manager cannot take part in Raft, or ""."""
         self._connect = connect
         self._etcd_failure = etcd_failure
         self._info = info
@@ -98,7 +101,8 @@ class LeaderProxy:
         self._settle()
 
     def resigned(self) -> None:
-        """Record that this process is not the leader, and end its handler's streams."""
+        """Record that this process is not the leader, and cancel the streaming calls that it was serving as the
+        leader."""
         self._handler = None
         self._gone.set()
         self._gone = asyncio.Event()
@@ -116,7 +120,8 @@ class LeaderProxy:
         self._settle()
 
     def reconnect(self) -> None:
-        """Reconnect to the leader after this manager's certificate was renewed. Forwarded calls get time to finish."""
+        """Reconnect to the leader after this manager's certificate was renewed. The old connection stays open for a
+        while, so that calls in progress can finish."""
         if self._stub is None or self._address is None or self._connect is None:
             return
         self._close(self._stub, FORWARD_TIMEOUT)
@@ -141,7 +146,8 @@ class LeaderProxy:
             self._known.set()
 
     async def _target(self, method: Method, peer: Peer) -> object | None:
-        """Return the local handler, or None if the call must be forwarded."""
+        """Return the object that handles the call if this manager is the leader. Returns None if the call must be
+        forwarded to the leader."""
         if not self._known.is_set():
             await within(ELECTION_WAIT, self._known.wait())
         if self._handler is not None:
@@ -155,8 +161,8 @@ class LeaderProxy:
         return None
 
     def _with_etcd_failure(self, error: Unavailable) -> Unavailable:
-        """Return the error with the recent failure of this manager's etcd appended, if there was one, because that
-        failure has probably caused the error."""
+        """If this manager's etcd has failed recently, return `error` with that failure appended, as its probable cause.
+        Otherwise return `error` unchanged."""
         failure = self._etcd_failure()
         return Unavailable(f"{error} (this manager: {failure})") if failure else error
 
@@ -185,14 +191,14 @@ class LeaderProxy:
         return call
 
     async def _wait_unregistered(self, handler: object | None) -> None:
-        """Wait briefly until the local `handler`, which has just reported that this manager lost leadership, is
-        unregistered."""
+        """Wait briefly until `handler` is no longer registered with this proxy. Call this when the handler has just
+        reported that this manager lost leadership."""
         if handler is not None and self._handler is handler:
             await within(ELECTION_WAIT, self._gone.wait())
 
     async def _forward(self, method: Method, request: object, peer: Peer) -> Any:
-        """Forward a call and return the leader's response. Raises _LeaderChanged if it loses leadership before
-        responding."""
+        """Forward a call to the leader and return the response. Raises _LeaderChanged if the leader changes before the
+        response arrives."""
         assert self._stub is not None
         pending = self._stub.unary(_name(method), request, timeout=FORWARD_TIMEOUT, origin=peer)
         async with run_concurrently(pending, self._moved.wait()) as (answer, moved):

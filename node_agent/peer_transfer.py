@@ -71,7 +71,7 @@ class ExpectedTransfer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Target:
-    """A node that expects a transfer."""
+    """The node to which a volume or an image is to be sent."""
 
     node: str
     at: str
@@ -79,11 +79,11 @@ class Target:
 
 
 class PeerTransfers:
-    """This node's end of direct transfers."""
+    """Sends and receives volumes and images over direct connections between this node and other nodes."""
 
     def __init__(self, certs: Path, local_address: Callable[[], tuple[str, int]], clock: Clock) -> None:
-        """`certs` is the node's certificate directory. `local_address` returns the address and port at which others
-        reach it."""
+        """`certs` is this node's certificate directory. `local_address` returns the address and port at which other
+        nodes reach this node."""
         self._certs = certs
         self._local_address = local_address
         self._clock = clock
@@ -100,7 +100,8 @@ class PeerTransfers:
 
     @asynccontextmanager
     async def expect(self, transfer: ExpectedTransfer) -> AsyncGenerator[asyncio.Future[ssl.SSLSocket]]:
-        """Listen for a transfer, and provide a future that resolves to its connection if one arrives."""
+        """Listen for another node to connect and send the volume or image that `transfer` describes. Yields a future
+        that resolves to the connection when that node connects."""
         if not self._expected:
             self._listening.start(self._listen(), "listen for transfers")
         arrival = self._expected[transfer] = asyncio.get_running_loop().create_future()
@@ -201,7 +202,8 @@ class PeerTransfers:
     # ------------------------------------------------------------------------------ sending
 
     async def connect(self, to: Target, name: str, number: str) -> ssl.SSLSocket | None:
-        """Connect to a node that expects a transfer. Returns None if it is unreachable."""
+        """Connect to the node `to`, which is waiting to receive a volume or an image. Returns None if it is
+        unreachable."""
         if self._clock.monotonic() - self._last_failure.get(to.at, -RETRY_AFTER) < RETRY_AFTER:
             return None
         try:
@@ -226,7 +228,8 @@ class PeerTransfers:
         return connection
 
     async def send(self, connection: ssl.SSLSocket, sender: VolumeSender, prepared: Pass) -> None:
-        """Send a volume. Raises Unavailable if the receiver does not accept it; the receiver reports the cause."""
+        """Send a volume's data to another node. Raises Unavailable if the receiving node does not accept the data. The
+        cause is reported on that node, not in this error."""
         out, into = os.pipe()
         complete = threading.Event()
 
@@ -255,7 +258,8 @@ class PeerTransfers:
 
 
 async def _open_in_thread(open: Callable[[], T], close: Callable[[T], None]) -> T:
-    """Open a connection in a thread. If the caller is cancelled meanwhile, it is closed as soon as it is open."""
+    """Call `open` in a thread and return the connection. If the caller is cancelled meanwhile, the connection is closed
+    as soon as `open` returns."""
     opening = asyncio.get_running_loop().run_in_executor(None, open)
     try:
         return await asyncio.shield(opening)
@@ -282,7 +286,8 @@ async def _transfer_thread(
 
 
 async def _unless_broken(transfer: asyncio.Future[None], work: Awaitable[object]) -> None:
-    """Await `work` while a transfer is running. Raises Unavailable as soon as the transfer breaks."""
+    """Await `work`, but stop early if the concurrent `transfer` fails. In that case, raises the transfer's Unavailable
+    error."""
     async with run_concurrently(work) as (task,):
         await until_first(task, transfer)
         if transfer.done():
@@ -359,7 +364,8 @@ def _send(connection: ssl.SSLSocket, archive: FileIO) -> None:
 
 
 def _receive(connection: ssl.SSLSocket, archive: FileIO, require_space: Callable[[int], None]) -> None:
-    """Copy the archive to tar until the sender closes TLS. The 16 KiB TLS records are gathered into whole blocks."""
+    """Copy a tar archive from `connection` into the pipe `archive`, until the sender closes the TLS session. TLS
+    delivers at most 16 KiB at a time, so the data is collected into larger blocks before each write."""
     fcntl.fcntl(archive, _SET_PIPE_SIZE, _PIPE)
     block = memoryview(bytearray(_BLOCK))
     buffered = 0

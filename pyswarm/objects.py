@@ -85,7 +85,7 @@ class Meta(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Argument(Message):
-    """A named value of a `Reason`."""
+    """One detail of a `Reason`, as a name and a value. An example is `nodes=3`."""
 
     name: str
     value: str = ""
@@ -133,7 +133,7 @@ class Reason(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Finding(Message):
-    """A problem that a health check found on a machine."""
+    """A problem on a node's machine, such as a full disk, that one of the agent's checks has found."""
 
     check: str
     """The name of the check: `disk`, `clock`, ..."""
@@ -394,7 +394,8 @@ HealthState = Literal["", "starting", "healthy", "unhealthy"]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PreflightResult(Message):
-    """The result of a preflight check: whether the task that will replace this one could start on this task's node."""
+    """The result of a preflight check, in which a node tests whether it could start the replacement for one of its
+    tasks."""
 
     task_id: str = ""
     """The id of the replacement task that was checked."""
@@ -621,7 +622,8 @@ class VolumeBackups(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemovedNode(Message):
-    """The details that a volume keeps about a home node that was removed from the cluster."""
+    """A node that stored a volume's data and has since been removed from the cluster. The volume's record keeps these
+    details about it."""
 
     id: str
     hostname: str = ""
@@ -1204,11 +1206,10 @@ class NetworkTable(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NetworkChange(Message):
-    """An incremental update of a `NetworkTable`, the list of a network's tasks (members) and services that the leader
-    sends to a node. It holds the changes since the last message to that node.
+    """An incremental update of a `NetworkTable`, which lists a network's tasks (members) and services.
 
-    Members are identified by task id, and services by service id. It never changes the `Network` object in the
-    table."""
+    The leader sends it to a node, with the changes since the last message to that node. Members are identified by task
+    id, and services by service id. The table's `Network` object is never changed this way."""
 
     network_id: str
     members: tuple[Member, ...] = ()
@@ -1287,7 +1288,7 @@ class ProxyTarget(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProxyService(Message):
-    """A service with domains, as the proxy needs it."""
+    """The data that the reverse proxy needs in order to route requests to one service."""
 
     service_id: str
     name: str
@@ -1326,7 +1327,8 @@ class ProxyChallenge(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProxyTable(Message):
-    """The routes, certificates and challenges that a node's proxy serves, or the changes to them."""
+    """The configuration of a node's reverse proxy: routes, TLS certificates and ACME challenges. A message holds either
+    the complete configuration or only the changes."""
 
     complete: bool = False
     """Whether this replaces the node's whole table."""

@@ -46,7 +46,9 @@ Row = tuple[int, int, int, str]
 
 @dataclass(slots=True)
 class Rows:
-    """Converts log messages to rows. Each task is sent once, before its first line."""
+    """Converts log messages to compact rows for the browser.
+
+    A row refers to its task by an index. The task's details are sent only once, before its first row."""
 
     known: dict[str, int] = field(default_factory=dict[str, int])
     new: list[tuple[str, str, int, str]] = field(default_factory=list[tuple[str, str, int, str]])
@@ -63,7 +65,8 @@ class Rows:
         return index, message.nanos // 1000, int(message.stream == "stderr"), text
 
     def serialize(self, rows: Sequence[Row]) -> dict[str, object]:
-        """Return the message for the browser. The rows are flattened into one list, which parses faster."""
+        """Return the JSON message that sends these log rows to the browser. The rows are flattened into one list, which
+        the browser parses faster."""
         new, self.new = self.new, []
         return {"tasks": new, "rows": [part for row in rows for part in row]}
 
@@ -95,8 +98,8 @@ def _number(call: Call, name: str) -> float:
 
 
 async def history(call: Call) -> web.StreamResponse:
-    """Return one page of log history: the last lines before the time in the query parameter `before` that contain the
-    text in `find`.
+    """Return one page of log history. The query parameter `before` is the time at which the page ends. With the
+    parameter `find`, only lines that contain its text are returned.
 
     The response's `before` field is the cursor for the next older page, or null at the start of the logs.
     """
@@ -118,7 +121,7 @@ async def history(call: Call) -> web.StreamResponse:
 
 
 async def task_tail(call: Call) -> web.StreamResponse:
-    """Return the last lines of one task, to show next to its failure."""
+    """Return a task's last log lines, which the web UI shows next to the task's error."""
     found = await last_lines(call.client, (await call.get_object(Task)).id)
     return json_response({"lines": [line[:MAX_TAIL_LINE] for line in found]})
 
@@ -143,8 +146,8 @@ class _Batch:
 async def _read_batch(client: Client, wanted: LogsRequest, before: float, tail: int) -> _Batch:
     """Read each task's last `tail` log lines up to the time `before`.
 
-    A busy task's `tail` lines reach less far back in time than a quiet task's. So that no task's lines are missing from
-    the merged log, the result goes back only as far as the busiest task's lines do. Older lines are left for the next
+    For a busy task these lines may cover one minute, and for a quiet task one day. The result then keeps only that
+    minute, because the busy task's lines would be missing from the rest of the day. Older lines are left for the next
     page of history.
     """
     request = replace(wanted, until=before, tail=tail, tail_until=bool(before))
@@ -168,7 +171,8 @@ async def _read_batch(client: Client, wanted: LogsRequest, before: float, tail: 
 
 
 def _to_seconds(nanos: int) -> float:
-    """Convert nanoseconds to seconds as a float, rounding up, because log requests give times as floats."""
+    """Convert nanoseconds to float seconds, the unit of times in log requests. If a float cannot hold the exact value,
+    the result is rounded up."""
     seconds = nanos / 1e9
     while round(seconds * 1e9) < nanos:
         seconds = math.nextafter(seconds, math.inf)
@@ -179,8 +183,10 @@ def _to_seconds(nanos: int) -> float:
 
 
 async def follow(call: Call) -> web.StreamResponse:
-    """Stream new lines, starting with each task's last `tail` lines since `since`. The browser acknowledges each
-    batch with any message."""
+    """Stream log lines to the browser over a WebSocket.
+
+    The stream starts with each task's last `tail` lines after the time `since` (both are query parameters), and
+    continues with new lines. Each message from the browser, whatever its content, acknowledges one batch of lines."""
     wanted = replace(await _logs_request(call), follow=True, since=_number(call, "since"))
     wanted = replace(wanted, tail=int(_number(call, "tail")) if call.text("tail") else -1)
     async with call.socket() as socket:
@@ -204,7 +210,7 @@ async def _count_acknowledgements(socket: Socket, window: asyncio.Semaphore) -> 
 
 
 async def _read(client: Client, wanted: LogsRequest, rows: Rows) -> AsyncGenerator[Row | str]:
-    """Yield rows and warnings."""
+    """Read the requested logs. Yields a `Row` for each log line, and a string for each warning."""
     async for message in client.logs(wanted):
         yield message.warning or rows.of(message)
 

@@ -86,7 +86,9 @@ class Certificate:
 
 
 class IdleConnections:
-    """Closes connections that have never sent a request, once two consecutive calls of `close_idle` have seen them."""
+    """Closes connections that are opened but never send a request.
+
+    Call `close_idle` periodically. It closes each such connection that was already open at the previous call."""
 
     def __init__(self, app: web.Application) -> None:
         self._used: WeakSet[asyncio.BaseTransport] = WeakSet()

@@ -1,1 +1,1 @@
-"""The images and volumes in a cluster backup."""
+"""Saves images and volume data into a cluster backup, and restores them from it."""

@@ -42,8 +42,10 @@ async def backed_up(client: Client, volume: Volume) -> Volume:
 
 
 async def groups(client: Client) -> Sequence[Sequence[Volume]]:
-    """Group the volumes that have a home node into consistency groups: volumes that share a service and are
-    saved together.
+    """Split the volumes into consistency groups. Volumes that share a service form one group and are backed up
+    together.
+
+    Only volumes whose data is stored on one particular node are included.
     """
     volumes = {volume.spec.name: volume for volume in await client.volumes() if volume.node_id}
     users = users_by_volume(service.spec for service in await client.services())
@@ -113,9 +115,7 @@ async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volu
 
 
 async def _per_node_volumes(client: Client) -> str:
-    """Return the names of the per-node volumes, which a cluster backup leaves out because each node has
-    different data.
-    """
+    """Return the names of the volumes that have separate data on each node. A cluster backup leaves them out."""
     return _names([volume for volume in await client.volumes() if volume.scattered or volume.spec.per_node])
 
 

@@ -85,7 +85,9 @@ options = option_set(
 
 
 def changes(given: Mapping[str, Any], present: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the new value of each setting that the flags change."""
+    """Return the node settings that the command-line flags change, as a mapping from setting name to new value.
+
+    `given` holds the values of the flags, and `present` holds the node's current settings."""
     found: dict[str, Any] = {"log_format": given["log_format"]} if given["log_format"] else {}
     for name, port in PORTS.items():
         if (address := given[name]) is not None:

@@ -108,8 +108,8 @@ async def update(
 
 
 def _read_ui_flags(given: dict[str, Any]) -> None:
-    """Convert the --ui-* flags in `given` to cluster settings, in place. Raises UsageError if the certificate or key is
-    missing."""
+    """Convert the --ui-* flags in `given` to cluster settings, in place. Raises UsageError if only one of --ui-cert and
+    --ui-key is set."""
     cert, key, address = given.pop("ui_cert"), given.pop("ui_key"), given["ui_addr"]
     if bool(cert) != bool(key):
         raise click.UsageError("--ui-cert and --ui-key must be used together")

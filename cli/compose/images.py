@@ -41,7 +41,7 @@ async def image_id(scope: Scope, reference: str) -> str:
 
 
 def build_all_services(builds: Sequence[Build]) -> list[Build]:
-    """Return one build per image, in the order of the services."""
+    """Deduplicate `builds`, so that an image that several services share is built only once. The order is kept."""
     return list({each.image: each for each in builds}.values())
 
 
@@ -78,7 +78,8 @@ async def pull_image(scope: Scope, reference: str, quiet: bool = False) -> None:
 
 
 def _allows_free_text() -> bool:
-    """Return whether the --progress mode allows free-form text in addition to Docker Compose's own progress lines."""
+    """Return whether plain text may be printed along with the progress output. `--progress json` and `--progress quiet`
+    do not allow it."""
     return settings().progress not in ("json", "quiet")
 
 

@@ -332,7 +332,8 @@ def _config(options: InitOptions) -> NodeConfig:
 
 
 def node_config(options: NodeOptions, advertise: str, listen: str, ports: Ports) -> NodeConfig:
-    """Return the settings that depend only on the machine. The node's and the cluster's ids are left empty."""
+    """Build a new node's configuration from the flags of `init` or `join`. The node id and the cluster id are left
+    empty."""
     data_path = address_of(options.data_path_addr) if options.data_path_addr else advertise
     return NodeConfig(
         node_id="",

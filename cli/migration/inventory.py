@@ -84,7 +84,8 @@ class Inventory:
         return next((machine for machine in self.machines if machine.engine.swarm_id == swarm_id), None)
 
     def hostname(self, swarm_id: str) -> str:
-        """Return a Swarm node's name in the plan: its host name in pyswarm, or else in Swarm."""
+        """Return the host name that pyswarm uses for the Swarm node with this id. If that machine's Docker daemon was
+        not read, return its host name in Swarm."""
         if machine := self.machine(swarm_id):
             return machine.engine.name
         return next((n["Description"]["Hostname"] for n in self.nodes if n["ID"] == swarm_id), swarm_id)
@@ -92,7 +93,8 @@ class Inventory:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Target:
-    """The existing objects of the pyswarm cluster. There are none if it does not exist yet."""
+    """The objects that already exist in the migration's target, the pyswarm cluster. All fields are empty if that
+    cluster has not been created yet."""
 
     nodes: Sequence[Node] = ()
     services: Sequence[Service] = ()
@@ -177,7 +179,10 @@ async def _info(client: Client | None, engine: Engine) -> Json:
 async def _engines(
     client: Client | None, sockets: Mapping[str, str]
 ) -> tuple[list[tuple[Engine, Json]], dict[str, str]]:
-    """Return the daemon and its information for each pyswarm node that has one, and the errors of the other nodes."""
+    """Query the Docker daemon on each pyswarm node that is ready.
+
+    Returns a (daemon, `docker info` data) pair for each daemon that answered, and an error message by host name for
+    each that did not."""
     engines: list[tuple[Engine, Json]] = []
     unreachable: dict[str, str] = {}
     for node in await node_client.ready(client) if client is not None else ():

@@ -1,4 +1,4 @@
-"""Renders the plan for the terminal. Does no I/O."""
+"""Formats the plan of `pyswarm migrate` for the terminal. Does no I/O."""
 
 from __future__ import annotations
 
@@ -76,7 +76,8 @@ def _downtime(group: Group) -> str:
 
 
 def state_line(record: Record) -> str:
-    """Describe a group that is migrated, or whose migration was interrupted."""
+    """Return a status line for a group of stacks that are migrated together. The line says whether the migration
+    finished or was interrupted, and which command to run next."""
     back_command = f"`pyswarm migrate --back {names(record.group)}`"
     if record.phase == Phase.MIGRATED:
         return f"{names(record.group)}: runs in pyswarm; {back_command} returns to Docker"
@@ -89,7 +90,8 @@ def state_line(record: Record) -> str:
 
 
 def missing_cluster(inventory: Inventory) -> str:
-    """Return what to do if this machine is not a pyswarm node, and "" if it is one."""
+    """Return a message for the user if this machine is not yet a usable pyswarm node. It says what to run, or what went
+    wrong. Returns "" if the machine is ready."""
     local = inventory.machines[0].engine
     if local.node_id:
         return ""

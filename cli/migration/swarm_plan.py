@@ -69,7 +69,9 @@ def plan_stack(
     target: Target,
     chosen: Mapping[str, str],
 ) -> Stack:
-    """Plan the migration of these services. `chosen` has the node that the user chose for a volume."""
+    """Plan the migration of a Swarm stack's services to pyswarm.
+
+    `chosen` maps a volume's name to the node to copy its data from, as the user selected with --volume-node."""
     return _Planner(name, inventory, target, chosen).plan(kind, services)
 
 
@@ -218,13 +220,13 @@ class _Planner:
     def _translate_placement(
         self, spec: Json, entry: Entry, containers: Sequence[tuple[Machine, Json]], data_nodes: set[str]
     ) -> None:
-        """Translate the service's placement constraints from Swarm's nodes to pyswarm's, and add constraints that keep
-        the service on the nodes with its data.
+        """Convert a Swarm service's placement constraints for pyswarm, and pin the service to the nodes that hold its
+        data.
 
-        The added constraints always go into `spec`, the Swarm spec that `migrate --back` restores. They go into
-        `entry`, the service in the generated Compose file, only if the service mounts host paths or has volumes on
-        several nodes. Otherwise they are not needed there, because pyswarm itself keeps a service on the node that
-        holds its volumes.
+        The service is pinned in up to two places:
+        - Always in `spec`, the Swarm spec that `migrate --back` restores.
+        - In `entry`, the service's section of the generated Compose file, but only if the service mounts host paths or
+          has volumes on several nodes. Otherwise pyswarm itself keeps the service on the node with its volumes.
         """
         placement = spec["TaskTemplate"].get("Placement") or {}
         own = placement.get("Constraints") or []
@@ -260,7 +262,8 @@ class _Planner:
         return device if device.startswith("/") and not device.startswith("//") else ""  # // is a CIFS share
 
     def _constraint(self, text: str) -> str:
-        """Return a constraint with Swarm's id or host name of a node replaced by pyswarm's host name."""
+        """Convert a Swarm placement constraint for pyswarm. If it identifies a node by id or host name, it is rewritten
+        to use that node's host name in pyswarm."""
         if found := _BY_IDENTITY.fullmatch(text):
             for node in self._inventory.nodes:
                 if found[3] == (node["ID"] if found[1].lower() == "id" else node["Description"]["Hostname"]):
@@ -332,7 +335,10 @@ class _Planner:
         return entries, {each.node for each in self._volumes[first:]}
 
     def _hold_anonymous(self, service: Json) -> None:
-        """Plan placeholder containers for the service's anonymous volumes, including those of earlier tasks."""
+        """Plan how to preserve the service's anonymous volumes, including those of its earlier tasks.
+
+        Swarm would delete these volumes together with the tasks' containers. To prevent that, the plan adds placeholder
+        containers that mount the volumes and are never started."""
         for machine in self._inventory.machines:
             self._held += [
                 HeldVolumes(
@@ -381,7 +387,8 @@ class _Planner:
         return named
 
     def _volume(self, mount: Json, name: str) -> str:
-        """Plan the copy of a named volume, and return its key in the file."""
+        """Add a named volume to the migration plan, and return its key under `volumes` in the generated Compose
+        file."""
         source, options = mount["Source"], mount.get("VolumeOptions") or {}
         found = self._volume_settings(mount)
         entry = present(driver_opts=found.get("Options"), labels=swarm_file.own_labels(options))

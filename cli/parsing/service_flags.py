@@ -292,7 +292,7 @@ def _domains(routes: Sequence[Route], flags: Flags) -> tuple[Route, ...]:
 
 
 def _run_once(task: TaskSpec, mode: ServiceMode, flags: Flags) -> TaskSpec:
-    """Default a job's restart condition to on-failure, so that a completed task is not run again."""
+    """Make `on-failure` the default restart condition of a job, so that a completed task is not run again."""
     if not mode.kind.endswith("-job") or flags["restart_condition"] or task.restart.condition != "any":
         return task
     return replace(task, restart=replace(task.restart, condition="on-failure"))
@@ -305,7 +305,8 @@ def _without(items: Sequence[T], removed: Sequence[str], key: Callable[[T], str]
 def _merged(
     items: Sequence[T], added: Sequence[T], removed: Sequence[str], key: Callable[[T], str]
 ) -> tuple[T, ...]:
-    """Return the old items without those removed or replaced, followed by the new ones."""
+    """Return `items` with `added` appended. An existing item is dropped if its key is in `removed`, or if an added item
+    has the same key."""
     keys = [key(item) for item in added]
     return (*_without(items, [*removed, *keys], key), *added)
 

@@ -1,4 +1,5 @@
-"""`pyswarm stack deploy --git` and `pyswarm stack git`."""
+"""Implements the commands that deploy stacks from git repositories: `pyswarm stack deploy --git` and
+`pyswarm stack git`."""
 
 from __future__ import annotations
 
@@ -40,7 +41,8 @@ stack_argument = click.argument("name", metavar="STACK", shell_complete=complete
 
 
 def deploy_from_git(name: str, options: Mapping[str, Any]) -> None:
-    """Connect the stack to a repository, and show the deploy of its current commit."""
+    """Connect the stack to a git repository, and show the progress while the repository's current commit is
+    deployed."""
     check_name(name)
     settings = GitSettings(
         url=options["git"],
@@ -123,7 +125,7 @@ async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) ->
 
 
 async def _show_builds(client: Client, name: str) -> None:
-    """Show the steps of the stack's builds on the managers, one build at a time, until cancelled."""
+    """Show the progress of the stack's image builds, one build at a time. Polls the managers until cancelled."""
 
     async def running() -> list[RunningBuild]:
         await asyncio.sleep(releases.POLL)
@@ -144,7 +146,8 @@ async def _show_builds(client: Client, name: str) -> None:
 
 
 async def _wait_for_revision(client: Client, name: str, quiet: bool) -> GitSource:
-    """Wait until the requested commit has made a revision or has failed, and return the stack's `GitSource`."""
+    """Wait until the managers have turned the requested git commit into a new revision of the stack, or have failed to.
+    Returns the stack's `GitSource`."""
     shown, failures = "", 0
     while True:
         try:

@@ -1,4 +1,4 @@
-"""Decides from a server's facts whether it can become a node. Does no I/O."""
+"""Decides whether a server can become a node, given the properties that were read from it over SSH. Does no I/O."""
 
 from __future__ import annotations
 

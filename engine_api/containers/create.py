@@ -1,4 +1,5 @@
-"""POST /containers/create: turns a `docker run` request into the record of a container on this manager's node."""
+"""Handles POST /containers/create (`docker create`, `docker run`). The container is stored in the cluster state and
+belongs to this manager's node."""
 
 from __future__ import annotations
 
@@ -62,8 +63,9 @@ async def create(call: Call) -> web.Response:
 
 
 async def _create_record(client: Client, spec: ServiceSpec) -> str:
-    """Create the container's record and return its id. An exited auto-remove container of the same name is removed
-    first. Raises Conflict."""
+    """Store a new container in the cluster state, and return its id.
+
+    If an exited `--rm` container still has the same name, that container is removed first. Raises Conflict."""
     try:
         return (await client.create(spec, resolve_image="never")).id
     except Conflict:

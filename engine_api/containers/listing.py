@@ -60,9 +60,11 @@ async def ls(call: Call) -> web.StreamResponse:
 async def _batches(
     client: Client, services: Sequence[Service], page: ListResponse
 ) -> AsyncIterator[Sequence[Container]]:
-    """Yield the cluster's containers in batches, one for each page of the manager's paginated task list, starting with
-    `page`. A standalone (`docker run`) container has one task for each time it has run, and these may be on different
-    pages, so all standalone containers come with the last batch."""
+    """Yield the cluster's containers in batches, one batch for each page of the manager's task list. `page` is the
+    first page.
+
+    All standalone (`docker run`) containers come in the last batch. Such a container has one task for each time it has
+    run, and those tasks may be on different pages."""
     standalone = {service.id for service in services if service.spec.standalone}
     runs: list[Task] = []
     while page.next:
@@ -77,8 +79,8 @@ def _sort_key(container: Container) -> Place:
 
 
 class _Selection:
-    """Selects the containers that a `docker ps` request asks for. Every container must be passed to it, in any
-    order."""
+    """Selects the containers that a `docker ps` request asks for. Call `matches` for every container in the cluster, in
+    any order."""
 
     def __init__(self, call: Call, node: str) -> None:
         """If `node` is set, only that node's containers are selected."""

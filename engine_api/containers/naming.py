@@ -21,8 +21,10 @@ def check(name: str) -> None:
 
 @asynccontextmanager
 async def docker_name_conflict(client: Client, name: str) -> AsyncGenerator[None]:
-    """Wrap code that gives a container a name. If the name is taken, the Conflict is reworded to Docker's text, which
-    tools match on and which names the container that has the name."""
+    """Report a container name conflict in Docker's exact words, because tools match on that text.
+
+    Use this around code that names a container. If another container already has `name`, the Conflict is raised again
+    with Docker's message, which includes that container's id."""
     try:
         yield
     except Conflict:

@@ -32,15 +32,18 @@ class ObjectCache:
         self._found: set[str] = set()
 
     async def preload(self, client: Client) -> None:
-        """Load the objects that past events refer to."""
+        """Cache the current standalone containers and networks. They are needed to describe events that are replayed
+        from the past."""
         self._standalone = {
             service.id: service for service in await client.services() if service.spec.standalone
         }
         self._networks = {network.id: network for network in await client.networks()}
 
     def mark_disconnected(self) -> None:
-        """Record that the connection to the leader was lost, so that the next snapshot is checked for missed
-        changes."""
+        """Record that the event stream from the leader broke.
+
+        When the stream is reopened, the leader sends all existing objects again. They are then compared with this cache
+        to find the changes that were missed."""
         self.disconnected, self._found = self.synced, set()
 
     def messages(self, event: EventMessage) -> list[Message]:

@@ -20,7 +20,8 @@ _LENT = web.RequestKey("lent", bool)
 
 
 class Recorder(asyncio.Protocol):
-    """Wraps the HTTP server's protocol on a connection without TLS, and records incoming uploads."""
+    """Wraps the HTTP server's protocol on a connection without TLS, and keeps a copy of the raw bytes of an incoming
+    upload. Another process can then take over reading the upload (see `lend_socket`)."""
 
     def __init__(self, server: asyncio.Protocol) -> None:
         self._server = server
@@ -44,9 +45,11 @@ def _recorder(request: web.Request) -> Recorder | None:
 
 
 async def reset_recording(request: web.Request, response: web.StreamResponse) -> None:
-    """Discard the raw request bytes that were recorded on this connection, because a response is about to be sent and
-    the next bytes belong to another request. If another process has read the request body directly from the socket (see
-    `lend_socket`), also make the connection close after the response."""
+    """Discard the copy of the request's raw bytes that `Recorder` has kept. Called just before the response is sent,
+    because any further bytes on the connection belong to the next request.
+
+    If another process has read the request body directly from the socket (see `lend_socket`), the response also closes
+    the connection."""
     if _LENT in request:
         response.headers[hdrs.CONNECTION] = "close"
     if (recorder := _recorder(request)) is not None:

@@ -1,4 +1,5 @@
-"""Swarm routes: the cluster's settings, tokens and keys."""
+"""Handles the Engine API's `/swarm` routes, which read and change the cluster's settings, join tokens and unlock
+key."""
 
 from __future__ import annotations
 
@@ -152,9 +153,11 @@ async def _is_alone(call: Call) -> bool:
 
 
 async def init(call: Call) -> web.Response:
-    """Handle `docker swarm init` after `docker swarm leave`: start a new swarm with the given settings, keeping the
-    node's addresses and ports. On a node that has not left, `--force-new-cluster` only rotates the join tokens, since
-    the single manager already has quorum."""
+    """Handle `docker swarm init`. After `docker swarm leave`, this starts a new swarm with the given settings. The node
+    keeps its addresses and ports.
+
+    A node that is still in its swarm accepts only `--force-new-cluster`, and only if it is the only node. It already
+    has quorum then, so just the join tokens are rotated."""
     body = as_object(await call.body(), "body")
     if not await has_left(call) and not (body.get("ForceNewCluster") and await _is_alone(call)):
         return error_response(503, ALREADY_IN_SWARM)

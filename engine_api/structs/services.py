@@ -195,8 +195,8 @@ _TOP_LEVEL_NETWORKS = {"Networks": "beside"}
 
 
 def _stored_request(spec: ServiceSpec) -> Json:
-    """Return the parts of the client's request that were stored as sent, because the spec represents them
-    differently."""
+    """Return the parts of a Docker client's create or update request that were saved verbatim with the service. They
+    are saved because the spec's own fields cannot reproduce them."""
     return json.loads(spec.asked) if spec.asked else {}
 
 
@@ -208,12 +208,13 @@ def _image(spec: ServiceSpec) -> str:
 
 
 def _read_image(task: TaskSpec, base: ServiceSpec) -> tuple[TaskSpec, Json]:
-    """Decide which image a service uses after a create or update request. `task` comes from the request, and `base` is
-    the service's current spec. If the client sent back the image name that `inspect` showed it, the service keeps its
-    pinned digest, unless the client forces an update.
+    """Decide which image a service uses after a create or update request.
 
-    Returns the task spec with that image, and the details of the request to save in `ServiceSpec.asked`: the image name
-    as the client wrote it, if it had no tag."""
+    `task` comes from the request, and `base` is the service's current spec. An update often repeats the image name that
+    `inspect` returned. The service then keeps its pinned digest, unless the client forces an update.
+
+    Returns the task spec with the chosen image, and a JSON object to save in `ServiceSpec.asked`. If the client wrote
+    the image name without a tag, that object records the name as written."""
     image = task.container.image
     if image != _image(base):
         return task, {"Image": image} if image != tagged(image) else {}
@@ -256,11 +257,13 @@ def service_spec_json(spec: ServiceSpec, *, defaults: bool = False) -> Struct:
 
 
 def _without_defaults(body: Json, full: Json, plain: Json) -> Json:
-    """Return the `body` of a service update without the default values that the client merely sent back.
+    """Return the `body` of a service update without the default values that the client echoed back.
 
-    A client that reads a service with `insertDefaults` gets all unset fields filled in. If those values were stored,
-    they would count as a change and needlessly replace tasks. `full` and `plain` are the JSON of the service's current
-    spec with and without those defaults."""
+    A client may read a service with `insertDefaults`, which fills in all unset fields, and then send the result back in
+    an update. Storing those defaults would count as a change and needlessly replace tasks.
+
+    `full` is the JSON of the service's current spec with the defaults filled in, and `plain` is the same without them.
+    """
     kept: dict[str, Any] = {}
     for name, value in body.items():
         if name in full and name not in plain and value == full[name]:

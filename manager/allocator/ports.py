@@ -1,4 +1,5 @@
-"""Published ports: conflicts, matching allocated ports to a spec, and the control API's check."""
+"""Detects conflicts between the ports that services publish, and matches allocated ports to the ports that a spec
+requests."""
 
 from __future__ import annotations
 

@@ -31,8 +31,10 @@ class BuildTracker:
     """By id: each build and the caller who started it."""
 
     async def builds(self, request: Empty, peer: Peer) -> BuildsResponse:
-        """Return the running builds that the caller has started or may view. To view another user's build that belongs
-        to no stack, the caller needs a role for the whole cluster."""
+        """Return the running image builds that the caller has started or may view.
+
+        A role in a stack lets the caller view that stack's builds. Builds outside any stack require a cluster-wide
+        role."""
         access = await self.controller.read(lambda view: access_of(view, peer, self.clock.now()))
         return BuildsResponse(
             builds=tuple(
@@ -44,7 +46,10 @@ class BuildTracker:
 
     @contextmanager
     def tracking(self, command: NodeCommand, caller: Peer) -> Generator[Callable[[NodeReply], None]]:
-        """Yield the function to call with each reply to a node command. Commands other than builds are ignored."""
+        """Track an image build for the duration of the `with` block.
+
+        Yields a callback. Pass it each of the node's replies to `command`, and it records the build's progress. If
+        `command` is not a build, the callback does nothing."""
         if command.verb not in (BuildImage.verb, BuildInSandbox.verb):
             yield lambda _: None
             return

@@ -1,4 +1,4 @@
-"""The event stream: existing objects, recent commits, and each new change as it is committed.
+"""Streams events to clients: the objects that already exist, recent changes, and each new change as it is committed.
 
 Each event names the user who made the change, so a client can keep an audit log from the stream."""
 
@@ -191,7 +191,8 @@ def _brief(obj: Object, view: View) -> Object:
 
 
 def in_batches(view: View, kind: Kind, found: Iterable[Object]) -> Iterable[ListResponse]:
-    """Yield the objects of one kind in batches. The cluster record is skipped."""
+    """Yield the objects in `found` in batches. All of them are of the given `kind`. Yields nothing if `kind` is
+    "cluster"."""
     if kind == "cluster":
         return
     rest = iter(found)
@@ -225,7 +226,8 @@ def _only_users_changed(changed: Changed) -> bool:
 
 
 def user_events(entry: Commit) -> list[EventMessage]:
-    """Return the events for users that a commit created, changed or removed. Signing in is not an event."""
+    """Return one event for each user account that this store commit created, changed or removed. A sign-in causes no
+    event."""
     revision, time, changes = entry
     events: list[EventMessage] = []
     for changed in changes:

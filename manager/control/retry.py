@@ -1,7 +1,8 @@
-"""Retries a service's failed tasks when it is deployed again with an unchanged spec. Does no I/O.
+"""Retries a service's failed tasks when the service is deployed again with an unchanged spec. Does no I/O.
 
-A CI pipeline that is run again expects another attempt: the cause of a failed migration may be gone by now. Only failed
-slots (replicas) get a new task. Running and completed tasks are left alone."""
+For example, someone reruns a CI pipeline after a database migration has failed. They expect another attempt, because
+the cause may be gone by now. Only failed slots (replicas) get a new task. Running and completed tasks are left alone.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +20,10 @@ from pyswarm.validation.constraints import takes_new_tasks
 
 
 def retry_failed(tx: Transaction, service: Service) -> bool:
-    """Give each failed slot a new task with fresh restart counters, and resume an update that a failure has paused.
+    """Give each failed slot (replica) a new task with fresh restart counters, and resume an update that a failure has
+    paused.
 
-    Returns whether there was anything to retry. A scheduled job waits for its next run instead.
+    Returns whether there was anything to retry. A cron job is never retried; it waits for its next scheduled run.
     """
     if service.spec.cron is not None or service.spec.stopped or updating(service) or held_up(service):
         return False
@@ -42,8 +44,10 @@ def retry_failed(tx: Transaction, service: Service) -> bool:
 
 
 def _has_failed(context: ServiceContext, slot: Slot) -> bool:
-    """Return whether the slot (replica) needs a retry: its last task of the current spec failed, and it has either no
-    replacement task or only one that cannot start yet (see `_held_back`)."""
+    """Return whether the slot (replica) needs a retry, because its last task with the current spec has failed.
+
+    No retry is needed if the slot already has a replacement task, unless that task cannot start yet (see `_held_back`).
+    """
     service = context.service
     if is_job(service) and completed(slot):
         return False
@@ -57,15 +61,18 @@ def _has_failed(context: ServiceContext, slot: Slot) -> bool:
 
 
 def _held_back(retry: Task, now: float) -> bool:
-    """Return whether `retry`, the task that replaces a failed task, cannot start yet. Either its restart delay is not
-    over, or it belongs to a failed update and fits on no node, because the task from before the update still runs and
-    holds the resources."""
+    """Return whether `retry`, the replacement for a failed task, cannot start yet.
+
+    There are two cases:
+    - Its restart delay is not over.
+    - It belongs to a failed update and fits on no node, because the task from before the update still runs and holds
+      the resources."""
     return retry.not_before > now or (retry.rollout == "failed" and fits_nowhere(retry))
 
 
 def _restarted(service: Service, now: float) -> UpdateStatus:
-    """Return the status of a paused update as if it had just started, so that earlier failures no longer count against
-    it."""
+    """Return a new status for the service's paused update, as if the update had just started. Earlier failures then no
+    longer count against the update."""
     assert service.update_status is not None
     rolling_back = service.update_status.state == "rollback_paused"
     status = replace(

@@ -146,11 +146,13 @@ def _whole_proxy_table(current: _NodeState, tables: Tables) -> ProxyTable:
 def _table_changes(
     before: Mapping[str, int], current: Iterable[str], tables: Tables
 ) -> tuple[tuple[NetworkTable, ...], tuple[NetworkChange, ...]]:
-    """Work out how to update a node's network tables (each network's task addresses and DNS names).
+    """Work out how to update a node's network tables. Each table lists one network's task addresses and DNS names.
 
-    `before` has the version of each table that the node was last sent, and `current` the ids of the networks that it
-    needs now. Returns the tables to send in full, and the incremental changes for the tables of which the node is one
-    version behind."""
+    `before` maps a network id to the table version that the node was last sent. `current` holds the ids of the networks
+    that the node needs now.
+
+    Returns (whole tables, incremental changes). The node gets an incremental change if its table is exactly one version
+    behind."""
     full_tables: list[NetworkTable] = []
     changes: list[NetworkChange] = []
     for id in current:
@@ -208,7 +210,7 @@ def same_for_agent(one: Task, other: Task) -> bool:
 
 
 def _same_for_node(one: Task, other: Task) -> bool:
-    """Return whether neither the task nor its dependencies have changed for its node."""
+    """Return whether two versions of a task look the same to the task's node, so that the node needs no update."""
     return (
         one.node_id == other.node_id
         and is_dispatched(one) == is_dispatched(other)
@@ -349,7 +351,7 @@ class Tracker:
             self._moved_nodes[change.obj.id] = None
 
     def collect(self, view: View) -> dict[str, Assignments]:
-        """Return the deltas of the connected nodes for all changes since the last call, by node id."""
+        """Return the changes to each connected node's assignments since the last call, by node id."""
         tables = self._tables_of(view)
         self._note_moved_nodes(view, tables)
         renewed = self._update_tables(view, tables)
@@ -374,16 +376,16 @@ class Tracker:
         return deltas
 
     def _add_proxy_change(self, deltas: dict[str, Assignments], change: ProxyTable) -> None:
-        """Add a change of the reverse proxy's routing table to the delta of every node that runs a proxy, unless that
-        node is getting the whole table."""
+        """Add a change of the reverse proxy's routing table to the outgoing update of every node that runs a proxy.
+        Updates that already contain the whole table are skipped. `deltas` holds the updates by node id."""
         for node_id, known in self._sent.items():
             delta = deltas.get(node_id, _NO_CHANGES)
             if known.proxy and delta.proxy is None:
                 deltas[node_id] = replace(delta, proxy=change)
 
     def _note_moved_nodes(self, view: View, tables: Tables) -> None:
-        """Queue the table entries of a node's tasks for recomputation if the node's VXLAN endpoint address has
-        changed."""
+        """Handle the nodes whose VXLAN endpoint address has changed. Their tasks' entries in the network and proxy
+        tables are marked to be recomputed."""
         for node_id in self._moved_nodes:
             for task in view.tasks_of_node(node_id):
                 self._note_member(task)
@@ -396,7 +398,8 @@ class Tracker:
         return any(id in needs.secrets or id in needs.configs or id in needs.volumes for id in self._needed)
 
     def _update_tables(self, view: View, tables: Tables) -> list[str]:
-        """Update the tables, and return the ids of the networks whose table changed or was removed."""
+        """Apply the pending changes to the per-network tables of task addresses and DNS names. Returns the ids of the
+        networks whose table changed or was removed."""
         renewed: list[str] = []
         for network_id in sorted(dict.fromkeys((*self._members, *self._networks))):
             table = tables.networks.get(network_id)
@@ -437,7 +440,8 @@ class Tracker:
         return deltas
 
     def _tables_only(self, node_id: str, renewed: Iterable[str], tables: Tables) -> Assignments:
-        """Return a delta with only the changed tables, for a node whose tasks and their dependencies are unchanged."""
+        """Return a node's next update when only its network tables or ingress ports have changed. Its tasks, and the
+        objects that they need, must be unchanged."""
         known = self._sent[node_id]
         affected = [id for id in renewed if id in known.networks]
         gone = tuple(id for id in affected if id not in tables.networks)

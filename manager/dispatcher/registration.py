@@ -28,8 +28,9 @@ _WIREGUARD_KEY = re.compile(r"[A-Za-z0-9+/]{43}=")
 
 
 def check(request: SessionRequest) -> None:
-    """Raise Invalid with every problem in a registration. An invalid address would break other nodes' networks, and
-    control characters would reach users' terminals."""
+    """Validate the request with which a node registers. Raises Invalid, listing all problems.
+
+    An invalid address would break other nodes' networks, and control characters would reach users' terminals."""
     description = request.description
     problems = [
         *(_address("addr", request.addr)),

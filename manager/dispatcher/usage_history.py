@@ -112,8 +112,10 @@ class UsageHistory:
         return services, nodes
 
     def now(self, of_tasks: Collection[str] = (), *, with_history: bool = False) -> FiguresResponse:
-        """Return the current usage. `with_history` adds the last hour, and `of_tasks` names services whose tasks are
-        listed individually."""
+        """Return the current resource usage of all services, nodes and machines.
+
+        `with_history` adds the samples of the last hour. For the services in `of_tasks`, each task's usage is listed
+        too."""
         services, nodes = self._sums()
         wanted = frozenset(of_tasks)
         return FiguresResponse(

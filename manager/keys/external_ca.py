@@ -67,7 +67,8 @@ class Cfssl:
         return self._request_certificate(cas, root, body, lambda cert: _check(cert, root, csr, subject, now))
 
     def cross_sign(self, cas: Sequence[ExternalCA], root: str, csr: str, now: float) -> bytes:
-        """Return a certificate (PEM) for the other root in the request, cross-signed by `root`."""
+        """Ask an external CA to cross-sign another root CA with `root`, and return the certificate (PEM). `csr` is the
+        other root's certificate signing request."""
         body = {"certificate_request": csr, "profile": CROSS_SIGN_PROFILE, "hosts": [], "label": ""}
         return self._request_certificate(
             cas, root, body, lambda cert: pki.check_cross_signed(cert, root, csr.encode())
@@ -76,8 +77,8 @@ class Cfssl:
     def _request_certificate(
         self, cas: Sequence[ExternalCA], root: str, body: object, check: Callable[[bytes], None]
     ) -> bytes:
-        """Send the request to each external CA that is configured for this root in turn, and return the first valid
-        certificate."""
+        """Request a certificate from the external CAs that are configured for `root`. They are tried in order, and the
+        first valid certificate is returned."""
         matching = [ca for ca in cas if pki.key_id(ca.ca_cert or root) == pki.key_id(root)]
         reasons: list[str] = []
         for ca in matching:
@@ -169,7 +170,8 @@ def _reason(raw: bytes) -> str:
 
 
 def _check(cert: bytes, root: str, csr: str, subject: pki.Subject, now: float) -> None:
-    """Raise PermissionDenied unless the certificate matches the request."""
+    """Raise PermissionDenied unless the issued certificate has the public key in `csr`, and the identity and names in
+    `subject`."""
     identity = pki.verify(cert, root, now)
     if (identity.node_id, identity.role, identity.cluster_id) != (
         subject.node_id,

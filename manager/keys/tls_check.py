@@ -20,8 +20,11 @@ _MAX_STEPS = 10
 
 
 def check_root(root: pki.KeyPair, now: float, *, chain: str = "", before: str = "") -> None:
-    """Raise Invalid unless nodes that trust the root CA accept the certificates that it signs. During a rotation, nodes
-    that trust only the old root (`before`) must accept them too, given the cross-signed certificate in `chain`."""
+    """Test a root CA by issuing a certificate from it. Raises Invalid if a node that trusts `root` would reject that
+    certificate.
+
+    During a CA rotation, `before` is the old root and `chain` is the cross-signed certificate. A node that trusts only
+    the old root must then accept the test certificate too."""
     subject = pki.Subject("trial", "manager", "trial", ("127.0.0.1",))
     check_signed(pki.issue(root, subject, now, chain=chain.encode()), root.cert)
     if before:
@@ -29,7 +32,8 @@ def check_root(root: pki.KeyPair, now: float, *, chain: str = "", before: str = 
 
 
 def check_signed(pair: pki.KeyPair, trust: bytes | str) -> None:
-    """Raise Invalid unless a peer that trusts these roots accepts a manager with this certificate."""
+    """Raise Invalid if a peer would reject a manager that presents the certificate in `pair`. `trust` holds the root
+    certificates that the peer trusts."""
     if reason := handshake_error(pair, trust, flags=_NO_CHECK_TIME):
         raise Invalid(
             f"the CA cannot be used: a test certificate that it signed is refused in a TLS handshake: {reason}"
@@ -37,7 +41,8 @@ def check_signed(pair: pki.KeyPair, trust: bytes | str) -> None:
 
 
 def handshake_error(pair: pki.KeyPair, trust: bytes | str, *, flags: int = 0) -> str:
-    """Return why a handshake between two managers with this certificate and these roots fails, or "" if it succeeds."""
+    """Run a mutual TLS handshake in memory, and return its error, or "" if it succeeds. Both sides present the
+    certificate in `pair` and trust the root certificates in `trust`."""
     with tempfile.TemporaryDirectory(prefix="pyswarm-") as directory:
         cert, key = Path(directory, "cert"), Path(directory, "key")
         cert.write_bytes(pair.cert)

@@ -1,4 +1,6 @@
-"""Sends the queued notifications, on the leader. Each channel has its own task, so a dead one delays no other."""
+"""Sends the queued notifications. Runs on the leader.
+
+Each notification channel has its own asyncio task, so an unreachable channel does not delay the others."""
 
 from __future__ import annotations
 
@@ -116,7 +118,8 @@ class Delivery:
         return ""
 
     async def _store(self, mutation: Callable[[Transaction], None]) -> None:
-        """Store the result of a delivery, retrying until that succeeds. Otherwise the message would be sent twice."""
+        """Store the result of a delivery attempt, retrying until the write succeeds. If the result were lost, the
+        message would be sent twice."""
         while True:
             with suppress(Unavailable, Conflict):
                 return await self.controller.submit(mutation)

@@ -1,7 +1,7 @@
 """Queues notifications for finished deploys and persistent problems. Runs on the leader.
 
-A problem that has been reported is stored as an `Incident`, so a new leader does not report it again. Only the timers
-before an incident is opened or resolved are in memory, and a new leader restarts them."""
+A problem that has been reported is stored as an `Incident`, so a new leader does not report it again. An incident is
+opened or resolved only after a delay. The timers for these delays are kept in memory, so a new leader restarts them."""
 
 from __future__ import annotations
 

@@ -63,7 +63,8 @@ def met(view: View, service: Service, dep: Dependency) -> bool:
 
 
 def failed(view: View, service: Service, dep: Dependency) -> bool:
-    """Return whether an optional dependency was started and failed to meet its condition."""
+    """Return whether an optional dependency has failed instead of meeting its condition. `dep` is the `depends_on`
+    entry, and `service` is the service that it names."""
     states = {t.status.state for t in _current_tasks(view, service)}
     if dep.condition != "service_completed_successfully" and TaskState.RUNNING in states:
         return False

@@ -84,8 +84,9 @@ def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
 
 
 def _removed_on(view: View, node: Node) -> list[Key]:
-    """Return a work key for each service that is being removed and has tasks on this lost node. The removal no longer
-    has to wait for those tasks."""
+    """Return the reconciler's work queue keys for the services that are being removed and have tasks on `node`.
+
+    The node is down, so the removal of these services no longer has to wait for those tasks."""
     services = {task.service_id: view.get(Service, task.service_id) for task in view.tasks_of_node(node.id)}
     return [
         ("service", id) for id, service in services.items() if service is not None and service.pending_delete
@@ -102,7 +103,8 @@ def _limit_changed(change: Changed) -> bool:
 
 
 def _remove_service(view: View, service_id: str, plan: Plan, gone: dict[str, None]) -> None:
-    """Mark a removed service's tasks for removal, delete those that have stopped, and finally delete the service."""
+    """Advance the removal of a service. Its stopped tasks are deleted, and its other tasks are told to stop. The
+    service's own record is deleted last."""
     service = view.get(Service, service_id)
     if service is not None and not service.pending_delete:
         return
@@ -167,9 +169,11 @@ def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None]) -> None:
 
 
 def _proves_completion(task: Task, slot: Iterable[Task]) -> bool:
-    """Return whether this is a job's completed task whose slot also has a newer task. Its record must be kept: with
-    only the newer task left, the slot would look unfinished and run again. This happens when a node is marked down, its
-    task is replaced, and the node then returns with the task completed, so that the replacement is stopped."""
+    """Return whether `task` is a job's completed task that must be kept, although its slot (replica) has a newer task.
+
+    For example, a node is marked down and its task is replaced. The node then returns and reports the task as
+    completed, so the replacement is stopped. If the completed task were deleted, the slot would look unfinished and run
+    again."""
     return (
         task.job_iteration is not None
         and task.status.state == TaskState.COMPLETE

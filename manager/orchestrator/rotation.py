@@ -56,7 +56,8 @@ class RootRotation:
 
 
 def due(nodes: Iterable[Node], wanted: str) -> list[Node]:
-    """Return the nodes to mark for renewal now, so that at most one batch of ready nodes is renewing at a time."""
+    """Return the nodes that should now be told to renew their certificates. At most `BATCH` ready nodes renew at the
+    same time. `wanted` is the key id of the root CA that must sign the new certificates."""
     late = [node for node in nodes if _up(node) and node.description.certificate_issuer not in ("", wanted)]
     waiting = [node for node in late if node.certificate_wanted != wanted]
     return waiting[: max(BATCH - (len(late) - len(waiting)), 0)]

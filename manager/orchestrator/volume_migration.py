@@ -90,7 +90,8 @@ def _aborted(view: View, volume: Volume, failure: Reason, now: float) -> Volume:
 
 
 def _clear_move_failures(view: View, node_id: str, plan: Plan) -> None:
-    """Clear the move failures of a node's volumes, so that its next drain tries to move them again."""
+    """Clear the recorded move failures of the volumes on a node. The next time the node is drained, the moves are tried
+    again."""
     for volume in view.volumes():
         if volume.trouble and volume.node_id == node_id:
             plan.put(with_move_failure(volume, None))
@@ -102,8 +103,9 @@ def with_new_move(volume: Volume, to: str, group: str, now: float) -> Volume:
 
 
 def move_group(view: View, volume: Volume) -> Sequence[Volume]:
-    """Return the volumes that must move together with this one: itself, and all volumes on its home node that are
-    mounted by the same tasks, directly or transitively."""
+    """Return `volume` and all volumes that must move to another node together with it.
+
+    Two volumes on the same node move together if one task mounts both. This rule is applied transitively."""
     found, pending = {volume.spec.name: volume}, [volume.spec.name]
     while pending:
         for task in users(view, pending.pop(), volume.node_id):
@@ -152,9 +154,10 @@ def _abandon_reason(view: View, volumes: Sequence[Volume], plan: Plan, key: Key,
 
 
 def _target_drained(view: View, volume: Volume) -> bool:
-    """Return whether the volume's move should be aborted because its target node was drained. This applies only while
-    the volume's services still run on the source node. Once they have been stopped for the final transfer, the move is
-    completed despite the drain."""
+    """Return whether the volume's move should be aborted because the destination node is now set to `drain`.
+
+    A move is aborted for this reason only while the volume's services still run on the source node. Once they have been
+    stopped for the final transfer, the move goes on."""
     if volume.move is None or volume.move.snapshot or not _copying(volume):
         return False
     target = view.get(Node, volume.move.to)
@@ -162,9 +165,12 @@ def _target_drained(view: View, volume: Volume) -> bool:
 
 
 def _blocked_by(view: View, volume: Volume, node: Node) -> bool:
-    """Return whether the volume's move causes needless downtime by waiting for the unreachable `node`. It does if
-    `node` is the move's target, the volume's services have already been stopped for the move, and aborting the move
-    would let them restart on the source node."""
+    """Return whether the volume's move causes needless downtime by waiting for the unreachable `node`.
+
+    That is the case if all of these hold:
+    - `node` is the move's destination.
+    - The volume's services have already been stopped for the move.
+    - They could restart on the source node if the move were aborted."""
     move, home = volume.move, view.get(Node, volume.node_id)
     assert move is not None, "it moves"
     stopped = node.id == move.to and not move.snapshot and move.phase not in ("copying", "copied")
@@ -172,8 +178,10 @@ def _blocked_by(view: View, volume: Volume, node: Node) -> bool:
 
 
 def _retry_is_pointless(view: View, volume: Volume) -> bool:
-    """Return whether retrying the aborted move would be pointless. A retry helps only if the volume is leaving a
-    drained node and the target node has become unusable, because the retry can then choose another target."""
+    """Return whether a volume move that is being aborted should not be tried again.
+
+    A retry helps in only one case: the volume is leaving a drained node, and the destination has become unusable. The
+    retry can then choose another destination."""
     assert volume.move is not None, "it moves"
     home = view.get(Node, volume.node_id)
     drained = home is not None and home.spec.availability == "drain"
@@ -203,8 +211,10 @@ def _in_use(view: View, volume: Volume) -> bool:
 
 
 def _arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
-    """Return the volume's record after a completed move, with the target as its new home node. If the volume is
-    replicated, the data on the previous home node becomes a replica, unless the move was a restore from a backup."""
+    """Return the volume's record as it is after a completed move, with the volume assigned to the destination node.
+
+    If the volume is replicated, the data left on the source node becomes a replica. This does not apply when the move
+    was a restore from a backup."""
     copied = volume.spec.copies > 1 and volume.node_id and not move.snapshot
     previous = (VolumeCopy(node_id=volume.node_id, at=now),) if copied else ()
     others = (
@@ -227,10 +237,11 @@ def _enter_phase(plan: Plan, volumes: Sequence[Volume], phase: MovePhase) -> Non
 
 
 def move_with_tasks(plan: Plan, view: View, node: Node, tasks: Iterable[Task], now: float) -> set[str]:
-    """Start moving the volumes of a drained node's tasks to other nodes. Returns the tasks that keep running while
-    their volumes are copied.
+    """Start moving the volumes of a drained node's tasks to other nodes. Returns the ids of the tasks that keep running
+    while their volumes are copied.
 
-    If no node can take both a task and its volumes, the task is stopped immediately and its replacement waits."""
+    If no other node can take both a task and its volumes, the task is stopped immediately. Its replacement task then
+    stays pending."""
     kept_running: set[str] = set()
     begun_now: dict[str, bool] = {}
     for task in tasks:
@@ -265,8 +276,9 @@ def _copying(volume: Volume) -> bool:
 
 
 def _drain_target(view: View, volumes: Sequence[Volume], home: Node) -> str:
-    """Return the node that a drained node's volumes move to, or "" if none can take them. A node with a replica is
-    preferred, because it needs only the changes."""
+    """Choose the node to which the volumes of the drained node `home` move. Returns "" if no node can take them.
+
+    A node that already has a replica of one of the volumes is preferred, because less data must be copied."""
     eligible = [node.id for node in eligible_targets(view, volumes, home)]
     copies = {copy.node_id for volume in volumes for copy in volume.copies}
     return next((id for id in eligible if id in copies), eligible[0] if eligible else "")
@@ -285,8 +297,8 @@ def eligible_targets(view: View, volumes: Sequence[Volume], home: Node) -> Itera
 
 
 def stranded_service(view: View, volumes: Sequence[Volume], to: Node) -> str:
-    """Return a message that names a service that could not run on the node `to` if these volumes moved there, and says
-    why. Returns "" if all their services could."""
+    """Check whether the services that use these volumes could run on the node `to`. Returns "" if they all could.
+    Otherwise returns a message with the name of a service that could not, and the reason."""
     return reason_against_all(view, to, [_successor(view, task) for task in _live_users(view, volumes)])
 
 
@@ -295,8 +307,8 @@ def _live_users(view: View, volumes: Sequence[Volume]) -> list[Task]:
 
 
 def _successor(view: View, task: Task) -> Task:
-    """Return the task that would replace this one on the move's target node. It has the service's current spec, which
-    may need more resources than the old task."""
+    """Return the task that would replace `task` after its volumes have moved to another node. The replacement has the
+    service's current spec, so it may need more resources than `task`."""
     service = view.get(Service, task.service_id)
     if service is None or task.spec_version == service.spec_version:
         return task

@@ -185,7 +185,8 @@ class EtcdProcess:
         self._write_revoked(revocation_list(signer, serials, now))
 
     def _write_revoked(self, pem: bytes) -> None:
-        """Write the revocation list as DER, which every etcd release reads regardless of the file name."""
+        """Write the certificate revocation list for etcd. It is converted to DER, which every etcd release can read,
+        even from a file named `crl.pem`."""
         data = x509.load_pem_x509_crl(pem).public_bytes(Encoding.DER)
         _write_changed(self.config.directory / "tls/crl.pem", data)
 
@@ -258,7 +259,8 @@ class EtcdProcess:
     # -------------------------------------------------------------------------------------- the child
 
     async def _launch(self, force_new_cluster: bool) -> None:
-        """Start the child process. Cancellation never leaves an untracked child, because `stop` waits for the spawn."""
+        """Start the etcd process. The spawn finishes even if the caller is cancelled, and `stop` waits for it. So
+        `stop` never misses a process that was just starting."""
         async with self._spawning:
             await unbroken(self._spawn(force_new_cluster))
 
@@ -307,7 +309,10 @@ class EtcdProcess:
         raise Unavailable(f"etcd did not answer within {deadline.elapsed:.0f} s; {self._log_hint()}")
 
     def _deadline(self, seconds: float) -> IdleDeadline:
-        """Return a deadline whose clock pauses while etcd is busy, for example replaying a long log."""
+        """Return a timeout of `seconds` that counts only the time in which etcd is idle.
+
+        While etcd uses the CPU or the disk, for example to replay a long log, the timeout is extended, up to a limit.
+        """
         return IdleDeadline(seconds, lambda: any_busy([self.pid] if self.pid else []))
 
     def _log_hint(self) -> str:
@@ -401,7 +406,8 @@ def _read_pids(path: Path) -> tuple[int, int] | None:
 
 
 def _is_orphan(etcd: int, manager: int, data_dir: Path) -> bool:
-    """Return whether the process is an etcd on this directory whose manager has exited."""
+    """Return whether the process `etcd` is an etcd that uses `data_dir` and has outlived its parent. `etcd` and
+    `manager` are the pids of the process and of its original parent."""
     try:
         command = Path(f"/proc/{etcd}/cmdline").read_bytes().split(b"\0")
         stat = Path(f"/proc/{etcd}/stat").read_text()

@@ -1,4 +1,5 @@
-"""Deploys and rolls back stacks as revisions, and records each revision's outcome. Each step is one transaction."""
+"""Deploys and rolls back stacks. Each deploy or rollback is recorded, with its outcome, as a revision in the stack's
+history. Each step of a deploy is one store transaction."""
 
 from __future__ import annotations
 
@@ -42,8 +43,10 @@ def find(view: View, stack: str, number: int) -> StackRevision:
 
 
 def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Access) -> DeployResponse:
-    """Deploy a stack and record its revision. If `pre_deploy` commands are due, the whole deploy is validated and
-    authorized now, but its services change only when the commands have succeeded."""
+    """Deploy a stack, and record the deploy as a revision in the stack's history.
+
+    Some services may have `pre_deploy` commands that must run first. In that case the whole deploy is validated and
+    authorized now, but the services change only after the commands have succeeded."""
     stack, release = request.stack, request.release
     names = tuple(spec.name for spec in request.services if recorded_stack(spec) == stack)
     request = replace(request, secrets=tuple(_with_kept_value(tx.view, builder, s) for s in request.secrets))
@@ -89,9 +92,9 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
 def _with_kept_value(view: View, builder: Builder, spec: SecretSpec) -> SecretSpec:
     """If the secret's data is a placeholder from `stack export`, return the spec with the real value filled in.
 
-    `stack export` writes a placeholder with a secret's id instead of the secret's value. Raises Invalid unless some
-    version of the secret being deployed has had the value that the placeholder refers to. Otherwise a user could copy
-    another secret's value by putting its id in the placeholder."""
+    `stack export` does not write a secret's value, only a placeholder with the secret's id. A user could put another
+    secret's id there to copy its value. So the value must match a current or earlier version of the secret in `spec`.
+    Raises Invalid if it does not."""
     if not spec.data.startswith(KEPT_SECRET):
         return spec
     kept = view.get(Secret, spec.data.removeprefix(KEPT_SECRET).strip().decode(errors="replace"))
@@ -121,9 +124,11 @@ def _refuse_during_pre_deploy(view: View, stack: str) -> None:
 def _deployed(
     view: View, builder: Builder, request: DeployRequest, response: DeployResponse
 ) -> tuple[RevisionContent, DeployResponse]:
-    """Return the snapshot of the stack to keep in its history for the deploy that has just been staged, and the
-    response for the client. If the Compose and environment files are too large to store, they are left out of the
-    snapshot and a warning is added to `response`."""
+    """Take a snapshot of the stack for its revision history, after a deploy's changes have been staged. Returns the
+    snapshot and the response for the client.
+
+    If the Compose and environment files are too large to store, the snapshot omits them and the response gets a
+    warning."""
     content, sources = (
         contents.snapshot(view, request.stack),
         contents.stored_sources(request, response.actions),
@@ -225,7 +230,8 @@ def rollback(tx: Transaction, builder: Builder, stack: str, number: int, access:
 
 
 def _skip_canaries(tx: Transaction, names: Iterable[str]) -> None:
-    """Skip the canary phase of these services' updates. In a rollback it would keep most traffic on the bad release."""
+    """Skip the canary phase of these services' updates. During a rollback, a canary phase would keep most traffic on
+    the bad release."""
     for service in filter(None, [tx.view.service_named(name) for name in names]):
         if (
             service.spec.canary is not None
@@ -250,9 +256,10 @@ def _last_successful(view: View, stack: str) -> StackRevision:
 
 
 def _refuse_removed_files(view: View, target: StackRevision, content: RevisionContent) -> None:
-    """Raise Invalid if a secret or config that the revision needs has been removed. An external secret or config is
-    accepted if a new one with the same name exists, because removing and recreating it is how users change its
-    value."""
+    """Raise Invalid if the revision `target` needs a secret or config that has been removed.
+
+    An external secret or config does not count as removed if it was recreated under the same name, because that is how
+    users change its value."""
     problems = [
         f"{type(each).__name__.lower()} {each.spec.name}"
         for each in (*content.secrets, *content.configs)
@@ -267,7 +274,8 @@ def _refuse_removed_files(view: View, target: StackRevision, content: RevisionCo
 
 
 def _with_current_login(view: View, spec: ServiceSpec) -> ServiceSpec:
-    """Prefer the service's current registry credentials to the revision's, which may have expired."""
+    """Return `spec` with the deployed service's registry credentials, if that service has any. The credentials in
+    `spec` may have expired, because `spec` comes from a stored revision of the stack."""
     service = view.service_named(spec.name)
     login = with_login(replace(spec, task=replace(spec.task, registry_auth="")), service)
     return login if login.task.registry_auth else spec
@@ -295,11 +303,14 @@ def _apply(
 def conclude(
     tx: Transaction, builder: Builder, revision: StackRevision, outcome: Outcome, author: Callable[[], Access]
 ) -> None:
-    """Record the outcome of the current step of a stack deploy (`revision`), and start the next step. The steps are
-    each `pre_deploy` command, then the rollout, and possibly an automatic rollback if the rollout fails.
+    """Record the outcome of the current step of a stack deploy (`revision`), and start the next step.
 
-    The next step runs with the current permissions of the user who started the deploy, which the callback `author`
-    returns. Raises RemovalPending if that step needs the name of an object that is still being removed."""
+    A deploy runs each `pre_deploy` command and then the rollout. A failed rollout may be followed by an automatic
+    rollback.
+
+    The next step runs with the current permissions of the user who started the deploy. The callback `author` returns
+    those permissions. Raises RemovalPending if the step would create an object while an old one of the same name is
+    still being removed."""
     if revision.state == "pre_deploy":
         pre_deploy.remove(tx, [revision.job])
         revision = replace(revision, job="")
@@ -339,7 +350,8 @@ def _continue(tx: Transaction, builder: Builder, revision: StackRevision) -> Non
 def _attempt(
     tx: Transaction, author: Callable[[], Access], step: Callable[[Access], object]
 ) -> Reason | None:
-    """Run `step` with the permissions of the revision's author. If it is refused, undo it and return the reason."""
+    """Run one step of a deploy with the permissions of the user who started the deploy. The callback `author` returns
+    those permissions. If the step is refused, undo its changes and return the reason."""
     mark = len(tx.changes)
     try:
         access = author()

@@ -37,7 +37,8 @@ def has_converged(view: View, revision: StackRevision, now: float) -> bool:
 
 
 def size(view: View, revision: StackRevision) -> int:
-    """Return the number of tasks that deciding the revision's outcome has to look at."""
+    """Return the number of tasks that must be examined to decide whether this stack revision has succeeded or
+    failed."""
     return sum(len(view.tasks_of_service(each.id)) for each in _awaited(view, revision))
 
 
@@ -95,7 +96,8 @@ def _failure(progress: Progress, cause: Reason) -> Outcome:
 
 
 def _monitored(progress: Progress, service: Service, now: float) -> bool:
-    """Return whether the service's newest task has not yet run for its monitor period."""
+    """Return whether the service's newest task is still within the update's `monitor` period, and so does not count as
+    stable yet."""
     return progress.verb == "running" and bool(progress.since) and now < progress.since + monitor(service)
 
 

@@ -82,7 +82,7 @@ def is_encrypted(path: Path) -> bool:
 
 
 def _read(path: Path) -> bytes:
-    """Read the state, without the images that may follow it."""
+    """Read the cluster state from a backup file, without the container images that may follow it in the file."""
     try:
         length = state_length(path)
         with path.open("rb") as file:

@@ -33,10 +33,7 @@ class Files:
     """File operations on this node's containers."""
 
     def __init__(self, container_files: ContainerFiles, engine_socket: Path | None = None) -> None:
-        """Create the file operations.
-
-        `engine_socket` is the path at which a manager on this node serves the Engine API.
-        """
+        """`engine_socket` is the path of the Engine API's Unix socket, if a manager on this node serves that API."""
         self._container_files = container_files
         self._engine_socket = engine_socket
 
@@ -72,8 +69,10 @@ class Files:
             await _wait_for_helper(process)
 
     async def read_to(self, name: str, target: Target, path: str, *, bare: bool = False) -> None:
-        """Archive a container's file or directory like `read`, but have the helper process write the archive directly
-        to the Engine API server. `name` identifies the Unix socket that the server opened for this transfer.
+        """Send a tar archive of a container's file or directory to the Engine API server. Unlike in `read`, the
+        `archive_helper` subprocess writes the archive directly to the server.
+
+        `name` identifies the Unix socket that the server opened for this transfer.
         """
         async with self._container_files.files(target) as paths:
             with self._connect(name) as connection:
@@ -90,8 +89,10 @@ class Files:
     async def write_from(
         self, name: str, target: Target, path: str, *, options: Sequence[str], owner: str = ""
     ) -> None:
-        """Extract an archive into a container like `write`, but have the helper process read the archive directly from
-        the Engine API server. `name` identifies the Unix socket that the server opened for this transfer.
+        """Extract a tar archive from the Engine API server into a container. Unlike in `write`, the `archive_helper`
+        subprocess reads the archive directly from the server.
+
+        `name` identifies the Unix socket that the server opened for this transfer.
         """
         async with self._container_files.files(target) as paths:
             arguments = ("write", path, *options, *_owner(paths, owner), "handed-over")
@@ -101,9 +102,10 @@ class Files:
                     await _wait_for_helper(process)
 
     def _connect(self, name: str) -> socket.socket:
-        """Connect to the Unix socket `name`, which the Engine API server opened for one archive transfer, in the
-        directory of its main socket. Raises Invalid if `name` is not the name of such a socket, or if the connection
-        fails.
+        """Connect to the Unix socket that the Engine API server opened for one archive transfer.
+
+        `name` is the socket's file name, in the same directory as the server's main socket. Raises Invalid if `name` is
+        not a transfer socket's name, or if the connection fails.
         """
         if self._engine_socket is None or not _SOCKET.fullmatch(name):
             raise Invalid(f"cannot copy files: there is no transfer socket {name!r}")
@@ -129,8 +131,8 @@ class Files:
     ) -> None:
         """Extract a tar archive into a directory of a container.
 
-        `options` holds the options of `archive_helper`'s `write` command, and `owner` is the container user who
-        will own the files. Raises NotFound or Invalid.
+        `options` are passed to the `write` command of the `archive_helper` subprocess, which does the extraction.
+        `owner` is the container user who will own the files. Raises NotFound or Invalid.
         """
         async with (
             self._container_files.files(target) as paths,
@@ -150,8 +152,8 @@ class Files:
 
 
 def _owner(paths: RootPaths, name: str) -> Sequence[str]:
-    """Return the `owner=UID:GID` argument for the helper process, or no argument if no container user is
-    named. Raises Invalid.
+    """Look up the user `name` in the container, and return the `owner=UID:GID` argument for the `archive_helper`
+    subprocess. Returns no argument if `name` is empty. Raises Invalid.
     """
     if not name:
         return ()
@@ -173,16 +175,16 @@ def _stat_directly(root: Path, path: str) -> Any:
 
 
 def _view_with_mounts(paths: RootPaths) -> dict[str, Any]:
-    """Return the first argument of `archive_helper` (PLACE, a JSON object) that makes it see the file system as the
-    container's processes do.
+    """Describe the container's file system for the `archive_helper` subprocess: the root directory and all mounts. The
+    result becomes the subprocess's first argument, as JSON.
     """
     mounts = [(mount.source, mount.target, "ro" in mount.options) for mount in paths.mounts]
     return {"root": str(paths.root), "mounts": mounts}
 
 
 def _view_without_mounts(paths: RootPaths) -> dict[str, Any]:
-    """Return the first argument of `archive_helper` (PLACE, a JSON object) that makes it see the container's file
-    system without the container's mounts.
+    """Describe the container's root file system, without its mounts, for the `archive_helper` subprocess. The result
+    becomes the subprocess's first argument, as JSON.
     """
     return {"root": str(paths.layered)}
 
@@ -212,7 +214,7 @@ async def _helper_process(
 
 
 async def _wait_for_helper(process: asyncio.subprocess.Process) -> None:
-    """Wait for the helper to exit, and raise the error that it reported, if any."""
+    """Wait for the `archive_helper` subprocess to exit, and raise the error that it reported, if any."""
     assert process.stderr is not None, "stderr is a pipe"
     stderr = await process.stderr.read()
     if await process.wait() == 0:

@@ -1,4 +1,5 @@
-"""Node commands for the node itself: its settings, its version and its connectivity to other nodes."""
+"""Handles the commands to an agent that concern the node as a whole: its settings, its version and its connectivity to
+other nodes."""
 
 from __future__ import annotations
 

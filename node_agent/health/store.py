@@ -33,7 +33,8 @@ etcd's histogram.
 
 
 class _LocalConnection(http.client.HTTPConnection):
-    """A TLS connection to the loopback address, whose certificate is checked against etcd's name."""
+    """An HTTPS connection to etcd on 127.0.0.1. The server's certificate is verified against the host name `ETCD_NAME`,
+    not against that address."""
 
     def __init__(self, port: int, context: ssl.SSLContext) -> None:
         super().__init__("127.0.0.1", port, timeout=REQUEST_TIMEOUT)

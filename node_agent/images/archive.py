@@ -97,8 +97,10 @@ class Archives:
         return loaded
 
     def _record_origins(self, image_id: str, known: object) -> None:
-        """Record the registry digests that the archive lists for a loaded image. A digest is accepted only if a
-        manifest in the archive has that digest and refers to this image.
+        """Record the digests that an image had in its registries, after the image was loaded from an archive.
+
+        `known` is the archive's data about the image. A digest is accepted only if the archive also contains a manifest
+        that has this digest and refers to this image.
         """
         if not isinstance(known, dict):
             return
@@ -120,7 +122,8 @@ class Archives:
 
 
 def _decompress(archive: Path, target: Path) -> Path:
-    """Return the archive, or `target` with its decompressed contents if it is compressed. Raises Invalid."""
+    """Return the path of the uncompressed archive. If `archive` is compressed, it is first decompressed to `target`.
+    Raises Invalid."""
     with archive.open("rb") as file:
         start = file.read(8)
     opened = next((each for magic, each in _COMPRESSIONS if start.startswith(magic)), None)
@@ -141,8 +144,8 @@ def _texts(value: object) -> Iterator[str]:
 
 
 def _name_suffix(image: StoredImage, reference: str) -> str:
-    """Return the suffix `:NAME` that sets the name under which an image is saved in an archive, or "" if the reference
-    is an image id.
+    """Return `:NAME`, where NAME is the name that the image gets in a saved archive. The caller appends it to the
+    archive's path. Returns "" if `reference` is an image id.
     """
     with suppress(Invalid):
         wanted = parse(reference)

@@ -1,4 +1,6 @@
-"""Fetch the inputs needed to translate a user's Dockerfile into one for buildah: base images, and digests of the files
+"""Fetches the inputs for translating a Dockerfile.
+
+Before a build, the user's Dockerfile is rewritten for buildah. That needs the base images, and the digests of the files
 that `RUN --mount` mounts.
 """
 
@@ -44,7 +46,8 @@ class BuildInputs:
         self._build = build
 
     async def translate(self, text: str) -> Translation:
-        """Return the complete translation of the Dockerfile."""
+        """Translate the Dockerfile `text` for buildah. Whenever the translator lacks an input, such as a base image,
+        fetch that input and translate again."""
         inputs = Inputs()
         while True:
             translation = translate(text, self._request, node_platform(), inputs)
@@ -87,7 +90,8 @@ class BuildInputs:
         )
 
     async def _image(self, wanted: Image) -> StoredImage:
-        """Find or pull an image with the build's logins, pull policy and additional contexts."""
+        """Return an image that the build needs, pulling it if necessary. The build request's registry credentials, pull
+        policy and additional contexts apply."""
         request, store = self._request, self._library.store
         name = request.additional_contexts.get(wanted.name, wanted.name).removeprefix("docker-image://")
         if name.startswith("/") or "://" in name:

@@ -22,7 +22,7 @@ _FILE_ENTRY = 1
 
 
 class Copies:
-    """Exports the images of one store."""
+    """Exports images from this node's image store, for transfer to other nodes."""
 
     def __init__(self, library: Library) -> None:
         self._library = library

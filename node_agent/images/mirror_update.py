@@ -24,7 +24,8 @@ _TYPES = (str, int, int, str, str)
 
 
 def read_part(message: bytes) -> tuple[int, dict[str, Entry]]:
-    """Parse one part of a client's listing. Raises Invalid."""
+    """Parse one part of the file listing that a client sends for its build context. Returns the part's number, and its
+    entries by path. Raises Invalid."""
     try:
         number, fields = json.loads(message)
         part = {path: Entry(*entry) for path, entry in fields.items()}
@@ -52,13 +53,15 @@ def _is_valid(number: int, path: str, entry: Entry) -> bool:
 
 
 class MirrorUpdate:
-    """One update of a mirror. Call `begin`, then `write` with the contents of the `wanted` files, then `finish`."""
+    """One update of the node's copy of a client's build context.
+
+    Call `begin`, then `write` with the contents of the files in `wanted`, then `finish`."""
 
     def __init__(self, root: Path, old: Listing, parts: Sequence[Listing]) -> None:
-        """Plan the changes that make the build context in the directory `root` match a client's files.
+        """Work out how the directory `root` must change to match a client's build context.
 
-        `old` lists the files that are in `root` now, and `parts` are the pieces of the client's file listing. Raises
-        Invalid if the client's listing is not a valid file tree.
+        `old` lists the files that are in `root` now. `parts` together list the client's files. Raises Invalid if the
+        client's listing is not a valid file tree.
         """
         self._root = root
         self._old = old
@@ -82,7 +85,8 @@ class MirrorUpdate:
         self._digest = hashlib.sha256()
 
     def begin(self) -> None:
-        """Remove the files that are gone or have changed, and create the new directories."""
+        """Delete the local files that the client has removed or changed, and create the directories that the client has
+        added."""
         for path in self._removed:
             (os.rmdir if self._old[path].kind == "directory" else os.unlink)(self._full_path(path))
         for path in self._created:
@@ -90,7 +94,7 @@ class MirrorUpdate:
                 os.mkdir(self._full_path(path))
 
     def write(self, message: bytes) -> None:
-        """Write the file contents in one of the client's messages."""
+        """Write the file data from one client message to disk."""
         rest = memoryview(message)
         while rest:
             if self._complete == len(self.wanted) or len(rest) < FRAME.size:
@@ -108,7 +112,8 @@ class MirrorUpdate:
                     self._new[path], self.as_listed = self._new[path]._replace(digest=digest), False
 
     def finish(self) -> dict[str, Entry]:
-        """Create the links, set modes and times, and return the listing of what is now on disk."""
+        """Create the new symbolic and hard links, and set file modes and modification times. Returns the listing of the
+        files that are now on disk."""
         if self._complete < len(self.wanted):
             raise Invalid("the files of the build context do not match its listing")
         new = self._new
@@ -138,7 +143,8 @@ class MirrorUpdate:
 
 
 def _is_reusable(old: Entry, new: Entry) -> bool:
-    """Return whether two entries differ in nothing but mode and time."""
+    """Return whether the existing file `old` can be kept as `new`. The two may differ only in mode and modification
+    time."""
     return (old.kind, old.digest, old.link) == (new.kind, new.digest, new.link)
 
 

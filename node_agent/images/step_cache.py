@@ -25,12 +25,14 @@ class StepCache:
         self._locks = WeakValueDictionary[str, asyncio.Lock]()
 
     def find(self, key: str) -> str:
-        """Return the id of the step's image; "" if it is unknown or has been removed."""
+        """Return the id of the cached image for the build step with this key. Returns "" if there is none, or if the
+        image has been removed."""
         image_id = self._index().get(key, "")
         return image_id if image_id and self._store.has(image_id) else ""
 
     def record(self, images: Mapping[str, str]) -> None:
-        """Add image ids by their keys, and forget the images that have left the store."""
+        """Add `images`, a mapping from a build step's key to an image id, to the cache. Entries whose image is no
+        longer in the image store are dropped."""
         kept = {image.id for image in self._store.images()}
         self._known = {key: id for key, id in {**self._index(), **images}.items() if id in kept}
         temporary = self._file.with_suffix(".new")

@@ -90,17 +90,19 @@ class Download:
         return sum(self._sizes.values())
 
     def have(self) -> Sequence[str]:
-        """Return `DIGEST@SIZE` for each layer received so far, so that the next attempt can resume there."""
+        """Return `DIGEST@SIZE` for each layer received so far, where SIZE is the number of bytes that have arrived. The
+        next transfer attempt resumes each layer at that offset."""
         return [f"sha256:{name}@{size}" for name, size in self._sizes.items() if len(name) == 64 and size]
 
     async def receive(
         self, incoming: AsyncIterator[Piece], check: Callable[[Mapping[str, bytes]], None]
     ) -> Mapping[str, bytes]:
-        """Write the image files that another node sends in one transfer attempt. Returns the image's original
-        manifests, which the sender includes to prove the image's digest, keyed by their digests.
+        """Write the image files that another node sends in one transfer attempt.
 
-        `check` is called with those manifests before any file is written, and may raise to reject the image. An
-        unexpected file name raises Invalid.
+        The sender first sends the image's original manifests, to prove the image's digest. `check` is called with them
+        before any file is written, and may raise to reject the image.
+
+        Returns those manifests by digest. Raises Invalid for an unexpected file name.
         """
         proofs: dict[str, bytes] = {}
         started: set[str] = set()

@@ -31,7 +31,7 @@ class AttachedTasks:
 
     @property
     def tasks(self) -> Mapping[str, AttachedTask]:
-        """The attached tasks by task id."""
+        """The recorded network state of each task on this node, by task id."""
         return self._tasks
 
     def load(self) -> None:

@@ -26,7 +26,9 @@ _HTTPS = "{ so_name https }"
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """A backend's configuration. Changing it takes a reload, so a route can only reuse a backend with equal options."""
+    """The configuration of one HAProxy backend.
+
+    HAProxy must be reloaded to change it. So a route can reuse an existing backend only if their options are equal."""
 
     lines: tuple[str, ...]
     users: tuple[tuple[str, str], ...] = ()
@@ -35,7 +37,8 @@ class Options:
 
 
 def options(route: Route, users: Mapping[str, str]) -> Options:
-    """Return the options of a route's backend. `users` are those of its `basic_auth` secret."""
+    """Return the configuration of a route's HAProxy backend. `users` maps user names to password hashes, as listed in
+    the route's `basic_auth` secret."""
     allowed = tuple(sorted(users.items()))
     lines = (*_access(route, allowed), *_request(route), *_response(route), *_sticky(route))
     return Options(lines, allowed, route.timeout or DEFAULT_TIMEOUT)

@@ -1,6 +1,6 @@
 """Does the work of `runc start` and `runc delete` directly in the common case, to avoid starting runc.
 
-`root` is runc's state directory."""
+In this module's functions, the parameter `root` is runc's state directory."""
 
 from __future__ import annotations
 
@@ -20,7 +20,8 @@ _BROKEN_START = b"write exec fifo"
 
 
 async def start(container: Container, root: Path) -> bool:
-    """Start the container's command. Returns False if the runtime must do it instead."""
+    """Start a created container's command without running `runc start`. Returns False if the caller must run the OCI
+    runtime's own `start` instead."""
     if not container.record.known_to_runc or container.record.hooked:
         return False
     fifo = exec_fifo(root, container.task_id)

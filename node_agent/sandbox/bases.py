@@ -1,4 +1,5 @@
-"""Copies the base images that exist only on the node into a sandbox, which could not pull them from any registry."""
+"""Copies base images from the node's image store into the sandbox in which an untrusted build runs. This is needed for
+images that exist only on the node, because the sandbox cannot pull them from a registry."""
 
 from __future__ import annotations
 
@@ -39,11 +40,11 @@ def _dockerfile(context: Path, name: str) -> str:
 
 
 def local(images: Images, names: Iterable[str]) -> dict[str, str]:
-    """Look up these image names in the node's image store, and return the ids of the images found, by full name. The
-    caller copies these images into a build sandbox.
+    """Find the images that must be copied from the node's image store into a build's sandbox. Returns a mapping from
+    full name to image id, for each of `names` that the store has.
 
-    Images that were pulled from Docker Hub are left out, so that the sandbox pulls them itself. If they were copied
-    in, the sandbox would treat them as locally built and ignore `pull: true`.
+    Images that were pulled from Docker Hub are left out, so that the sandbox pulls them itself. The sandbox would treat
+    a copied image as locally built, and would ignore `pull: true` for it.
     """
     found: dict[str, str] = {}
     for name in names:

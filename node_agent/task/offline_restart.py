@@ -20,9 +20,11 @@ is shorter. It is longer than a leader election and an agent's first registratio
 
 
 def restart_delay(task: Task, state: TaskState, crashes: int) -> float | None:
-    """Return the delay before restarting a container that ended in `state`, or None if its policy does not restart it.
+    """Return the seconds to wait before the node restarts a container that exited in `state`. Returns None if the
+    task's restart policy allows no restart.
 
-    `crashes` counts its consecutive failures. A job is never restarted here: the managers may be running it elsewhere.
+    `crashes` is the number of times that the container has failed in a row. The node never restarts a job's container
+    itself, because the managers may have started the job on another node.
     """
     policy = task.spec.restart
     if task.job_iteration is not None or policy.condition == "none":
@@ -56,9 +58,10 @@ class ManagerLink:
         self._contact = asyncio.Event()
 
     async def may_restart(self, task_id: str, delay: float) -> bool:
-        """Wait `delay` seconds, and return whether the node should restart the task's container itself.
+        """Return whether the node should restart the task's container itself, after waiting `delay` seconds for a
+        manager to answer.
 
-        Returns False as soon as a manager answers, or if the task may have failed over to another node.
+        Returns False as soon as a manager answers. Also returns False if the task may have failed over to another node.
         """
         contact = self._contact
         if await self._heartbeat() or await within(max(delay, MIN_WAIT), contact.wait()):

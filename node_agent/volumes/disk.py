@@ -20,7 +20,8 @@ MAX_RESERVE = 1 << 30
 
 
 def reserve(directory: Path) -> int:
-    """Return the bytes that replicas, snapshots and backups leave free for the services on this file system."""
+    """Return the number of bytes on this file system that are reserved for services. Volume replicas, snapshots and
+    backups must leave that much space free."""
     disk = os.statvfs(directory)
     return min(int(disk.f_blocks * disk.f_frsize * RESERVE_SHARE), MAX_RESERVE)
 

@@ -159,7 +159,8 @@ class ImagePiece(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SocketPiece(Message):
-    """The next chunk of a connection to the Docker socket, in either direction."""
+    """The next chunk of data, in either direction, on a connection to the Docker socket (Engine API). Workers relay
+    such connections to a manager."""
 
     data: bytes = b""
     task_id: str = ""

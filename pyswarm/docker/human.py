@@ -69,7 +69,7 @@ def current_state(value: TaskState, stamp: float, now: float) -> str:
 
 
 def short(identifier: str, full: bool = False) -> str:
-    """Truncate an id to its length in tables, unless `full` is set."""
+    """Shorten an id to the 12 characters that tables show, unless `full` is set."""
     return identifier if full else identifier[:SHORT_ID]
 
 

@@ -23,7 +23,10 @@ _LOG_TAIL = 8192
 
 
 class StartupWatch:
-    """Decides when to stop waiting for a node's daemons: after repeated crashes, or `seconds` without progress."""
+    """Decides when to give up waiting for a node's daemons to start.
+
+    It gives up if a daemon crashes repeatedly, or once the daemons have spent a total of `seconds` using neither CPU
+    nor disk. Daemons that stay busy get longer, up to a limit."""
 
     def __init__(self, state: Path, run: Path, seconds: float, *, systemd: bool) -> None:
         self._state = state
@@ -34,7 +37,8 @@ class StartupWatch:
         self._next_check = time.monotonic()
 
     def failure(self) -> str:
-        """Return why waiting longer is useless, or "". Poll this at least once a second."""
+        """Return why the caller should stop waiting for the daemons to start, or "" to keep waiting. Poll this at least
+        once a second."""
         if name := self.crashing():
             return f"the {name} exited {MAX_CRASHES} times while starting"
         return f"gave up after {self.deadline.elapsed:.0f} s" if self.deadline.expired() else ""
@@ -60,12 +64,14 @@ class StartupWatch:
 
 
 def daemons_busy(state: Path) -> bool:
-    """Return whether a daemon of the node with this state directory, or one of its children, is working."""
+    """Return whether any of the node's daemons, or their child processes, is using the CPU or waiting for a disk.
+    `state` is the node's state directory."""
     return any_busy(_daemon_pids(state))
 
 
 def _daemon_pids(state: Path) -> Iterator[int]:
-    """Find the daemons by command line, because they take their locks only after loading their modules."""
+    """Yield the pids of the node's daemons, found by their command lines. The daemons' lock files would not do, because
+    a daemon takes its lock only after it has loaded its modules."""
     for entry in Path("/proc").iterdir():
         if entry.name.isdecimal():
             with suppress(OSError):

@@ -97,10 +97,11 @@ async def converse(
     node: str = "",
     say: Say = _ignore_progress,
 ) -> Answer:
-    """Send a command to a node's agent like `ask`, for a command whose input depends on the data that the agent sends.
+    """Run an interactive command on a node's agent, and return its result. Unlike with `ask`, the data to send can
+    depend on the agent's replies.
 
-    `dialogue` is an async generator function that yields the data to send. Its argument is a function that returns the
-    agent's next message. Raises the error of the agent or of `dialogue`.
+    `dialogue` is an async generator function that yields the data to send. It is called with one argument: a function
+    that returns the agent's next message. Any error of the agent or of `dialogue` is raised.
     """
     import asyncio
 

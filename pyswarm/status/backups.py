@@ -1,4 +1,4 @@
-"""Choose the backup to restore, for one volume or for a consistency group. Does no I/O."""
+"""Choose the backup to restore, for one volume or for a group of volumes that are backed up together. Does no I/O."""
 
 from __future__ import annotations
 
@@ -15,8 +15,9 @@ def choose_backup(backups: Sequence[Backup], wanted: str) -> Backup:
     """Return the backup whose id starts with `wanted`, or the newest backup if `wanted` is "latest". `backups` are
     sorted oldest first. Raises NotFound.
 
-    "latest" skips backups that are marked as provisional, unless there are no others. The first scheduled backups of a
-    new volume have that mark, so that they do not hide the backups of a removed volume with the same name."""
+    "latest" skips provisional backups, unless there are no others. A new volume's first scheduled backups are
+    provisional. So if a volume was removed and then recreated under the same name, "latest" still selects the old
+    volume's data."""
     if wanted in ("", LATEST):
         found = ([each for each in backups if not each["provisional"]] or backups)[-1:]
     else:
@@ -30,11 +31,10 @@ def choose_backup(backups: Sequence[Backup], wanted: str) -> Backup:
 
 
 def choose_group(backups: Mapping[str, Sequence[Backup]], named: str, wanted: str) -> Mapping[str, Backup]:
-    """Choose the backups from which to restore a group of volumes together: one for each volume, all taken at the same
-    time. Raises NotFound.
+    """Choose one backup for each volume of a group, so that all were taken at the same time. Raises NotFound.
 
-    That time is the time of the backup that the user asked for: the one with the id `wanted`, of the volume whose name
-    is in `named`. If `wanted` is "latest", it is the newest time at which all the volumes have a backup."""
+    `wanted` is the id of a backup of the volume `named`. The other volumes get their backups from the same time. If
+    `wanted` is "latest", the newest time at which every volume has a backup is used."""
     by_time = {name: {each["time"]: each for each in own} for name, own in backups.items()}
     complete = [each for each in backups[named] if all(each["time"] in own for own in by_time.values())]
     if wanted == LATEST and all(own and not any(each["series"] for each in own) for own in backups.values()):

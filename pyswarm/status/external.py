@@ -1,8 +1,8 @@
 """Classify the error output of other programs: registries, buildah, the OCI runtime and the C library.
 
 These programs report errors only as text. The agent converts the text to an error code (see `pyswarm.status.codes`)
-immediately, in the step that failed. Later on, a task's error text may also contain output from its container or health
-check, which could be mistaken for an error of one of these programs."""
+immediately, in the step that failed. Classifying a task's error text later would be unreliable. By then it may include
+output from the container or its health check, which can look like one of these errors."""
 
 from __future__ import annotations
 

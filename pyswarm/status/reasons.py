@@ -38,8 +38,10 @@ def reason(code: Code, /, *causes: Reason | None, **arguments: object) -> Reason
 
 
 def no_suitable_node(refusals: Mapping[Reason, int]) -> Reason:
-    """Build the "no suitable node" reason from the reasons for which nodes were rejected, each given with its number of
-    nodes. The most frequent comes first."""
+    """Build the `Reason` for a task that fits on no node.
+
+    `refusals` maps each reason for rejecting a node to the number of nodes that it applies to. These become the
+    result's causes, the most frequent first."""
     counted = sorted(refusals.items(), key=lambda item: (-item[1], item[0].code, _values(item[0])))
     causes = (
         replace(each, arguments=(*each.arguments, Argument(name="nodes", value=str(count))))
@@ -65,7 +67,8 @@ def same(first: Reason | None, second: Reason | None) -> bool:
 
 
 def started(new: Reason | None, previous: Reason | None, now: float) -> Reason | None:
-    """Give a reason its start time: that of the previous reason if the code is unchanged, otherwise `now`."""
+    """Return `new` with its start time (`since`) set. If `previous` has the same code, its start time is kept.
+    Otherwise the start time is `now`."""
     if new is None:
         return None
     continues = previous is not None and previous.code == new.code and previous.since
@@ -89,8 +92,8 @@ def with_error(status: TaskStatus, new: Reason | None, now: float) -> TaskStatus
 
 
 def task_waiting(task: Task) -> Reason | None:
-    """Return why the orchestrator is holding the task back: the dependencies or the preflight check that it waits
-    for."""
+    """Return why the orchestrator is not starting the task yet. The task may be waiting for its `depends_on` services,
+    or for a node to check that the task could start there (a preflight check)."""
     return released.current(task.waiting_reason, task.waiting_for, released.dependencies)
 
 
@@ -108,15 +111,17 @@ def update_state(status: UpdateStatus) -> Reason | None:
 
 
 def stop_first(status: UpdateStatus) -> Reason | None:
-    """Return why an update with `order: start-first` is stopping old tasks first after all; None if it is not."""
+    """Return why an update has fallen back from `order: start-first` to stopping old tasks first. Returns None if it
+    has not."""
     return released.update(status)[1]
 
 
 def with_update_reason(
     status: UpdateStatus, new: Reason | None, note: Reason | None, now: float
 ) -> UpdateStatus:
-    """Return the update status with the reason `new`. `note`, if given, says why an update with `order: start-first` is
-    stopping old tasks first after all."""
+    """Return `status` with its reason set to `new`.
+
+    Pass `note` if the update has fallen back from `order: start-first` to stopping old tasks first. It explains why."""
     previous, previous_note = released.update(status)
     return replace(
         status,
@@ -165,5 +170,5 @@ def node_status(status: NodeStatus) -> Reason | None:
 
 
 def with_node_reason(status: NodeStatus, new: Reason | None) -> NodeStatus:
-    """Return the node status with the reason for its state. The reason's start time is when that state began."""
+    """Return `status` with its reason set to `new`. The reason is dated to when the node entered its current state."""
     return replace(status, reason=started(new, None, status.since), message=_text(new))

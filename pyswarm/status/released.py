@@ -36,7 +36,8 @@ def _reason(code: Code, text: str, *causes: Reason, **arguments: str | None) -> 
 
 
 def other(text: str) -> Reason:
-    """Wrap an unrecognized sentence in a generic error reason, on which no decision depends."""
+    """Return a generic error `Reason` for a status message that matches no known pattern. Such a reason is only
+    displayed; no program logic depends on it."""
     return _reason(Code.ERROR, text, detail=text)
 
 
@@ -151,8 +152,10 @@ def _update(text: str, depth: int = 0) -> Reason:
 
 
 def update(status: UpdateStatus) -> tuple[Reason | None, Reason | None]:
-    """Return two reasons: the update's state, and why it stops old tasks first despite `order: start-first`. Versions
-    up to 0.2.0 write both into the one `message` field."""
+    """Return the two reasons in a service's update status.
+
+    The first describes the update's state. The second says why the update has fallen back from `order: start-first` to
+    stopping old tasks first. Versions up to 0.2.0 store both as text in the one `message` field."""
     stored = (status.reason, status.stop_first)
     if status.message == "".join(each.text for each in stored if each is not None):
         return stored

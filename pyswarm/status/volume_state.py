@@ -32,9 +32,11 @@ def failures(volume: Volume) -> Mapping[str, Reason]:
 
 
 def late(volume: Volume, now: float) -> Mapping[str, Reason]:
-    """Return a reason under the key `backup` if the volume's backup is overdue, and under `copy` if its replication is,
-    whether or not an attempt has failed. For replication, the age of the oldest replica is used. If there is no backup
-    or replica yet, the age is counted from the last change of the volume's record."""
+    """Return a reason for each of the volume's overdue operations, under the keys `backup` and `copy` (replication).
+
+    An operation is overdue if its last success is too old, whether or not an attempt has failed since. For replication,
+    the oldest replica counts. If there is no backup or replica yet, the time is measured from the last change of the
+    volume's record."""
     spec, deadlines = volume.spec, dict[str, tuple[float, float]]()
     if spec.backup is not None and spec.backup.every:
         deadlines["backup"] = (volume.backups.at, 1.5 * spec.backup.every + BACKUP_GRACE)
@@ -50,7 +52,8 @@ def late(volume: Volume, now: float) -> Mapping[str, Reason]:
 
 
 def last_freeze(volume: Volume) -> float:
-    """Return the seconds for which containers were frozen for the newest copy or backup; 0 if unknown."""
+    """Return how long the volume's containers were paused while its newest replica or backup was taken, in seconds.
+    Returns 0 if unknown."""
     snapshots = [(copy.at, copy.freeze) for copy in volume.copies]
     return max([*snapshots, (volume.backups.at, volume.backups.freeze)])[1]
 
@@ -61,7 +64,8 @@ def lacks_reflinks(node: Node) -> bool:
 
 
 def failing(volume: Volume) -> Mapping[str, str]:
-    """Return why the volume's last backup and last replication failed, as text (see `failures`)."""
+    """Return the error texts of the volume's last backup and last replication, under the keys `backup` and `copy`. A
+    key is present only if that operation failed (see `failures`)."""
     return {kind: why.text for kind, why in failures(volume).items()}
 
 

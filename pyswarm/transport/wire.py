@@ -122,7 +122,9 @@ def fields_of(cls: type) -> tuple[Field, ...]:
 
 
 def wrappers(file: str) -> dict[str, str]:
-    """Return the list wrappers that a .proto file needs, as a mapping from name to element type."""
+    """Return the wrapper messages that a .proto file must define, as a mapping from message name to element type.
+
+    An optional list is wrapped in a message, because protobuf cannot tell an absent list from an empty one."""
     if file != "objects":
         return {}
     return {"StringList": "string", "IngressPortList": "IngressPort", "TunnelEndList": "TunnelEnd"}
@@ -426,8 +428,10 @@ def _tag(cls: type, field: str) -> bytes:
 
 
 def _appended(obj: Any, fields: Iterable[str], memory: _EncodingCache) -> bytes:
-    """Encode a message, taking the encodings of some list elements from the cache `memory`. `fields` names those lists.
-    The message is encoded without them, and their elements are then appended, which protobuf's format allows."""
+    """Encode the message `obj`, using the cache `memory` for the elements of the list fields named in `fields`.
+
+    The message is first encoded without those fields. Their elements are then appended to the bytes, which protobuf's
+    format allows."""
     parts = [_plain_bytes(dataclasses.replace(obj, **dict.fromkeys(fields, ())))]
     for field in fields:
         tag = _tag(type(obj), field)
@@ -438,7 +442,7 @@ def _appended(obj: Any, fields: Iterable[str], memory: _EncodingCache) -> bytes:
 
 
 def to_bytes(obj: Any) -> bytes:
-    """Serialize any of the contract's dataclasses."""
+    """Serialize one of the API's dataclasses to protobuf bytes."""
     if type(obj) is Assignments and any(getattr(obj, field) for field in _SHARED_FIELDS):
         return _appended(obj, _SHARED_FIELDS, _shared)
     if type(obj) is ListResponse:
@@ -492,7 +496,7 @@ _known = _DecodingCache(1_000)
 
 
 def _read_list(data: bytes) -> ListResponse:
-    """Decode a list, most of whose objects are usually cached."""
+    """Decode a `ListResponse`. Most of its objects have usually been decoded before, and are taken from a cache."""
     message = _message_class(ListResponse)()
     message.ParseFromString(data)
     found: dict[str, tuple[Any, ...]] = {}

@@ -49,8 +49,8 @@ def _may_exec(access: Access, view: View, arguments: Arguments) -> bool:
 
 
 def _top(access: Access, view: View, arguments: Arguments) -> bool:
-    """Allow users who can view the task, with common ps(1) options only. Arbitrary options could make it show other
-    containers' processes."""
+    """Allow `top` if the user can view the task and passes only common ps(1) options. With arbitrary options, ps could
+    show other containers' processes."""
     return arguments.get("args", "") in ("", "-ef", "aux", "-aux", "auxww", "waux") and _role_for_task(
         "viewer"
     )(access, view, arguments)
@@ -63,10 +63,10 @@ def may_enter(access: Access, task: Task) -> bool:
 
 
 def _target_task(view: View, arguments: Arguments) -> Task | None:
-    """Return the task that a command to a node's agent names in its `task` argument.
+    """Return the task that a node command targets, as given in the command's `task` argument.
 
-    Returns None if the command also has a `container` argument. In that argument the client describes the container
-    itself, so it could be any container, and access to it cannot be authorized."""
+    Returns None if the command also has a `container` argument. That argument is a description that the client wrote.
+    It could point to any container, so access cannot be authorized."""
     id = arguments.get("task")
     return view.get(Task, id) if isinstance(id, str) and not arguments.get("container") else None
 
@@ -163,7 +163,8 @@ def authorize(access: Access, view: View, command: NodeCommand) -> NodeCommand:
 
 
 def _volume_visible(access: Access, view: View, row: Arguments) -> bool:
-    """Return whether the user can view a node's volume or, for an anonymous volume, one of its containers."""
+    """Return whether the user may see this row of a node's volume list. An anonymous volume is visible to users who can
+    view a container that uses it."""
     volume = view.by_name(Volume, row["Name"])
     if volume is not None or access.may("viewer"):
         return volume is None or access.sees(volume)
@@ -176,7 +177,8 @@ ROW_FILTERS: Mapping[str, Rule] = {"volume.ls": _volume_visible}
 
 
 def filter_reply(access: Access, view: View, verb: str, reply: NodeReply) -> NodeReply:
-    """Filter the list that a node command in `ROW_FILTERS` returned down to the rows that the user may see."""
+    """Remove the rows that the user may not see from the reply to a list command. `verb` is the command's name, and
+    must be a key of `ROW_FILTERS`."""
     if access.everything:
         return reply
     rows = [row for row in json.loads(reply.text) if ROW_FILTERS[verb](access, view, row)]

@@ -21,11 +21,12 @@ _FIRST, _COUNT = 1024, 65536 - 1024
 
 
 def assign(known: Mapping[Endpoint, int], wanted: Collection[Endpoint]) -> dict[Endpoint, int]:
-    """Assign to each `wanted` task endpoint a local port through which the HTTP proxy reaches it. The result is
-    ordered from the oldest assignment to the newest.
+    """Choose a local port for each task endpoint (address, port) in `wanted`. The HTTP proxy connects to that local
+    port to reach the task.
 
-    `known` is the previous result, and its endpoints keep their ports. New ports are counted up from the most
-    recently assigned one, so that a port is not reused while the kernel may still track its old connections.
+    `known` is the previous result, and its endpoints keep their ports. The result is ordered from the oldest assignment
+    to the newest. New ports count up from the newest one, so that a port is not reused while the kernel may still track
+    its old connections.
     """
     if len(wanted) > _COUNT:
         raise Unavailable(
@@ -48,11 +49,11 @@ def with_proxy_ports(
 ) -> PortPlan:
     """Return `plan` with added DNAT rules that let the HTTP proxy reach tasks.
 
-    `ports` maps each task endpoint to the local port that the proxy connects to. `answers` maps a task's ingress
-    address to another address of the task to forward to instead (see `answer_addresses`).
+    `ports` maps a task's (ingress address, port) to the local port that the proxy connects to. Some tasks must be
+    reached at another of their addresses. `answers` maps their ingress address to that one (see `answer_addresses`).
 
-    Only tasks whose address is in `reachable` get a rule, and packets for other tasks are refused. This resets the
-    proxy's connections to a task whose node has died, which would otherwise hang until they time out.
+    A task gets a rule only if its address is in `reachable`. Packets for other tasks are refused. So when a task's node
+    dies, the proxy's connections to the task are reset instead of hanging until they time out.
     """
     if not ports:
         return plan

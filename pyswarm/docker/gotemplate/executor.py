@@ -248,7 +248,8 @@ class _Executor:
         return self._access(node, [], _NOTHING, dot, scope)
 
     def _access(self, node: Node, args: list[Node], final: Value, dot: Value, scope: Scope) -> Value:
-        """Evaluate a field, variable or chain. If its last name is a method, call it with the arguments."""
+        """Evaluate an expression such as `.A.B`, `$x.A` or `(pipeline).A`. If the last name in it is a method, call
+        that method with `args`."""
         if isinstance(node, Field):
             value, names = dot, node.names
         elif isinstance(node, Variable):

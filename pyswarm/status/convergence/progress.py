@@ -97,8 +97,8 @@ class Progress:
 
     @property
     def works(self) -> bool:
-        """Return whether the service is a job with a task that is still running. A command waits for such a job without
-        a deadline."""
+        """Return whether the service is a job with a task that is still running. CLI commands do not time out while
+        they wait for such a job."""
         return self.verb == "completed" and any(lag.state == "running" for lag in self.lagging)
 
 
@@ -112,8 +112,10 @@ def monitor(service: Service) -> float:
 def assess(
     service: Service, tasks: Iterable[Task], now: float, known: Known, *, rolling_back: bool = False
 ) -> Progress:
-    """Return the service's progress towards its spec. A completed rollback normally gives the verdict `failed`. It does
-    not if `rolling_back` is set, which means that the caller is waiting for the rollback itself."""
+    """Return how far the service has converged to its spec.
+
+    A service whose update was rolled back normally counts as `failed`. A caller that is waiting for the rollback itself
+    sets `rolling_back`, so that a completed rollback is not a failure."""
     if service.spec.cron is not None:
         return _scheduled(service, [task for task in tasks if task.service_id == service.id])
     snapshot = _Snapshot(service, now, known, of_service(service, tasks))
@@ -294,14 +296,15 @@ def _needs(service: Service, task: Task) -> Needs:
 
 
 def _no_capacity_reason(service: Service) -> Reason | None:
-    """Return why no node would take the update's next task; None if the update is not waiting for that."""
+    """If the service's update is blocked because its next task fits on no node, return the reason. Otherwise return
+    None."""
     found = update_state(service.update_status) if service.update_status is not None else None
     return found and found.find(Code.NO_CAPACITY)
 
 
 def _inferred_reason(snapshot: _Snapshot, slot: Sequence[Task], task: Task, needs: Needs) -> Reason | None:
-    """Return the `Reason` that explains why a task has not converged, for a task that has no reason recorded. It is
-    inferred from the service's update and from the other tasks in the same slot (replica)."""
+    """Work out why a task has not converged, when the task itself records no reason. The answer comes from the
+    service's update status and from the other tasks in the same slot (replica)."""
     if not wanted(task):
         return reason(Code.STOPPING)
     if running(task):
@@ -319,8 +322,10 @@ def _previous_error(slot: Sequence[Task], task: Task) -> Reason | None:
 
 
 def _notes(snapshot: _Snapshot) -> Iterable[str]:
-    """Yield notes to show with a service's progress. One note says that the update's canary phase ended without testing
-    the new version. The others name the nodes on which a global service cannot be deployed or updated now."""
+    """Yield notes to show next to a service's progress.
+
+    A note is added if the update's canary phase ended without testing the new version. For a global service, there is
+    also a note for each node on which it cannot be deployed or updated now."""
     status = snapshot.service.update_status
     if status is not None and status.canary_untested is not None:
         yield status.canary_untested.text
