@@ -365,6 +365,10 @@ class ProxyPort(Protocol):
 class NetworkPort(Protocol):
     """Manages this node's part of the overlay networks, VIPs, DNS and published ports."""
 
+    def host_address(self) -> str:
+        """Return the address at which containers reach this machine (`host-gateway` in `extra_hosts`)."""
+        ...
+
     async def start(self) -> None:
         """Take over the network state that a previous agent left, or else create it and its nftables tables."""
         ...

@@ -212,6 +212,7 @@ class Agent:
                 self._images_in_use,
                 self._worker.release_images,
                 self._paths.netns,
+                self._network.host_address,
                 self._direct_images,
             ).handlers(),
             SandboxedBuilds(

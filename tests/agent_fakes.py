@@ -264,6 +264,9 @@ class FakeNetwork:
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
 
+    def host_address(self) -> str:
+        return "169.254.0.1"
+
     async def start(self) -> None:
         self._machine.journal.append("network start")
 

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.images.build import with_host_gateway
 from node_agent.images.buildah import Images
 from node_agent.images.builder import ImageMetadata
 from node_agent.images.direct import DirectImages
@@ -41,18 +42,21 @@ class ImageCommands:
         in_use: Callable[[], list[str]],
         release: Callable[[], Awaitable[None]],
         netns: Callable[[str], Path],
+        host_address: Callable[[], str],
         direct: DirectImages | None = None,
     ) -> None:
         """Create the handlers of the node's image commands. `scratch` is a directory for temporary archives.
 
         `in_use` returns the images that this node's tasks need. `release` unmounts the images that no task uses.
-        `netns` returns the path of a task's network namespace.
+        `netns` returns the path of a task's network namespace. `host_address` returns the address at which containers
+        reach this machine.
         """
         self._images = images
         self._scratch = scratch
         self._in_use = in_use
         self._release = release
         self._netns = netns
+        self._host_address = host_address
         self._direct = direct
 
     def handlers(self) -> Handlers:
@@ -183,6 +187,7 @@ class ImageCommands:
                     f"build.network: task {task} is not on this node, or has no network namespace of its own"
                 )
             request = replace(request, network=f"ns:{self._netns(task)}")
+            request = with_host_gateway(request, self._host_address())
         if request.context != "-":
             return {"id": await self._images.build(request, exchange.progress)}
         if request.mirror:

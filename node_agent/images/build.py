@@ -5,11 +5,15 @@ from __future__ import annotations
 import re
 import resource
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
+from typing import TypeVar
 
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from pyswarm.images.references import parse
+
+_Request = TypeVar("_Request", bound=BuildImage)
 
 _CAPABILITIES = ("CAP_AUDIT_WRITE", "CAP_MKNOD", "CAP_NET_RAW")
 """The capabilities that Docker gives to a build step and buildah does not."""
@@ -63,15 +67,23 @@ def _isolation(request: BuildImage) -> Sequence[str]:
     return ("--isolation=oci", f"--network={network}", *names, *shm, *limits)
 
 
-def _host(entry: str) -> str:
+def with_host_gateway(request: _Request, address: str) -> _Request:
+    """Return the request with `host-gateway` in its `extra_hosts` replaced by `address`.
+
+    Use this for a build that runs in a container's network, where 127.0.0.1 is not the host.
+    """
+    return replace(request, extra_hosts=tuple(_host(entry, address) for entry in request.extra_hosts))
+
+
+def _host(entry: str, gateway: str = "127.0.0.1") -> str:
     """Convert a build's `extra_hosts` entry (`name=address` or `name:address`) to buildah's `name:address` form.
 
-    The special address `host-gateway` becomes 127.0.0.1, because build steps use the host's network by default.
+    The special address `host-gateway` becomes `gateway`. The default suits build steps on the host's network.
     """
     name, _, address = re.split("([=:])", entry, maxsplit=1) if re.search("[=:]", entry) else (entry, "", "")
     if not name or not address:
         raise Invalid(f"build.extra_hosts: {entry!r} is not name=address")
-    return f"{name}:{'127.0.0.1' if address == 'host-gateway' else address.strip('[]')}"
+    return f"{name}:{gateway if address == 'host-gateway' else address.strip('[]')}"
 
 
 def _cache_repository(entry: str) -> str:

@@ -180,6 +180,9 @@ class NetworkManager:
         """Return the subnets that this machine is connected to, so that the managers can avoid them."""
         return self._fabric.machine_subnets()
 
+    def host_address(self) -> str:
+        return self._fabric.node.host_address
+
     async def stop(self, *, remove: bool) -> None:
         """Stop serving DNS. With `remove`, also delete all of this agent's namespaces, links and rules."""
         await self._dns.close()
@@ -675,7 +678,7 @@ class NetworkManager:
         self._files.remove(task_id)
 
     def _write_files(self, task: Task, wanted: interfaces.TaskPlan) -> Sequence[BindMount]:
-        return self._files.write(task, wanted, self._fabric.node.host_address)
+        return self._files.write(task, wanted, self.host_address())
 
     # ------------------------------------------------------------------------------------ published ports
 

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.images.build import with_host_gateway
 from node_agent.images.buildah import Images
 from node_agent.interfaces import NetworkPort, Paths
 from node_agent.sandbox import bases, jail, result
@@ -149,6 +150,7 @@ class SandboxedBuilds:
             await exchange.save(directory / "work" / CONTEXT)
             os.chown(directory / "work" / CONTEXT, jail.FIRST_ID, jail.FIRST_ID)
         copied = await self._copy_bases(request, directory) if request.local_bases else {}
+        request = with_host_gateway(request, self._network.host_address())
         job = json.dumps({"request": request.arguments(), "access": asdict(self._images.access)})
         async with (
             self._own_network(connected=request.network != "none") as build_id,

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import select
+import socket
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
@@ -129,6 +131,13 @@ def test_a_build_on_a_user_defined_network(shared: Cluster, command: Docker, tmp
     for network in ("building", "container:helper"):
         command("build", "--no-cache", "--network", network, "--tag", "fetched", str(tmp_path))
         assert command("run", "--rm", "fetched", "cat", "/got") == "from the helper"
+    with socket.create_server(("0.0.0.0", 0)) as on_the_node:
+        connect = f"timeout 2 nc node {on_the_node.getsockname()[1]} < /dev/null || true"
+        (tmp_path / "Dockerfile").write_text(f"FROM busybox\nRUN {connect}\n")
+        command("build", "--network", "building", "--add-host", "node:host-gateway", str(tmp_path))
+        assert select.select([on_the_node], [], [], 0)[0], (
+            "host-gateway is the node, not the build's loopback"
+        )
     assert command("ps", "--all", "--format", "{{.Names}}") == "helper", "nothing else is left there"
     command("build", "--network", "nosuch", str(tmp_path), code=1)
     command("rm", "--force", "helper")

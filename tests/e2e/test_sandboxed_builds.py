@@ -13,9 +13,16 @@ from tests.e2e.test_context import context_of, remote_cli
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
-STACK = "services: {web: {build: ., stop_grace_period: 100ms}}\n"
+STACK = """\
+services:
+  web:
+    build: {context: ., extra_hosts: ["node:host-gateway"]}
+    extra_hosts: ["node:host-gateway"]
+    stop_grace_period: 100ms
+"""
 STEPS = """\
 RUN cat /proc/self/uid_map > /uid_map && touch /owned && chown 100000:7 /owned
+RUN grep -w node /etc/hosts > /gateway
 RUN ip route > /routes; nc -w 5 127.0.0.1 {port} < /dev/null; echo $? > /loopback
 """
 
@@ -39,6 +46,7 @@ def test_an_operator_builds_in_a_sandbox(shared: Cluster, tmp_path: Path) -> Non
     assert inside("cat", "/uid_map")[:2] == ["0", str(FIRST_ID)]
     assert inside("stat", "-c", "%u:%g", "/bin/busybox", "/owned") == ["0:0", "100000:7"]
     assert inside("cat", "/loopback") == ["1"] and "default" in inside("cat", "/routes")
+    assert inside("cat", "/gateway") == inside("grep", "-w", "node", "/etc/hosts"), "as in a container"
 
     again = remote_cli(home, "build", "-t", "boxed-web", str(context))
     assert again.returncode == 0 and "Using cache" in again.stdout + again.stderr, again

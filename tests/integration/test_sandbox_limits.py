@@ -38,6 +38,9 @@ class EmptyNetwork:
     def __init__(self, paths: Paths) -> None:
         self._paths = paths
 
+    def host_address(self) -> str:
+        return "169.254.0.1"
+
     async def attach(self, task: Task) -> None:
         files, namespace = self._paths.task_run(task.id), self._paths.netns(task.id)
         for path in (files / "hosts", files / "resolv.conf", namespace):

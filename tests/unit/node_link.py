@@ -18,7 +18,7 @@ class NodeLink:
         async def release() -> None:
             pass
 
-        self._commands = Commands(ImageCommands(images, scratch, list, release, Path, direct).handlers())
+        self._commands = Commands(ImageCommands(images, scratch, list, release, Path, str, direct).handlers())
         self.client: Any = self
         self.bytes = 0
         self.breaks_after: int | None = None

@@ -63,7 +63,7 @@ async def release() -> None:
 def made(path: Path) -> tuple[Commands, Images]:
     images = Images()
     return Commands(
-        ImageCommands(cast("Any", images), path / "scratch", list, release, Path).handlers()
+        ImageCommands(cast("Any", images), path / "scratch", list, release, Path, str).handlers()
     ), images
 
 

@@ -110,7 +110,7 @@ def test_each_command_has_exactly_one_handler() -> None:
     nothing: Any = None
     config: Any = SimpleNamespace(state=Path())
     handlers = (
-        ImageCommands(nothing, Path(), list, nothing, Path),
+        ImageCommands(nothing, Path(), list, nothing, Path, str),
         SandboxedBuilds(config, *[nothing] * 5),
         VolumeCommands(nothing, nothing, nothing),
         DockerCommands(Path(), nothing, nothing),
