@@ -35,6 +35,9 @@ from pyswarm.transport import pki, wire
 RECORDS = Path("manager/bootstrap.sealed")
 NEW_ROOT = Path("manager/new-root.pem")
 """The file, in the run directory, that holds a new root CA and its key until they are written to the store."""
+_UNSTORED_ROOT = Path("manager/unstored-root.pem")
+"""A copy of the new root CA's certificate in the state directory. Unlike `NEW_ROOT`, it survives a reboot. It is
+deleted when the root has been written to the store."""
 
 
 def prepare(
@@ -128,21 +131,24 @@ def replace_lost_root(config: NodeConfig, clock: Clock) -> bool:
     """Replace the cluster's root CA if this manager's certificate is no longer trusted. Returns True if it did.
 
     This is a step of `init --force-new-cluster`. A certificate is not trusted if it has expired, or if its root CA has
-    expired or cannot sign. The root is also replaced if an earlier `init --force-new-cluster` did not finish.
+    expired or cannot sign. A root that an interrupted attempt created but did not store is replaced too, because a
+    reboot may have deleted its key.
 
     The manager gets a certificate from the new root. The new root's key is kept in the node's run directory, a tmpfs.
     When the manager next starts, as the cluster's only manager, `store_new_root` writes that key to the store. Raises
     Fatal if the node's private key is locked (autolock).
     """
-    force_marker = config.state / nodeconfig.FORCE_NEW_CLUSTER
+    unstored = config.state / _UNSTORED_ROOT
+    interrupted = unstored.exists() and unstored.read_bytes() == config.cert("ca.pem")
     own = pki.KeyPair(config.cert("node.pem"), config.cert("node.key"))
-    if not force_marker.exists() and not tls_check.handshake_error(own, config.cert("ca.pem")):
+    if not interrupted and not tls_check.handshake_error(own, config.cert("ca.pem")):
         return False
     root, now = pki.create_root(clock.now()), clock.now()
     subject = pki.Subject(config.node_id, "manager", config.cluster_id, (config.advertise_addr,))
     cert = pki.sign(root, pki.create_request(own.key, config.node_id), subject, now)
     (config.run / NEW_ROOT).parent.mkdir(0o700, parents=True, exist_ok=True)
     write_private(config.run / NEW_ROOT, root.cert + root.key)
+    write_private(unstored, root.cert)
     write_private(config.certs / "ca.pem", root.cert)
     write_private(config.certs / "node.pem", cert)
     return True
@@ -166,6 +172,7 @@ async def store_new_root(config: NodeConfig, store: Records, sealer: Sealer, clo
     )
     own = trust.issued(replace(node, certificates=()), pki.identity(config.cert("node.pem")), clock.now())
     await store.commit([Put(replace(cluster, root_ca=ca)), Put(replace(own, certificate_wanted=""))])
+    (config.state / _UNSTORED_ROOT).unlink(missing_ok=True)
     (config.run / NEW_ROOT).unlink()
 
 

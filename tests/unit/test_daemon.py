@@ -22,6 +22,7 @@ import pytest
 
 from cli.machine import initializing, leaving
 from cli.machine.initializing import InitOptions, InitResult
+from manager.bootstrap import NEW_ROOT
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound
 from pyswarm.host import daemons, nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig, Ports, write_private
@@ -195,21 +196,52 @@ def test_settings_of_the_ca_go_into_the_clusters_spec() -> None:
     assert (spec.autolock, spec.external_cas) == (True, (ca,))
 
 
-def test_force_new_cluster_is_for_managers_and_keeps_their_address(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.fixture
+def done(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """Records that `init` stops or starts the daemons, instead of running them."""
     monkeypatch.setattr(initializing, "check_machine", lambda: None)
-    done: list[str] = []
+    steps: list[str] = []
     for name in ("stop", "start"):
-        monkeypatch.setattr(initializing, name, _recorder(done, name))
+        monkeypatch.setattr(initializing, name, _recorder(steps, name))
     monkeypatch.setattr(initializing, "_wait_ready", lambda config: InitResult("n1", "", "", ""))
-    options = InitOptions(state_dir=tmp_path, force_new_cluster=True)
+    return steps
+
+
+def write_manager(state: Path, issued_at: float) -> pki.KeyPair:
+    """Write a manager's settings and certificates, and return its key pair."""
     for part in ("manager", "certs"):
-        (tmp_path / part).mkdir()
-    root = pki.create_root(time.time())
-    pair = pki.issue(root, pki.Subject("n1", "manager", "c1"), time.time())
+        (state / part).mkdir()
+    root = pki.create_root(issued_at)
+    pair = pki.issue(root, pki.Subject("n1", "manager", "c1"), issued_at)
     for file, data in (("ca.pem", root.cert), ("node.pem", pair.cert), ("node.key", pair.key)):
-        (tmp_path / "certs" / file).write_bytes(data)
+        (state / "certs" / file).write_bytes(data)
+    nodeconfig.save(config(state, advertise_addr="192.0.2.1"))
+    return pair
+
+
+@pytest.mark.usefixtures("done")
+def test_repeating_an_interrupted_force_new_cluster_keeps_a_valid_root(tmp_path: Path) -> None:
+    """A new root would force every other node to join again."""
+    pair = write_manager(tmp_path, time.time())
+    options = InitOptions(state_dir=tmp_path, force_new_cluster=True)
+    initializing.init(options)
+    assert not initializing.init(options).root_replaced
+    assert (tmp_path / "certs/node.pem").read_bytes() == pair.cert
+
+
+@pytest.mark.usefixtures("done")
+def test_a_new_root_whose_key_was_lost_in_a_reboot_is_replaced_again(tmp_path: Path) -> None:
+    write_manager(tmp_path, time.time() - 365 * 24 * 3600)
+    options = InitOptions(state_dir=tmp_path, force_new_cluster=True)
+    assert initializing.init(options).root_replaced
+    shutil.rmtree(tmp_path / "run")
+    assert initializing.init(options).root_replaced
+    assert (tmp_path / "run" / NEW_ROOT).read_bytes().startswith((tmp_path / "certs/ca.pem").read_bytes())
+
+
+def test_force_new_cluster_is_for_managers_and_keeps_their_address(tmp_path: Path, done: list[str]) -> None:
+    options = InitOptions(state_dir=tmp_path, force_new_cluster=True)
+    pair = write_manager(tmp_path, time.time())
     nodeconfig.save(config(tmp_path, role="worker"))
     with pytest.raises(Conflict, match="is a worker"):
         initializing.init(options)
