@@ -441,7 +441,9 @@ class _Converter:
         self, name: str, service: model.Service, found: Sequence[NetworkAttachmentSpec]
     ) -> tuple[NetworkAttachmentSpec, ...]:
         """Apply the service-level `mac_address` to the network attachment with the highest priority, and return all
-        attachments. If the service can have several tasks, the address is ignored with a warning."""
+        attachments. An attachment's own `mac_address` takes precedence.
+
+        If the service can have several tasks or has no network, the address is ignored with a warning."""
         if not service.mac_address:
             return tuple(found)
         if not found or not convert_fields.single(service):

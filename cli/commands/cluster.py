@@ -1,5 +1,5 @@
-"""`pyswarm init`, `leave`, `join-token`, `info` and `version`: commands for the cluster and this machine's
-membership."""
+"""Commands for the cluster and this machine's membership in it: `init`, `start`, `join`, `leave`, `join-token`, `info`
+and `version`."""
 
 from __future__ import annotations
 

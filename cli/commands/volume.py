@@ -1,4 +1,4 @@
-"""`pyswarm volume`: create, ls, inspect, rm, prune."""
+"""`pyswarm volume`: commands that create, list, change, move, back up, restore and remove volumes."""
 
 from __future__ import annotations
 

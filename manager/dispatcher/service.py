@@ -36,7 +36,7 @@ from manager.dispatcher.tables import with_single_ports
 from manager.dispatcher.usage_history import UsageHistory
 from manager.keys.trust import trust_of
 from manager.state import Changed, View
-from manager.volumes.copy import supports_blocks
+from manager.volumes.copy import has_0_3_features
 from pyswarm.api import (
     AnswerInput,
     AnswerMessage,
@@ -407,7 +407,7 @@ class Dispatcher:
     def _decrypted(self, assignments: Assignments, node_id: str) -> Assignments:
         """Return the assignments with their secrets decrypted. For an agent older than 0.3.0, they are also converted
         to the format that it supports."""
-        if not supports_blocks(self._controller.state.view, node_id):
+        if not has_0_3_features(self._controller.state.view, node_id):
             assignments = with_single_ports(assignments)
         if assignments.proxy is not None:
             assignments = replace(assignments, proxy=unsealed(assignments.proxy, self._unseal))

@@ -454,7 +454,9 @@ def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -
 
 def _unschedulable_last(slots: Sequence[Slot], capacity: CapacityCheck) -> Iterator[Slot]:
     """Yield the slots (replicas) in the order in which to update them. A slot goes last if its new task would fit on no
-    node. In a start-first update, that task would stay pending and block the slots after it."""
+    node. In a start-first update, that task would stay pending and block the slots after it.
+
+    At most `MAX_SKIPPED_SLOTS` slots are moved to the end."""
     last: list[Slot] = []
     for slot in slots:
         if len(last) < MAX_SKIPPED_SLOTS and slot.runs and capacity.reason_after_stop(slot):

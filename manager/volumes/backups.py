@@ -16,7 +16,7 @@ from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.orchestrator.volume_replication import backups_due, next_backup
 from manager.state import View
-from manager.volumes.copy import ask_node, backup_of, supports_blocks
+from manager.volumes.copy import ask_node, backup_of, has_0_3_features
 from manager.volumes.work import ScheduledWork
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BackUpVolumes, GroupBackedUp, ListBackups, VerifyBackup, read
@@ -86,7 +86,7 @@ class BackupScheduler(ScheduledWork):
         home = volumes[0].node_id
         current, plain = await self._controller.read(
             lambda view: (
-                supports_blocks(view, home),
+                has_0_3_features(view, home),
                 [backup_of(view, each, self._unseal) for each in volumes],
             )
         )
@@ -134,7 +134,7 @@ def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCom
     """Fill in the backup repository and its credentials in a client's command about a volume's backups.
 
     Both come from the volume's settings, and replace any that the client gave. If the client named no node to run the
-    command, the node with the volume's data is chosen, because it is known to reach the repository.
+    command, the node with the volume's data is chosen if it is ready, because it is known to reach the repository.
     """
     request = read(VerifyBackup, command.args)  # its arguments cover both commands
     volume = view.by_name(Volume, request.name)

@@ -110,16 +110,19 @@ def data_path_of(view: View, node_id: str) -> str:
     return f"{address}:{cluster.spec.data_path_port}"
 
 
-def supports_blocks(view: View, node_id: str) -> bool:
-    """Return whether the node's agent can transfer only the changed blocks of a file, and can handle several volumes in
-    one command (version 0.3.0 or later)."""
+def has_0_3_features(view: View, node_id: str) -> bool:
+    """Return whether the node's agent has the features that version 0.3.0 added.
+
+    Such an agent can transfer only the changed blocks of a file, handle several volumes in one command, send images
+    directly to other nodes and publish port ranges. Older agents do not report their volume file system.
+    """
     node = view.node(node_id)
     return node is not None and bool(node.description.volume_filesystem)
 
 
 def copy_between(view: View, broker: LogBroker, volume: Volume, target: str) -> Copy:
     """Return a `Copy` that transfers the volume from its home node to the node `target`."""
-    blocks = supports_blocks(view, volume.node_id) and supports_blocks(view, target)
+    blocks = has_0_3_features(view, volume.node_id) and has_0_3_features(view, target)
     return Copy(broker, volume.spec.name, volume.node_id, target, data_path_of(view, target), blocks=blocks)
 
 

@@ -15,9 +15,9 @@ from manager.volumes.copy import (
     copy_between,
     first_data,
     freeze_hooks_of,
+    has_0_3_features,
     open_command,
     result_of,
-    supports_blocks,
 )
 from pyswarm.api import AnswerInput, NodeCommand
 from pyswarm.api.node_commands import SettleVolumes, SnapshotVolumes
@@ -55,8 +55,8 @@ class GroupCopy:
         self._broker = broker
         self._volumes = {volume.spec.name: volume for volume in due.volumes}
         self._source, self._target = due.volumes[0].node_id, due.node_id
-        self._source_is_current = supports_blocks(view, self._source)
-        self._target_is_current = supports_blocks(view, self._target)
+        self._source_is_current = has_0_3_features(view, self._source)
+        self._target_is_current = has_0_3_features(view, self._target)
         self._copies = {name: copy_between(view, broker, v, due.node_id) for name, v in self._volumes.items()}
 
     async def run(self, clock: Clock, ids: IdSource) -> Replicated:

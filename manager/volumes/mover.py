@@ -19,7 +19,7 @@ from manager.orchestrator.volume_replication import copy_on
 from manager.planner import Transaction
 from manager.state import Changed, View
 from manager.volumes.backups import list_request
-from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, kept_volume, supports_blocks
+from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, has_0_3_features, kept_volume
 from manager.volumes.work import VolumeWork
 from pyswarm.api.node_commands import KeepReplica, ListBackups
 from pyswarm.concurrency import Background, within
@@ -196,7 +196,7 @@ class VolumeMover(VolumeWork):
 
         def requests(view: View) -> Mapping[str, ListBackups]:
             group = [v for v in view.volumes() if v.move is not None and v.move.group == move.group]
-            if len(group) == 1 or (move.snapshot == LATEST and not supports_blocks(view, move.to)):
+            if len(group) == 1 or (move.snapshot == LATEST and not has_0_3_features(view, move.to)):
                 return {}  # an agent before 0.3.0 cannot list backups, and takes each volume's latest
             return {v.id: list_request(view, v, self._unseal) for v in group}
 
@@ -230,7 +230,7 @@ def last_replica(view: View, volume: Volume) -> str:
     overwrite it."""
     if view.is_ready(volume.node_id):
         return ""
-    usable = (c for c in volume.copies if view.is_ready(c.node_id) and supports_blocks(view, c.node_id))
+    usable = (c for c in volume.copies if view.is_ready(c.node_id) and has_0_3_features(view, c.node_id))
     newest = max(usable, key=lambda copy: copy.at, default=None)
     return newest.node_id if newest is not None else ""
 

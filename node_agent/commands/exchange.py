@@ -59,7 +59,7 @@ class Exchange:
             if piece.eof:
                 return
             yield piece.verb, piece.data
-        raise Unavailable("the image transfer from the other node was interrupted")
+        raise Unavailable("the transfer from the other node was interrupted")
 
     async def messages(self) -> AsyncGenerator[bytes]:
         """Yield the input messages that the remote caller sends, one by one.

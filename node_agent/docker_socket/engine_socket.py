@@ -40,10 +40,12 @@ def renew(paths: Paths, tasks: Iterable[Task]) -> None:
             try:
                 if not _same(own, task.status.pid, mount.target):
                     mounts.rebind(own, task.status.pid, mount.target, read_only=mount.read_only)
-                    log.info("remounted the restarted manager's Docker socket in container %s", task.name)
+                    log.info(
+                        "remounted the Docker socket in container %s after its server restarted", task.name
+                    )
             except OSError as error:
                 log.warning(
-                    "cannot remount the restarted manager's Docker socket in container %s: %s",
+                    "cannot remount the Docker socket in container %s after its server restarted: %s",
                     task.name,
                     error,
                 )

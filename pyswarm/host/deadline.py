@@ -1,7 +1,8 @@
-"""Time limits that do not expire while the awaited processes are working.
+"""Time limits that are extended while the awaited processes are working.
 
 A fixed limit fails a slow or overloaded machine that would have succeeded a minute later. An `IdleDeadline` counts only
-the time in which none of the processes runs, waits for a CPU or waits for a disk. Uses only the standard library.
+the time in which none of the processes runs, waits for a CPU or waits for a disk. Processes that stay busy get at most
+`BUSY_FACTOR` times the limit. This module uses only the standard library.
 """
 
 from __future__ import annotations

@@ -88,7 +88,7 @@ class Progress:
     """The word that is shown next to the number of converged slots. It is `completed` for jobs, and for services whose
     tasks run only once and have finished. It is `running, scheduled` for cron jobs, and otherwise `running`."""
     notes: tuple[str, ...] = ()
-    """Notes on nodes that the deploy skipped, and why, such as `w2 is down: ...`."""
+    """Notes on what the deploy skipped: a node (`w2 is down: ...`), or the test of a canary."""
     failure: Reason | None = None
     """Why the verdict is `failed`."""
     phase: str = ""
