@@ -68,7 +68,7 @@ def namespace(name: str) -> Iterator[Sequence[str]]:
 
 
 def _is_ready(address: str, daemon: subprocess.Popen[bytes], log: Path) -> bool:
-    assert daemon.poll() is None, f"dockerd ended: {log.read_text()[-2000:]}"
+    assert daemon.poll() is None, f"dockerd exited: {log.read_text()[-2000:]}"
     with contextlib.suppress(DockerException, OSError), socket.socket(socket.AF_UNIX) as probe:
         probe.connect(address.removeprefix("unix://"))  # docker-py leaks the socket of a refused connection
         client = docker.DockerClient(base_url=address)

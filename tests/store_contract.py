@@ -145,7 +145,7 @@ class StoreContract:
             assert await reader.get("task", "t1") == at(task("t1", slot=number), version)
             assert (await reader.list("task")).revision >= version
 
-    async def test_of_parallel_writers_of_one_object_one_wins(self, backing: Backing) -> None:
+    async def test_only_one_concurrent_writer_of_an_object_wins(self, backing: Backing) -> None:
         stores = [backing.connect() for _ in range(4)]
         version = await stores[0].commit([Put(task("t1"))])
         results = await asyncio.gather(
@@ -230,7 +230,7 @@ class StoreContract:
         assert await store.get("service", "s2") is None
         assert await store.get("task", "t") is None
 
-    async def test_of_parallel_creators_of_a_name_one_wins(self, backing: Backing) -> None:
+    async def test_only_one_concurrent_creator_of_a_name_wins(self, backing: Backing) -> None:
         store = backing.connect()
         results = await asyncio.gather(
             *(store.commit([Put(service(f"s{n}", "web"))]) for n in range(10)), return_exceptions=True
@@ -238,7 +238,7 @@ class StoreContract:
         assert sum(isinstance(r, int) for r in results) == 1
         assert len((await store.list("service")).objects) == 1
 
-    async def test_two_in_one_commit_cannot_share_a_name(self, backing: Backing) -> None:
+    async def test_two_objects_in_one_commit_cannot_share_a_name(self, backing: Backing) -> None:
         with pytest.raises(StaleWrite, match="named 'web'"):
             await backing.connect().commit([Put(service("s1", "web")), Put(service("s2", "web"))])
 
@@ -248,7 +248,7 @@ class StoreContract:
         await store.commit([Delete(at(service("s1", "web"), revision))])
         await store.commit([Put(service("s2", "web"))])
 
-    async def test_a_name_passes_from_one_to_the_other_in_one_commit(self, backing: Backing) -> None:
+    async def test_a_name_passes_between_objects_in_one_commit(self, backing: Backing) -> None:
         store = backing.connect()
         revision = await store.commit([Put(service("s1", "web"))])
         await store.commit([Delete(at(service("s1", "web"), revision)), Put(service("s2", "web"))])
@@ -276,7 +276,7 @@ class StoreContract:
         await store.commit([Delete(at(service("s1", "whatever it was"), second))])
         await store.commit([Put(service("s4", "api"))])
 
-    async def test_two_swap_their_names(self, backing: Backing) -> None:
+    async def test_two_objects_swap_their_names(self, backing: Backing) -> None:
         store = backing.connect()
         first = await store.commit([Put(service("s1", "a")), Put(service("s2", "b"))])
         await store.commit([Put(at(service("s1", "b"), first)), Put(at(service("s2", "a"), first))])
@@ -362,7 +362,7 @@ class StoreContract:
             revision = await store.commit([Put(task("t1"))])
             assert (await take(batches, 1))[0].revision == revision
 
-    async def test_several_watches_see_the_same(self, backing: Backing) -> None:
+    async def test_several_watches_see_the_same_changes(self, backing: Backing) -> None:
         store = backing.connect()
         async with store.watch(0) as one, backing.connect().watch(0) as two:
             for n in range(5):
@@ -408,7 +408,7 @@ class StoreContract:
 
     # -------------------------------------------------------------------------------------- leadership
 
-    async def test_one_leads_and_the_next_follows_when_it_resigns(self, backing: Backing) -> None:
+    async def test_the_next_candidate_leads_when_the_leader_resigns(self, backing: Backing) -> None:
         one, two = backing.connect(), backing.connect()
         assert await one.leader() is None
         async with one.campaign("one") as leadership:

@@ -127,7 +127,7 @@ class Injector:
             case "power cut":
                 return self._cut_power(machine)
             case _:
-                raise AssertionError(f"{fault.kind} is for Members")
+                raise AssertionError(f"{fault.kind} must be injected by Members")
 
     # ------------------------------------------------------------------------------ processes
 

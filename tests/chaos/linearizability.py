@@ -121,7 +121,7 @@ class _Search(Generic[StateT]):
             operation = self._operations[index]
             if operation.pending:
                 after = self._model.effect(state, operation)
-                if after != state:  # without an effect it may as well never have happened
+                if after != state:  # a pending operation without effect can be treated as never run
                     yield index, after
             elif (answered := self._model.step(state, operation)) is not None:
                 yield index, answered

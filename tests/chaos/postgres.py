@@ -60,7 +60,11 @@ class Trial:
             "filled up": self._fill_disk,
             "drained in vain": self._drain_and_kill_target,
         }
-        until(lambda: self.clients.ask("CREATE TABLE t (n int, x text)") == "", "it takes queries", 60)
+        until(
+            lambda: self.clients.ask("CREATE TABLE t (n int, x text)") == "",
+            "the database accepts queries",
+            60,
+        )
 
     @contextmanager
     def under_load(self) -> Iterator[None]:
@@ -82,7 +86,7 @@ class Trial:
         home = self._home()
         self.clients.longest = 0.0
         from_copy = self._volume().started_from
-        until(lambda: self._volume().copies, "there is a copy", TIMEOUT)
+        until(lambda: self._volume().copies, "the volume has a replica", TIMEOUT)
         self.faults[fault](home)
         self._wait_for_writes()
         volume = self._volume()
@@ -112,7 +116,7 @@ class Trial:
     def _wait_for_move(self, home: Machine) -> None:
         until(
             lambda: self.swarm.where(self.swarm.running("pg_db")) not in ([], [home.name]),
-            "it runs on the other node",
+            "the database runs on another node",
             TIMEOUT,
         )
 

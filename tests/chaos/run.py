@@ -102,7 +102,7 @@ class ChaosCluster(LabCluster):
         self.cli("service", "rm", "seed")
         until(
             lambda: not any(map(containers_of, self.lab.machines)) and not self.tasks(),
-            "the first service's containers end",
+            "the seed service's containers exit",
         )
 
     @property
@@ -202,7 +202,7 @@ class _Run:
         self._note(f"the faults are over: {summary}")
         await self._members.remove_failed_joins()
         await self._wait_until(
-            self._health_problem, "every manager answers, one leads, and all nodes are ready"
+            self._health_problem, "every manager responds, one is the leader, and all nodes are ready"
         )
         await self._wait_until(
             self._members.disagreement, "records, certificates and Raft agree on the membership"
@@ -281,7 +281,7 @@ class _Run:
             for config in await client.configs():
                 await client.remove("config", config.id)
         try:
-            await self._wait_until(self._leftovers, "nothing is left of what ran")
+            await self._wait_until(self._leftovers, "the removed services have left nothing behind")
         except Violated as error:
             return [str(error)]
         return []

@@ -27,7 +27,7 @@ from compose.load import load_project
 HERE = Path(__file__).parent
 CORPUS = HERE / "corpus"
 ENVIRONMENT = {"HOME": "/root", "PATH": "/usr/bin:/bin", "SET": "set", "EMPTY": ""}
-Json = Any  # what json.loads gives
+Json = Any  # the result of json.loads
 
 
 @dataclass(frozen=True)

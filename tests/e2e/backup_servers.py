@@ -50,7 +50,7 @@ def sftp(directory: Path) -> Iterator[str]:
 def s3(directory: Path) -> Iterator[tuple[str, str]]:
     """Run SeaweedFS, and yield an S3 repository on it and the credentials for the backup secret."""
     program = shutil.which("weed")
-    assert program, "the program weed is needed: it is SeaweedFS, of conda-forge and of its makers"
+    assert program, "weed is not installed: get SeaweedFS from conda-forge or from its own releases"
     directory.mkdir()
     user = {
         "name": "backups",

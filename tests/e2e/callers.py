@@ -47,7 +47,7 @@ class Caller:
         self._ready = threading.Event()
         self._thread = threading.Thread(target=namespaces.run_in, args=(netns, self._run), daemon=True)
         self._thread.start()
-        assert self._ready.wait(30), f"nobody answers at {host}"
+        assert self._ready.wait(30), f"no response from {host}"
 
     def _run(self) -> None:
         self.kept = [

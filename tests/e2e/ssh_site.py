@@ -162,7 +162,7 @@ class Site:
             seen = ""
             while step not in seen:
                 seen += (output_line := process.stderr.readline())
-                assert output_line, f"it never came to {step!r}:\n{seen}"
+                assert output_line, f"the output ended before {step!r}:\n{seen}"
             assert self.cut_connections(), "there was no connection to cut"
             return process.stderr.read()
 

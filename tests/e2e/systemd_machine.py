@@ -60,7 +60,7 @@ class SystemdMachine:
 
     def shut_down(self) -> None:
         """Shut the machine down cleanly, and wait until it is off."""
-        assert self._unshare is not None, "the machine is off already"
+        assert self._unshare is not None, "the machine is already off"
         self.run("systemctl", "--no-block", "poweroff")
         self._unshare.wait(100)
         self._unshare = None

@@ -75,9 +75,7 @@ def target(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     pids = [cluster.pid(name) for name in ("manager", "agent", "etcd")]
     try:
         yield cluster
-        assert [cluster.pid(name) for name in ("manager", "agent", "etcd")] == pids, (
-            "nothing was brought down"
-        )
+        assert [cluster.pid(name) for name in ("manager", "agent", "etcd")] == pids, "no daemon was restarted"
     finally:
         for log in sorted((cluster.state / "log").glob("*.log")):
             print(f"--- {log.name}", *log.read_text(errors="replace").splitlines()[-40:], sep="\n")
@@ -189,7 +187,7 @@ async def test_a_man_in_the_middle_gets_no_token(target: Cluster, tmp_path: Path
             )
     finally:
         await middle.close()
-    assert b"pyswarm.v1.CA/GetRootCA" in middle.intercepted, "the first call did go through the middle"
+    assert b"pyswarm.v1.CA/GetRootCA" in middle.intercepted, "the first call was intercepted"
     assert token[-25:].encode() not in middle.intercepted
     assert b"CERTIFICATE REQUEST" not in middle.intercepted
 
@@ -264,7 +262,7 @@ async def test_another_nodes_secrets_and_sessions(target: Cluster) -> None:
             async with asyncio.timeout(20):
                 while not (assignments := await anext(assigned)).secrets:
                     pass
-            assert assignments.secrets[0].spec.data == SECRET.encode(), "the node that may have it has it"
+            assert assignments.secrets[0].spec.data == SECRET.encode(), "the task's own node gets the secret"
             task = assignments.tasks[0]
 
             with pytest.raises(NotFound, match="session has ended"):
@@ -295,7 +293,7 @@ async def test_another_nodes_secrets_and_sessions(target: Cluster) -> None:
                 await stub.close()
             for each in (stream, other_stream):
                 await each.aclose()  # type: ignore[attr-defined]
-    until(lambda: target.run_cli("secret", "rm", "needle").returncode == 0, "the secret goes")
+    until(lambda: target.run_cli("secret", "rm", "needle").returncode == 0, "the secret can be removed")
 
 
 ROLES: dict[str, str] = {
@@ -310,13 +308,13 @@ managers on their behalf), or only users on the machine itself. Unlisted Dispatc
 Control methods are for users."""
 
 
-async def test_a_workers_certificate_opens_no_managers_method(target: Cluster) -> None:
+async def test_a_workers_certificate_cannot_call_manager_methods(target: Cluster) -> None:
     async with insiders(target, "worker") as (worker,):
         for method in METHODS:
             name = f"{method.service}.{method.name}"
             default = {"Dispatcher": "nodes", "Control": "people", "Raft": "managers"}.get(method.service, "")
             allowed = ROLES.get(name, default)
-            assert allowed, f"{name} is missing in the table of this test"
+            assert allowed, f"{name} is missing from this test's table"
             found = grpc.StatusCode.INTERNAL
             while found == grpc.StatusCode.INTERNAL:  # the stream was reset before its status had arrived
                 found = await _called(worker.tls, target.config.ports.api, method.path, b"")
@@ -499,10 +497,10 @@ def test_a_slow_loris(target: Cluster) -> None:
             held.append(connection)
             if number % 3 == 0:
                 connection.sendall(b"\x16\x03\x01")
-        until(lambda: _descriptors(target) > before + 1000, "they are really held")
+        until(lambda: _descriptors(target) > before + 1000, "the server holds the connections open")
         assert_healthy(target)
         asyncio.run(_root_of(target))
-        until(lambda: _descriptors(target) < before + 100, "those that said nothing are gone")
+        until(lambda: _descriptors(target) < before + 100, "the idle connections are closed")
     finally:
         for connection in held:
             connection.close()

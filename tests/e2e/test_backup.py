@@ -89,7 +89,9 @@ def test_a_backup_is_restored_on_another_machine(swarm: LabCluster, tmp_path: Pa
     assert swarm.cli("volume", "restore", "--snapshot", snapshot, "shop_more") == "shop_more\n"
     swarm.wait_running("shop_db", 1)
     assert swarm.cli("exec", "shop_db.1", "cat", "/more/rows") == "twenty\nthirty\n"
-    until(lambda: nodeconfig.locked(nodeconfig.load(other.state)), "its keys are locked as they were")
+    until(
+        lambda: nodeconfig.locked(nodeconfig.load(other.state)), "the restored manager's keys are locked too"
+    )
     nodes = swarm.nodes()
     assert nodes["w1"].status.state == NodeState.READY
     assert nodes["w1"].spec.role == "manager"

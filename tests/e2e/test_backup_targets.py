@@ -46,7 +46,7 @@ def back_up_and_restore(shared: Cluster, directory: Path, name: str, to: str, se
         shared.cli("volume", "backup", f"{name}_data")
         shared.cli("exec", f"{name}_db.1", "rm", "/data/rows")
         refused = shared.run_cli("volume", "restore", "--snapshot", "0123abcd", f"{name}_data")
-        assert len(shared.tasks(f"{name}_db")) == 1, "nothing was stopped for it"
+        assert len(shared.tasks(f"{name}_db")) == 1, "a refused restore stops no task"
         assert "no backups match the id" in refused.stderr
         shared.cli("volume", "restore", f"{name}_data")
         shared.wait_running(f"{name}_db", 1)

@@ -103,7 +103,7 @@ WRONG_FILES = {
 
 
 @pytest.mark.parametrize("name", sorted(WRONG_FILES))
-def test_a_wrong_file_changes_nothing(shared: Cluster, tmp_path: Path, name: str) -> None:
+def test_an_invalid_file_changes_nothing(shared: Cluster, tmp_path: Path, name: str) -> None:
     text, expected = WRONG_FILES[name]
     error = refuse(shared, "stack", "deploy", "-c", stack(tmp_path, text), "bad")
     assert error.splitlines()[-1] or error
@@ -111,7 +111,7 @@ def test_a_wrong_file_changes_nothing(shared: Cluster, tmp_path: Path, name: str
         assert words in error
 
 
-def test_a_file_that_is_not_there(shared: Cluster, tmp_path: Path) -> None:
+def test_a_missing_file(shared: Cluster, tmp_path: Path) -> None:
     error = refuse(shared, "stack", "deploy", "-c", str(tmp_path / "none.yml"), "bad")
     assert "none.yml" in error
     assert len(error.strip().splitlines()) == 1
@@ -145,7 +145,9 @@ def test_usage(shared: Cluster, arguments: tuple[str, ...], expected: str) -> No
         (("init",), "this node is already part of a swarm"),
     ],
 )
-def test_a_wrong_request_changes_nothing(shared: Cluster, arguments: tuple[str, ...], expected: str) -> None:
+def test_an_invalid_request_changes_nothing(
+    shared: Cluster, arguments: tuple[str, ...], expected: str
+) -> None:
     error = refuse(shared, *arguments)
     assert expected in error
     assert len(error.strip().splitlines()) == 1, error
@@ -321,7 +323,7 @@ def test_a_damaged_node_file(own: Cluster) -> None:
     with_two(own)
     path = own.state / "node.json"
     path.write_text(path.read_text()[:40])
-    assert own.cli("service", "ls", "-q"), "the manager goes on"
+    assert own.cli("service", "ls", "-q"), "the manager keeps running"
     result = own.run_cli("leave")
     assert result.returncode == 1
     assert "node.json is damaged" in result.stderr and "pyswarm leave --force" in result.stderr
@@ -337,13 +339,13 @@ def test_damaged_records_of_the_agent(own: Cluster) -> None:
     config = own.config
     daemons.stop(config)
     records = [path for path in (own.state / "agent" / "tasks").glob("*/*") if path.is_file()]
-    assert records, "no records: the test shows nothing"
+    assert records, "no records were found, so the test proves nothing"
     for number, path in enumerate(sorted(records)):
         path.write_bytes(b"" if number % 2 else os.urandom(64))
     daemons.start(config)
     until(lambda: own.run_cli("service", "ls").returncode == 0, "the manager answers")
     tasks = own.wait_running("web", 2)
-    until(lambda: sorted(own.containers()) == sorted(t.id for t in tasks), "just the desired containers run")
+    until(lambda: sorted(own.containers()) == sorted(t.id for t in tasks), "only the desired containers run")
     assert all(t.status.state == TaskState.RUNNING for t in tasks)
 
 
@@ -362,7 +364,7 @@ def test_damaged_data_of_etcd(own: Cluster) -> None:
         result = own.run_cli("service", "ls")
         return result.stderr if result.returncode == 1 and "is damaged" in result.stderr else ""
 
-    error = until(told, "the command line says what is wrong")
+    error = until(told, "the CLI reports the damaged data")
     assert len(error.strip().splitlines()) == 1
     assert f"etcd's data in {own.state}/etcd is damaged" in error
     assert "restore" in error

@@ -21,5 +21,5 @@ def test_nothing_is_lost_or_left_behind_under_random_faults(tmp_path: Path) -> N
     print(outcome.report())
     if outcome.error is not None:
         raise outcome.error
-    assert outcome.record.acknowledged > 50, "the clients wrote next to nothing: this shows little"
-    assert outcome.effects.total() > 5, "most faults had no effect: this shows little"
+    assert outcome.record.acknowledged > 50, "too few writes were acknowledged for a meaningful run"
+    assert outcome.effects.total() > 5, "too few faults had an effect for a meaningful run"

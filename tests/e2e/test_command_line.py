@@ -105,7 +105,9 @@ def test_containers_are_inspected_detached_from_and_replaced(shared: Cluster) ->
         shared.wait_running("again", 1)
         # these commands run immediately
         shared.cli("exec", "-d", "again", "sh", "-c", "head -c 5000 /dev/zero >/big; sleep 1000")
-        until(lambda: "5kB" in shared.cli("ps", "-s", "--filter", "name=again"), "its size is told")
+        until(
+            lambda: "5kB" in shared.cli("ps", "-s", "--filter", "name=again"), "ps shows the container's size"
+        )
         assert shared.run_cli("exec", "-d", "again", "nosuch").returncode == 127
         assert shared.cli("service", "ls", "-q", "--filter", "label=a=1", "--filter", "label=b") == ""
         assert shared.cli("inspect", "-f", "{{.Spec.Name}}", "again") == "again\n"

@@ -91,7 +91,7 @@ class TerminalProcess:
                 data = os.read(self._master, 65536)
             except OSError:
                 data = b""
-            assert data, f"it ended without {what!r}:\n{self.text}"
+            assert data, f"the process exited without printing {what!r}:\n{self.text}"
             self.text += data.decode(errors="replace")
 
     def text_after_reading(self) -> str:
@@ -107,7 +107,7 @@ class TerminalProcess:
         """Read all remaining output, and return the exit code."""
         end = time.monotonic() + seconds
         while self.process.poll() is None:
-            assert time.monotonic() < end, f"it does not end:\n{self.text}"
+            assert time.monotonic() < end, f"the process did not exit:\n{self.text}"
             if select.select([self._master], [], [], 0.1)[0]:
                 with contextlib.suppress(OSError):
                     self.text += os.read(self._master, 65536).decode(errors="replace")
@@ -174,13 +174,15 @@ def test_a_project_from_up_to_down(shared: Cluster, project: Path) -> None:
     assert (many.returncode, many.stdout) == (0, "200000\n"), many.stderr
     shared.run_cli("compose", "exec", "-T", "web", "touch", "/written", cwd=project)
     compose("restart", "-t", "2", "web")
-    assert compose("exec", "-T", "web", "ls", "/written") == "/written\n", "a restart is in place"
+    assert compose("exec", "-T", "web", "ls", "/written") == "/written\n", (
+        "a restart keeps the container's files"
+    )
     assert compose("logs", "--no-log-prefix", "web").count("serving") == 2
 
     compose("stop", "-t", "2", "web")
     assert compose("ps", "--services").split() == ["db"]
     assert compose("ps", "-a", "--format", "{{.Name}} {{.State}}").splitlines()[1] == "shop-web-1 exited"
-    assert "serving" in compose("logs", "web"), "what has stopped can be looked at"
+    assert "serving" in compose("logs", "web"), "a stopped container's logs can be read"
     compose("start", "web")
     assert compose("ps", "--services").split() == ["db", "web"]
     assert shared.run_cli("compose", "exec", "-T", "web", "ls", "/written", cwd=project).returncode == 1
@@ -235,7 +237,7 @@ def test_a_one_off_has_the_terminal(shared: Cluster, project: Path) -> None:
         typist.type("echo $((6*7))$COLOUR; test -t 0 && echo is a terminal; cat /proc/1/cmdline; exit 6\n")
         typist.expect("42blue")
         assert typist.end() == 6, typist.text
-        assert "is a terminal\r\nsh" in typist.text, "the command is the container's process"
+        assert "is a terminal\r\nsh" in typist.text, "the command runs as PID 1"
     finally:
         typist.close()
 
@@ -332,12 +334,15 @@ def test_watch_syncs_and_rebuilds(shared: Cluster, project: Path) -> None:
         until(lambda: inside("/www/src/app/code") == "", "the removed file is gone")
         (project / "conf" / "c").write_text("configured\n")
         typist.expect('service "web" restarted')
-        assert inside("/conf/c") == "configured\n", "what was synced is there after the restart"
+        assert inside("/conf/c") == "configured\n", "synced files survive the restart"
         assert inside("/conf/first") == "from the start\n"
         (project / "run" / "now").write_text("ran\n")
         until(lambda: inside("/ran") == "ran\n", "the command ran after the sync")
         (project / "marker").write_text("")
-        until(lambda: typist.text_after_reading().count('service "web" restarted') == 2, "it is restarted")
+        until(
+            lambda: typist.text_after_reading().count('service "web" restarted') == 2,
+            "the service is restarted again",
+        )
         (project / "page").write_text("changed\n")
         typist.expect('service "web" successfully built and recreated')
         assert inside("/www/page") == "changed\n"

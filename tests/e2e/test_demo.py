@@ -84,13 +84,17 @@ def test_up_again_and_down(tmp_path: Path) -> None:
     before = Traces.snapshot(str(cluster.directory))
     try:
         first = demo("up")
-        assert '"name": "Iron pot"' in first, "the application's answer"
-        assert f"http://localhost:{port}/" in first and "make demo-down" in first, "what to try next"
+        assert '"name": "Iron pot"' in first, "the output shows the app's response"
+        assert f"http://localhost:{port}/" in first and "make demo-down" in first, (
+            "the output suggests next steps"
+        )
         assert first.endswith(
             f"{'The shop is' if https_free else 'will also be'} at https://shop.localhost\n"
         ), first
         during = own_part(cluster, Traces.snapshot(str(cluster.directory)).difference(before))
-        assert {"processes", "mounts", "links", "tables", "cgroups"} <= set(during), "the comparison is blind"
+        assert {"processes", "mounts", "links", "tables", "cgroups"} <= set(during), (
+            "the snapshot misses a running cluster's resources"
+        )
         containers = cluster.containers()
         began = time.monotonic()
         again = demo("up")
@@ -102,4 +106,4 @@ def test_up_again_and_down(tmp_path: Path) -> None:
         demo("down")
     assert own_part(cluster, Traces.snapshot(str(cluster.directory)).difference(before)) == {}
     assert not cluster.state.exists() and not cluster.run.exists() and not cache.exists()
-    assert demo("down"), "a second time is harmless"
+    assert demo("down"), "a second `down` succeeds"

@@ -79,7 +79,7 @@ def test_services_share_devices_or_get_them_exclusively(described: Cluster, tmp_
         described.cli("service", "scale", "-d", "d_own=3")
         until(
             lambda: "insufficient pyswarm.test/gpu" in described.cli("service", "ps", "--no-trunc", "d_own"),
-            "the third has to wait",
+            "the third task is pending",
         )
     finally:
         described.cli("stack", "rm", "d")

@@ -87,7 +87,7 @@ def test_a_full_disk(swarm: LabCluster) -> None:
     # The log is on the full disk too, so only the error of a command can be relied on.
     names = (f"still-full-{number}" for number in itertools.count())
     until(lambda: "free some space" in write(swarm, next(names)), "a refused command names the full disk")
-    assert containers_of(swarm.first) == before, "containers do not notice"
+    assert containers_of(swarm.first) == before, "the containers are unaffected"
     disks.free(swarm.first)
     after = accepted(swarm, "after-full")
     assert {"before-full", after, *written} <= configs(swarm)
@@ -102,8 +102,8 @@ def test_a_disk_that_became_read_only(swarm: LabCluster) -> None:
     disks.inject_error(swarm.first)
     written = write_until_refused(swarm, "error")
     advice = "check the kernel log (`dmesg`), repair the disk"
-    until(lambda: advice in write(swarm, "refused"), "the command line says what is the matter")
-    assert containers_of(swarm.first) == before, "containers do not notice"
+    until(lambda: advice in write(swarm, "refused"), "the CLI reports the disk error")
+    assert containers_of(swarm.first) == before, "the containers are unaffected"
     swarm.first.kill()
     disks.repair(swarm.first)
     swarm.first.start()
@@ -116,17 +116,17 @@ def test_a_disk_that_became_read_only(swarm: LabCluster) -> None:
 def test_a_machine_whose_clock_is_two_minutes_wrong_joins_and_works(swarm: LabCluster, name: str) -> None:
     machine = swarm.lab.machine(name)
     shown = int(machine.exec("date", "+%s").stdout)
-    assert abs(shown - time.time() - CLOCK_OFFSETS[name]) < 10, "the clock was not wrong: this shows nothing"
+    assert abs(shown - time.time() - CLOCK_OFFSETS[name]) < 10, "the clock offset was not applied"
     swarm.lab.join(machine)
     swarm.wait_node(name, NodeState.READY)
     certificate = pki.load_certificates(nodeconfig.load(machine.state).cert("node.pem"))[0]
     slack = time.time() - certificate.not_valid_before_utc.timestamp()
-    assert slack > 600, "a certificate is good for those whose clocks are slow, too"
+    assert slack > 600, "the certificate is backdated for nodes with slow clocks"
     at = ("--constraint", f"node.hostname=={name}", "--restart-delay", "0s")
     swarm.cli(
         "service", "create", "-d", "--name", f"on-{name}", *at, "busybox", "sh", "-c", "sleep 1; exit 3"
     )
-    until(lambda: len(swarm.tasks(f"on-{name}")) > 2, "tasks run, end and are started again")
+    until(lambda: len(swarm.tasks(f"on-{name}")) > 2, "tasks run, exit and are restarted")
     swarm.cli("service", "rm", f"on-{name}")
     assert swarm.nodes()[name].status.state == NodeState.READY
 
@@ -147,7 +147,7 @@ def test_damaged_data(swarm: LabCluster, tmp_path: Path) -> None:
         words = swarm.run_cli("service", "ls").stderr
         return words if "is damaged" in words else ""
 
-    words = until(told, "the command line says what is wrong")
+    words = until(told, "the CLI reports the damaged data")
     assert "crc mismatch" in words
     assert str(swarm.state / "etcd") in words
     assert "`pyswarm leave --force`" in words

@@ -29,7 +29,7 @@ def library(shared: Cluster) -> Iterator[Any]:
     client.close()
 
 
-def test_a_service_by_dockers_command(shared: Cluster, command: Docker) -> None:
+def test_a_service_is_managed_with_the_docker_cli(shared: Cluster, command: Docker) -> None:
     assert command("node", "ls", "--format", "{{.Status}} {{.ManagerStatus}}") == "Ready Leader"
     command(
         "service",
@@ -46,7 +46,7 @@ def test_a_service_by_dockers_command(shared: Cluster, command: Docker) -> None:
     tasks = shared.wait_running("own", 1)
     command("service", "scale", "own=2")
     assert command("service", "ls", "--filter", "name=own", "--format", "{{.Replicas}}") == "2/2"
-    assert tasks[0].id in {task.id for task in shared.running("own")}, "scaling replaced what ran"
+    assert tasks[0].id in {task.id for task in shared.running("own")}, "scaling replaced the running task"
     command("service", "update", "--quiet", "--env-add", "COLOUR=blue", "own")
     environment = ("service", "inspect", "--format", "{{.Spec.TaskTemplate.ContainerSpec.Env}}", "own")
     assert command(*environment) == "[COLOUR=blue]"
@@ -75,7 +75,7 @@ secrets: {{token: {{file: ./page}}}}
 """
 
 
-def test_a_stack_by_dockers_command(shared: Cluster, command: Docker, tmp_path: Path) -> None:
+def test_a_stack_is_managed_with_the_docker_cli(shared: Cluster, command: Docker, tmp_path: Path) -> None:
     port = shared.config.ports.join + 7
     (tmp_path / "page").write_text("from a config\n")
     (tmp_path / "compose.yml").write_text(STACK.format(port=port))

@@ -26,7 +26,7 @@ def _fetch(port: int) -> str | None:
         return None
 
 
-def test_a_command_in_a_container_of_its_own(command: Docker) -> None:
+def test_docker_run_passes_input_and_exit_codes(command: Docker) -> None:
     assert command("run", "--rm", "-i", "busybox", "wc", "-c", input="four") == "4"
     command("run", "--rm", "busybox", "sh", "-c", "exit 3", code=3)
     command("run", "--name", "bad", "busybox", "no-such-command", code=127)
@@ -45,7 +45,7 @@ def test_leaving_attach_keeps_the_container_running(shared: Cluster, command: Do
             stdout=subprocess.PIPE,
         ) as client:
             assert client.stdout is not None
-            assert client.stdout.read(1) == b".", "it runs"
+            assert client.stdout.read(1) == b".", "the container is running"
             client.kill()
     assert command("ps", "-q", "--no-trunc", "--filter", "name=held") == made
     command("rm", "-f", "held")
@@ -61,15 +61,17 @@ def test_a_container_from_run_to_rm(shared: Cluster, command: Docker, tmp_path: 
     command("cp", "own1:/www/index.html", str(tmp_path / "out"))
     assert (tmp_path / "out").read_text() == "copied in\n"
     assert "httpd" in command("top", "own1")
-    assert command("service", "ls", "-q", "--filter", "name=own1") == "", "it is no service to docker's users"
+    assert command("service", "ls", "-q", "--filter", "name=own1") == "", (
+        "a standalone container is not listed as a service"
+    )
     command("stop", "-t", "0", "own1")
     assert command("ps", "-a", "--filter", "name=own1", "--format", "{{.State}}") == "exited"
     command("rename", "own1", "own2")
     command("start", "own2")
     assert command("ps", "--no-trunc", "--filter", "name=own2", "--format", "{{.ID}}") == made, (
-        "it is another one"
+        "the container ID changed"
     )
-    assert until(lambda: _fetch(port), "its volume and port are as they were") == "copied in\n"
+    assert until(lambda: _fetch(port), "the volume and the port are unchanged") == "copied in\n"
     command("rm", "own2", code=1)
     command("rm", "-f", "own2")
     command("volume", "rm", "own1")
@@ -117,7 +119,7 @@ def test_inspecting_a_container_and_pausing_it(shared: Cluster, command: Docker)
     assert command("diff", "looked").splitlines() == ["C /bin", "D /bin/wc", "A /new", "C /www", "A /www/in"]
     assert command("top", "looked", "-o", "pid,comm").split()[-1] == "sleep"
     use = command("stats", "--no-stream", "--format", "{{.Name}} {{.PIDs}}")
-    assert use == "looked 1", "docker's client waits two seconds for the first figures"
+    assert use == "looked 1", "docker's client waits only two seconds for the first stats"
     command("pause", "looked")
     assert "(Paused)" in command("ps", "--filter", "status=paused", "--format", "{{.Status}}")
     assert command("info", "--format", "{{.ContainersPaused}} {{gt .Images 0}}") == "1 true"
@@ -164,7 +166,7 @@ def test_disk_use(shared: Cluster, command: Docker) -> None:
     command("rm", "--force", "sized")
 
 
-def test_an_image_of_a_container(shared: Cluster, command: Docker) -> None:
+def test_a_container_is_committed_to_an_image(shared: Cluster, command: Docker) -> None:
     script = "echo new > /new; rm /bin/wc; rm -r /www; mkdir /www; touch /www/in; exec sleep 999"
     asked = ("--env", 'PRICE=5$ "net"', "--label", "a=b", "--workdir", "/tmp")
     command("run", "--detach", "--name", "made", *asked, "busybox", "sh", "-c", script)
@@ -173,7 +175,9 @@ def test_an_image_of_a_container(shared: Cluster, command: Docker) -> None:
         "commit", "--author", "me", "--message", "why", "--change", "ENV MORE=1", "made", "ofmade:1"
     )
     assert made == command("image", "inspect", "--format", "{{.Id}}", "ofmade:1")
-    assert command("ps", "--filter", "name=made", "--format", "{{.State}}") == "running", "it goes on"
+    assert command("ps", "--filter", "name=made", "--format", "{{.State}}") == "running", (
+        "the container keeps running"
+    )
     inspect_script = 'cat /new; ls /www; test -e /bin/wc || echo gone; pwd; echo "$PRICE" $MORE'
     shown = command("run", "--rm", "ofmade:1", "sh", "-c", inspect_script)
     assert shown.splitlines() == ["new", "in", "gone", "/tmp", '5$ "net" 1']
@@ -181,7 +185,7 @@ def test_an_image_of_a_container(shared: Cluster, command: Docker) -> None:
     assert script in command("image", "inspect", "--format", '{{join .Config.Cmd " "}}', "ofmade:1")
     client = docker.APIClient(f"unix://{shared.config.docker_socket}", version="1.44")
     id = command("ps", "--no-trunc", "--quiet", "--filter", "name=made")
-    assert client.inspect_image("ofmade:1")["Container"] == id, "clients of then are told"
+    assert client.inspect_image("ofmade:1")["Container"] == id, "older API versions get this field"
     client.close()
     command("rm", "--force", "made")
     command("rmi", "ofmade:1")
@@ -255,7 +259,7 @@ def test_a_completed_call_is_visible_to_the_next(shared: Cluster) -> None:
 def test_a_custom_stop_signal(command: Docker) -> None:
     script = "trap 'echo asked; exit 5' INT; echo up; while :; do sleep 0.1; done"
     command("run", "--detach", "--name", "asked", "busybox", "sh", "-c", script)
-    until(lambda: command("logs", "asked") == "up", "it listens")
+    until(lambda: command("logs", "asked") == "up", "the signal handler is installed")
     command("stop", "--signal", "INT", "asked")
     assert command("inspect", "--format", "{{.State.ExitCode}}", "asked") == "5"
     command("rm", "asked")
@@ -287,8 +291,8 @@ def test_networks_and_limits_change_while_a_container_runs(shared: Cluster, comm
     command("restart", "--time", "0", "mover")
     command("exec", "peer", "ping", "-c1", "-W2", "me")
     links = command("exec", "mover", "ip", "-4", "-o", "addr").splitlines()
-    assert len(links) == 3, "the loopback, and one for each network"
-    assert until(lambda: _fetch(port), "it is published still") == "here\n"
+    assert len(links) == 3, "loopback, plus one interface per network"
+    assert until(lambda: _fetch(port), "the port is still published") == "here\n"
     command("network", "connect", "--ip", "203.0.113.1", "moved1", "peer", code=1)
     command("update", "--memory", "64m", "--restart", "unless-stopped", "mover")
     asked = "{{.HostConfig.Memory}} {{.HostConfig.RestartPolicy.Name}} {{.State.Running}}"
@@ -318,5 +322,5 @@ def test_a_container_that_cannot_start_is_reported_and_removed(shared: Cluster, 
     command("run", "--detach", "--name", "first", "--publish", f"{port}:80", "busybox", "sleep", "999")
     command("run", "--rm", "--publish", f"{port}:80", "busybox", "true", code=125)
     command("run", "--rm", "--volume-driver", "nosuch", "--volume", "q:/x", "busybox", "true", code=125)
-    assert command("ps", "--all", "--quiet").count("\n") == 0, "the first one is alone"
+    assert command("ps", "--all", "--quiet").count("\n") == 0, "only the first container remains"
     command("rm", "--force", "first")

@@ -49,7 +49,9 @@ def test_push_and_pull(shared: Cluster, command: Docker, registry: LocalRegistry
     digest = _published(f"{repository}:1")
     assert f"1: digest: {digest}" in command("push", f"{repository}:1")
     known = ("image", "inspect", "--format", "{{json .RepoDigests}}", f"{repository}@{digest}")
-    assert f"{repository}@{digest}" in json.loads(command(*known)), "tools compare it with the registry's"
+    assert f"{repository}@{digest}" in json.loads(command(*known)), (
+        "tools compare this digest with the registry's"
+    )
     assert "Image is up to date" in command("pull", f"{repository}:1")
     command("rmi", f"{repository}:1", f"{repository}:2")
     assert f"Digest: {digest}\nStatus: Downloaded newer image for {repository}:1" in command(
@@ -82,7 +84,7 @@ def test_a_registry_that_requires_a_login(
     command("pull", name, code=1)
 
 
-def test_progress_for_a_library(library: Any, registry: LocalRegistry) -> None:
+def test_push_and_pull_progress_reaches_docker_py(library: Any, registry: LocalRegistry) -> None:
     name = f"{registry.address}/py"
     library.images.get("busybox").tag(name, "1")
     progress = list(library.images.push(name, tag="1", stream=True, decode=True))
@@ -117,7 +119,7 @@ def test_a_container_keeps_its_image_when_the_tag_moves(
     new = command("build", "--quiet", "--tag", "moving", str(tmp_path))
     assert old != new
     assert command("inspect", "--format", "{{.Image}} {{.Config.Image}}", "staying") == f"{old} moving"
-    assert command("ps", "--quiet", "--filter", "label=of=image"), "labels of the image are the container's"
+    assert command("ps", "--quiet", "--filter", "label=of=image"), "a container inherits its image's labels"
     command("rm", "--force", "staying")
     command("rmi", "--force", old, new)
 
@@ -138,7 +140,7 @@ def test_a_build_on_a_user_defined_network(shared: Cluster, command: Docker, tmp
         assert select.select([on_the_node], [], [], 0)[0], (
             "host-gateway is the node, not the build's loopback"
         )
-    assert command("ps", "--all", "--format", "{{.Names}}") == "helper", "nothing else is left there"
+    assert command("ps", "--all", "--format", "{{.Names}}") == "helper", "the builds leave no container"
     command("build", "--network", "nosuch", str(tmp_path), code=1)
     command("rm", "--force", "helper")
     command("network", "rm", "building")

@@ -61,7 +61,9 @@ def test_a_web_interface_lists_the_clusters_objects(api: Any) -> None:
     assert len(api.nodes()) == info["Swarm"]["Nodes"]
     (service,) = api._result(api._get(api._url("/services"), params={"status": "true"}), True)
     assert service["ServiceStatus"]["RunningTasks"] == 2
-    assert {task["ServiceID"] for task in api.tasks()} == {service["ID"]}, "tasks are those of services"
+    assert {task["ServiceID"] for task in api.tasks()} == {service["ID"]}, (
+        "all listed tasks belong to the service"
+    )
     containers = {each["Id"]: each for each in api.containers(all=True)}
     assert len(containers) == 3
     members = api.inspect_network("front")["Containers"]

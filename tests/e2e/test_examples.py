@@ -71,7 +71,7 @@ def test_example(stage: Cluster, name: str, monkeypatch: pytest.MonkeyPatch) -> 
         deploy = ("stack", "deploy", "--timeout", "200s", "-c", str(compose), name)
         first = stage.run_cli(*deploy, seconds=500)
         assert first.returncode == 0, first.stdout + first.stderr
-        assert check(stage, name), "the check says what it saw"
+        assert check(stage, name), "the check reports what it verified"
         again = stage.cli("stack", "deploy", "--timeout", "100s", "-c", str(compose), name)
         assert "is up to date" in again, "a second deploy of the same file changes nothing"
     except BaseException:

@@ -181,7 +181,7 @@ def test_an_order_is_finished_after_the_leader_is_killed(swarm: LabCluster, ca: 
     assert ca.orders() == before + 1
     until(
         lambda: all(each.exec("pyswarm", "node", "ls").returncode == 0 for each in swarm.lab.machines),
-        "all answer",
+        "every node answers `node ls`",
     )
 
 

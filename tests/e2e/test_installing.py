@@ -39,7 +39,9 @@ def test_a_debian_package_installs_runs_and_uninstalls(tmp_path: Path) -> None:
         machine.run("dpkg", "--force-unsafe-io", "-i", "/var/lib/pyswarm/p.deb")
         assert machine.run("getent", "group", "pyswarm")
         output = machine.run("pyswarm", "init", "--advertise-addr", "127.0.0.1")
-        assert f"apt install ./pyswarm_{version('pyswarm')}*.deb" in output, "how the next machine gets it"
+        assert f"apt install ./pyswarm_{version('pyswarm')}*.deb" in output, (
+            "the output explains how to install the next machine"
+        )
         assert f"{PACKAGED}/bin/python" in machine.unit("pyswarm-manager.service", "ExecStart")
         machine.run("pyswarm", "image", "build", "-t", "bb", "/var/lib/pyswarm/image")
         machine.run("pyswarm", "service", "create", "--name", "s", "bb", *SLEEPER)
@@ -49,15 +51,15 @@ def test_a_debian_package_installs_runs_and_uninstalls(tmp_path: Path) -> None:
             "pyswarm", "upgrade", "--force"
         )  # an upgrade to the installed version, repacked from dpkg's file lists
         assert f"upgraded to {version('pyswarm')} in" in output
-        assert machine.run("pyswarm", "ps", "-q", "--no-trunc") == container, "it runs on"
+        assert machine.run("pyswarm", "ps", "-q", "--no-trunc") == container, "the container keeps running"
 
         machine.run("dpkg", "-r", "pyswarm")
-        assert machine.run("pgrep", "-f", PACKAGED, ok=False) == "", "what ran has ended"
+        assert machine.run("pgrep", "-f", PACKAGED, ok=False) == "", "all pyswarm processes have exited"
         assert machine.run("pgrep", "-x", "conmon", ok=False) == ""
         machine.run("dpkg", "--force-unsafe-io", "-i", "/var/lib/pyswarm/p.deb")
         until(
             lambda: "1/1" in machine.run("pyswarm", "service", "ls", ok=False),
-            "the node is back, and its service",
+            "the node and its service are running again",
         )
 
         machine.run("pyswarm", "leave", "--force", "--purge")

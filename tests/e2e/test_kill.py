@@ -65,7 +65,7 @@ def assert_exactly_desired(cluster: Cluster, service: str, replicas: int) -> Non
         return counts == {replicas} and running == set(cluster.containers())
 
     until(settled, "the running containers are exactly the desired ones, one for each slot")
-    assert set(cluster.conmons()) <= set(cluster.containers()), "a monitor of a task that is gone"
+    assert set(cluster.conmons()) <= set(cluster.containers()), "a conmon outlived its task"
 
 
 @pytest.mark.parametrize("part", ["agent", "manager", "etcd", "supervisor"])
@@ -93,7 +93,7 @@ def _answers(cluster: Cluster) -> bool:
 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("seed", [1, 2])
-def test_any_order_any_moment(own: Cluster, seed: int) -> None:
+def test_daemons_can_be_killed_in_any_order_at_any_moment(own: Cluster, seed: int) -> None:
     chance = random.Random(seed)
     print(f"seed {seed}")
     own.ask(lambda client: client.create(sleeper("web")))
@@ -112,7 +112,7 @@ def test_any_order_any_moment(own: Cluster, seed: int) -> None:
     assert_exactly_desired(own, "web", replicas)
     kept = {c.spec.name for c in own.ask(lambda client: client.configs())}  # type: ignore[attr-defined]
     assert set(acknowledged) <= kept
-    assert acknowledged, "no write was ever accepted: the test shows nothing"
+    assert acknowledged, "no write was ever accepted, so the test proves nothing"
 
 
 def _scaled(cluster: Cluster, name: str, replicas: int) -> bool:
@@ -141,7 +141,7 @@ def test_exit_codes_of_containers_that_end_while_the_agent_is_away(own: Cluster)
     until(lambda: not own.pid("agent"), "the agent is gone")
     (container_pid,) = own.containers().values()
     os.kill(container_pid, signal.SIGTERM)
-    until(lambda: not own.containers(), "the container has ended")
+    until(lambda: not own.containers(), "the container has exited")
     os.kill(supervisor, signal.SIGCONT)
     ended = until(
         lambda: [t for t in own.tasks("seven") if t.status.exit_code is not None], "the exit code arrives"

@@ -92,7 +92,7 @@ def test_containers_keep_running(shared: Cluster, lack: Callable[[Cluster], Iter
     with lack(shared):  # type: ignore[attr-defined]
         shared.cli("service", "scale", "-d", "starved=2")
         end = time.monotonic() + SHORTAGE_SECONDS
-        until(lambda: time.monotonic() > end, "the lack is felt")
+        until(lambda: time.monotonic() > end, "the shortage period is over")
         assert TaskState.RUNNING in [t.status.state for t in shared.tasks("starved") if t.id == task.id]
     assert task.id in [t.id for t in shared.wait_running("starved", 2)]
     assert shared.containers()[task.id] == process

@@ -34,7 +34,9 @@ def test_nothing_is_left(tmp_path: Path) -> None:
         cluster.wait_running("web", 1)
         during = Traces.snapshot(str(directory))
         shown = during.difference(before)
-        assert {"processes", "mounts", "links", "tables"} <= set(shown), "the comparison is blind"
+        assert {"processes", "mounts", "links", "tables"} <= set(shown), (
+            "the snapshot misses a running cluster's resources"
+        )
     finally:
         cluster.leave()
     assert Traces.snapshot(str(directory)).difference(before) == {}

@@ -33,7 +33,7 @@ def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
     assert os.geteuid() == 0, "the end-to-end tests need root"
     cluster = LabCluster("t", 1, 3)
     try:
-        assert len(cluster.traces()) > 10, "the search for what is left is blind"
+        assert len(cluster.traces()) > 10, "the leftover check misses a running cluster's resources"
         cluster.init()
         for name in ("w1", "w2"):
             cluster.lab.join(cluster.lab.machine(name))
@@ -138,7 +138,7 @@ def test_a_worker_joins_leaves_and_is_removed(swarm: LabCluster) -> None:
     worker.pyswarm("join", *arguments)
     assert worker.exec("ip", "link", "delete", "pstother").returncode == 0
     node = swarm.nodes()["w3"]
-    assert node.status.addr == worker.address, "of several addresses, the one that routes to the manager"
+    assert node.status.addr == worker.address, "the node advertises the address that routes to the manager"
     serve(swarm, "all", "--mode", "global", count=4)
     refused = swarm.run_cli("node", "rm", "w3")
     assert refused.returncode == 1
@@ -148,7 +148,7 @@ def test_a_worker_joins_leaves_and_is_removed(swarm: LabCluster) -> None:
     assert worker.processes() == []
     assert worker.exec("ip", "-o", "link").stdout.count("\n") == links.count("\n")
     assert worker.exec("nft", "list", "ruleset").stdout == ""
-    assert swarm.nodes()["w3"].status.state == NodeState.DOWN, "it has told so"
+    assert swarm.nodes()["w3"].status.state == NodeState.DOWN, "the worker reported that it left"
     swarm.cli("node", "rm", "w3")
     assert "w3" not in swarm.nodes()
     swarm.wait_running("all", 3)
@@ -234,7 +234,7 @@ def test_a_stack_that_is_built_runs_on_every_node(swarm: LabCluster, tmp_path: P
         shown = json.loads(swarm.cli("image", "inspect", "--node", name, "pstbuilt:1"))
         assert [each.partition("@")[2] for each in shown[0]["RepoDigests"]] == [digest]
         machine = swarm.lab.machine(name)
-        assert list((machine.state / "agent" / "images-tmp").iterdir()) == [], "the copy is cleared away"
+        assert list((machine.state / "agent" / "images-tmp").iterdir()) == [], "the temporary copy is removed"
     swarm.cli("stack", "rm", "here")
 
 
@@ -281,16 +281,19 @@ def test_a_dead_machines_tasks_run_elsewhere_and_its_clients_are_reset(swarm: La
     worker.kill()
     until(
         lambda: len({t.slot for t in swarm.running("web") if t.id not in lost}) == 6,
-        "all six run elsewhere",
+        "all six tasks are rescheduled",
     )
     assert swarm.nodes()["w1"].status.state == NodeState.DOWN
-    until(lambda: time.monotonic() > died + DETECTION_SECONDS + 2, "clients go on for a while")
+    until(
+        lambda: time.monotonic() > died + DETECTION_SECONDS + 2,
+        "the clients have run past the detection time",
+    )
     _check_detection_time(callers, died)
     worker.start()
     swarm.wait_node("w1", NodeState.READY)
     until(
         lambda: all(t.status.state > TaskState.RUNNING for t in swarm.tasks("web") if t.id in lost),
-        "the machine tells that its former tasks have ended",
+        "the node reports that its previous tasks have stopped",
     )
     after = swarm.wait_running("web", 6)
     assert sorted(t.slot for t in after) == [1, 2, 3, 4, 5, 6]
@@ -306,11 +309,14 @@ def test_a_machine_that_was_partitioned_stops_the_tasks_that_moved(swarm: LabClu
     swarm.lab.partition(first, worker)
     assert swarm.lab.cuts(first) == ["w1"]
     swarm.wait_node("w1", NodeState.DOWN)
-    until(lambda: len([t for t in swarm.running("web") if t.id not in before]) == 6, "all six run elsewhere")
-    assert containers_of(worker) == before, "containers run on while no manager can be reached"
+    until(
+        lambda: len([t for t in swarm.running("web") if t.id not in before]) == 6,
+        "all six tasks are rescheduled",
+    )
+    assert containers_of(worker) == before, "containers keep running while no manager is reachable"
     swarm.lab.heal()
     swarm.wait_node("w1", NodeState.READY)
-    until(lambda: not containers_of(worker).keys() & before.keys(), "the moved tasks end here")
+    until(lambda: not containers_of(worker).keys() & before.keys(), "the worker stops the rescheduled tasks")
     assert len(swarm.wait_running("web", 6)) == 6
     alive = [id for machine in swarm.lab.machines[:3] for id in containers_of(machine)]
     assert sorted(alive) == sorted(t.id for t in swarm.running("web")), "one container for each slot"
@@ -328,13 +334,14 @@ def test_a_machine_that_was_paused_stops_the_tasks_that_moved(swarm: LabCluster)
             os.kill(pid, signal.SIGSTOP)
         swarm.wait_node("w1", NodeState.DOWN)
         until(
-            lambda: len([t for t in swarm.running("web") if t.id not in before]) == 6, "all six run elsewhere"
+            lambda: len([t for t in swarm.running("web") if t.id not in before]) == 6,
+            "all six tasks are rescheduled",
         )
     finally:
         for pid in asleep:
             os.kill(pid, signal.SIGCONT)
     swarm.wait_node("w1", NodeState.READY)
-    until(lambda: not containers_of(worker).keys() & before.keys(), "the moved tasks end here")
+    until(lambda: not containers_of(worker).keys() & before.keys(), "the worker stops the rescheduled tasks")
     alive = [id for machine in swarm.lab.machines[:3] for id in containers_of(machine)]
     assert sorted(alive) == sorted(t.id for t in swarm.wait_running("web", 6)), "one container for each slot"
     serve(swarm, "again", "--constraint", "node.hostname==w1", count=1)
@@ -351,8 +358,8 @@ def test_a_workers_address_may_change(swarm: LabCluster) -> None:
         _run_on(worker, "ip", "addr", "del", f"{old}/24", "dev", "eth0")
         _run_on(worker, "ip", "addr", "add", f"{new}/24", "dev", "eth0")
         until(lambda new=new: swarm.nodes()["w1"].status.addr == new, "the managers know the address")
-        until(lambda: fetch(f"{swarm.first.address}:18095").startswith("w1 "), "w1 is reached through m1")
-        until(lambda new=new: fetch(f"{new}:18095").startswith("w1 "), "w1 is reached")
+        until(lambda: fetch(f"{swarm.first.address}:18095").startswith("w1 "), "w1 is reachable through m1")
+        until(lambda new=new: fetch(f"{new}:18095").startswith("w1 "), "w1 is reachable at its new address")
     until(lambda: len(containers_of(worker)) == 1, "one container is left")
 
 
@@ -388,9 +395,9 @@ def test_a_machine_that_cannot_be_reached_holds_up_no_command(swarm: LabCluster,
     removed = swarm.run_cli("stack", "rm", "cut", seconds=60)
     assert removed.returncode == 0, removed.stderr
     swarm.cli("stack", "deploy", "-c", stack(3), "cut")
-    assert containers_of(worker) == before, "nobody could tell it"
+    assert containers_of(worker) == before, "the partitioned worker has not learned of the changes"
     swarm.lab.heal()
-    until(lambda: not containers_of(worker).keys() & before.keys(), "it stops what was removed")
+    until(lambda: not containers_of(worker).keys() & before.keys(), "the worker stops the removed tasks")
     swarm.wait_running("cut_agent", 3)
     swarm.cli("stack", "rm", "cut")
 
@@ -404,7 +411,7 @@ def test_containers_outlive_the_manager_and_exits_are_reported_afterwards(swarm:
     there = containers_of(swarm.lab.machine("w2"))
     assert len(here) == len(there) == 2
     first.kill()
-    until(lambda: not nodeconfig.load(worker.state).session_file.exists(), "the agent knows")
+    until(lambda: not nodeconfig.load(worker.state).session_file.exists(), "the agent has lost its session")
     victim, survivor = sorted(here)
     os.kill(here[victim], signal.SIGKILL)
     until(lambda: victim not in containers_of(worker), "the container is gone")
@@ -413,7 +420,7 @@ def test_containers_outlive_the_manager_and_exits_are_reported_afterwards(swarm:
         swarm.wait_node(name, NodeState.READY)
     until(
         lambda: next(t.status.state for t in swarm.tasks("web") if t.id == victim) == TaskState.FAILED,
-        "the agent tells what ended while no manager was there",
+        "the agent reports the exit that happened while the manager was down",
     )
     stored = next(t for t in swarm.tasks("web") if t.id == victim)
     assert stored.status.exit_code == 137
@@ -461,7 +468,9 @@ def test_a_node_is_drained_and_no_request_fails(swarm: LabCluster) -> None:
         serve(swarm, "web", "--network", "front", "--replicas", "30", *on_w1, count=30)
         before = {task.id for task in swarm.on("web", "w1")}
         swarm.cli("service", "update", "-d", "--constraint-rm", "node.hostname==w1", "web")
-        assert {task.id for task in swarm.wait_running("web", 30)} == before, "they may move, but need not"
+        assert {task.id for task in swarm.wait_running("web", 30)} == before, (
+            "removing a constraint moves no task"
+        )
         swarm.cli(
             *("service", "create", "-d", "--name", "client", "--network", "front"),
             *("--constraint", "node.role==manager", "--stop-grace-period", "0.3s", WEB, "sh", "-c", CLIENT),
@@ -473,7 +482,7 @@ def test_a_node_is_drained_and_no_request_fails(swarm: LabCluster) -> None:
         assert sorted(task.slot for task in after) == list(range(1, 31))
         assert set(swarm.where(after)) <= {"m1", "w2"}
         asked = _requests(swarm)[0]
-        until(lambda: _requests(swarm)[0] > asked + 20, "requests go on")
+        until(lambda: _requests(swarm)[0] > asked + 20, "requests are still answered")
         assert _requests(swarm)[1] == 0
     finally:
         swarm.cli("service", "rm", "web", "client", ok=False)
@@ -493,10 +502,10 @@ def test_placement_by_label(swarm: LabCluster) -> None:
     swarm.cli("service", "create", "-d", "--name", "db", *flags, WEB, *SLEEPER)
     assert swarm.where(swarm.wait_running("db", 3)) == ["w2"] * 3
     swarm.cli("node", "update", "--label-rm", "disk", "w2")
-    until(lambda: not swarm.running("db"), "tasks leave a node that does not suit any more")
+    until(lambda: not swarm.running("db"), "tasks leave a node that no longer matches their constraint")
     waiting = until(
         lambda: [t for t in swarm.tasks("db") if t.status.state == TaskState.PENDING and t.status.message],
-        "their successors wait",
+        "the replacement tasks are pending",
     )
     assert "node.labels.disk==ssd" in waiting[0].status.err
     swarm.cli("node", "update", "--label-add", "disk=ssd", "w1")
@@ -516,7 +525,7 @@ volumes: {data: {}}
 """
 
 
-def test_a_slot_and_its_volume_go_together(swarm: LabCluster, tmp_path: Path) -> None:
+def test_a_slot_moves_with_its_volume(swarm: LabCluster, tmp_path: Path) -> None:
     (tmp_path / "compose.yml").write_text(STATEFUL)
     try:
         swarm.cli("stack", "deploy", "-c", str(tmp_path / "compose.yml"), "st")
@@ -533,8 +542,13 @@ def test_a_slot_and_its_volume_go_together(swarm: LabCluster, tmp_path: Path) ->
 
         swarm.cli("node", "update", "--availability", "active", home)
         swarm.cli("volume", "update", "--node", home, "st_data.1")
-        until(lambda: swarm.where(swarm.running("st_db")) == [home, other], "a person says where slot 1 is")
-        assert swarm.cli("exec", "st_db.1", "ls", "/data") == "", "with what the node has of the volume"
+        until(
+            lambda: swarm.where(swarm.running("st_db")) == [home, other],
+            "slot 1 moves to the node that the user chose",
+        )
+        assert swarm.cli("exec", "st_db.1", "ls", "/data") == "", (
+            "the task starts with that node's empty volume"
+        )
     finally:
         swarm.cli("stack", "rm", "st", ok=False)
         until(lambda: not swarm.tasks(), "all tasks are gone")
@@ -603,6 +617,6 @@ def test_dockers_socket_on_a_worker_that_is_trusted(swarm: LabCluster, tmp_path:
         for name in ("m1", "w1"):
             assert _seen_by_agent(swarm, name) == (name, [task.id for task in swarm.on("sock_agent", name)])
         swarm.cli("node", "update", "--label-rm", "pyswarm.docker-socket", "w1")
-        until(lambda: not _manager_behind_socket(swarm, "w1"), "nobody answers there any more")
+        until(lambda: not _manager_behind_socket(swarm, "w1"), "the socket on w1 no longer reaches a manager")
     finally:
         swarm.cli("stack", "rm", "sock", ok=False)

@@ -90,7 +90,7 @@ def leader(swarm: LabCluster) -> Machine:
                     return swarm.lab.machine(names[0]) if len(names) == 1 else None
         return None
 
-    return until(found, "a manager leads")
+    return until(found, "a leader is elected")
 
 
 def others(swarm: LabCluster, *but: Machine) -> list[Machine]:
@@ -111,7 +111,7 @@ def healthy(swarm: LabCluster, *names: str) -> None:
             len(names) - 1
         )
 
-    until(settled, f"{', '.join(names)} are the managers, and well")
+    until(settled, f"{', '.join(names)} are the managers and are healthy")
 
 
 def no_quorum_refusal(machine: Machine, *command: str) -> str:
@@ -166,7 +166,7 @@ def test_a_sole_managers_address_may_change() -> None:
         give_address(manager, manager.address, new)
         until(
             lambda: f"{new}:2377" in alone.run_cli("join-token", "worker").stdout,
-            "the managers tell the new address",
+            "the join command shows the new address",
         )
         token = alone.cli("join-token", "-q", "worker").strip()
         joining.pyswarm("join", *alone.lab.join_arguments(joining, token)[:-1], f"{new}:2377")
@@ -191,11 +191,11 @@ def test_a_managers_address_may_change(swarm: LabCluster) -> None:
             )
         until(
             lambda new=new: new in pki.names_in(nodeconfig.load(moved.state).cert("node.pem")),
-            "its certificate names the address",
+            "the moved manager's certificate lists the new address",
         )
         healthy(swarm, "m1", "m2", "m3")
         second.kill()
-        until(lambda: write(first, f"moved-{next(written)}") is None, "two of three are a quorum")
+        until(lambda: write(first, f"moved-{next(written)}") is None, "two of three managers form a quorum")
         second.start()
         healthy(swarm, "m1", "m2", "m3")
 
@@ -214,13 +214,15 @@ def test_the_leaders_machine_dies(swarm: LabCluster, tmp_path: Path) -> None:
     tries = itertools.count(1)
     after = until(lambda: _written(witness, f"after-{next(tries)}"), "a write is accepted again")
     assert {"before", after} <= configs(witness)
-    until(lambda: manager_status(witness)[dead.name] == "Unreachable", "the dead manager is known to be so")
+    until(
+        lambda: manager_status(witness)[dead.name] == "Unreachable", "the dead manager is marked unreachable"
+    )
     until(lambda: _state(witness, dead.name) == NodeState.DOWN, "the dead node is down")
-    assert _state(witness, "w1") == NodeState.READY, "the worker has gone to the new leader"
+    assert _state(witness, "w1") == NodeState.READY, "the worker has connected to the new leader"
     dead.start()
     healthy(swarm, "m1", "m2", "m3")
     assert {"before", after} <= configs(dead)
-    until(lambda: _state(witness, dead.name) == NodeState.READY, "it is back")
+    until(lambda: _state(witness, dead.name) == NodeState.READY, "the restarted node is ready")
 
 
 def _written(machine: Machine, name: str) -> str:
@@ -262,7 +264,7 @@ def test_a_leader_paused_past_its_lease_writes_nothing_and_serves_no_stale_reads
         writer, reader = threading.Thread(target=late), threading.Thread(target=early)
         writer.start()
         reader.start()
-        until(lambda: _leads_elsewhere(witness, asleep), "another manager leads")
+        until(lambda: _leads_elsewhere(witness, asleep), "another manager becomes the leader")
         write(witness, "meanwhile")
     finally:
         os.kill(pid, signal.SIGCONT)
@@ -295,16 +297,16 @@ def test_a_manager_is_demoted_and_promoted(swarm: LabCluster) -> None:
     config = nodeconfig.load(machine.state)
     old_tls = TLS(config.cert("ca.pem"), config.cert("node.pem"), config.cert("node.key"))
     first.pyswarm("node", "demote", machine.name)
-    until(lambda: machine.daemons() == ["supervisor", "agent"], "its manager has ended")
+    until(lambda: machine.daemons() == ["supervisor", "agent"], "the demoted node's manager has exited")
     healthy(swarm, *rest)
-    until(lambda: not (machine.state / "etcd").exists(), "its copy of the cluster's state is gone")
+    until(lambda: not (machine.state / "etcd").exists(), "the demoted node's etcd data is deleted")
     assert not (machine.state / "manager").exists()
     assert pki.identity(nodeconfig.load(machine.state).cert("node.pem")).role == "worker"
-    until(lambda: _refused(first, old_tls), "its former certificate is a manager's no more")
-    until(lambda: _state(first, machine.name) == NodeState.READY, "it is a worker")
+    until(lambda: _refused(first, old_tls), "the node's old manager certificate is refused")
+    until(lambda: _state(first, machine.name) == NodeState.READY, "the node is ready as a worker")
     first.pyswarm("node", "promote", machine.name)
     healthy(swarm, "m1", "m2", "m3")
-    until(lambda: KNOWN in configs(machine), "its manager answers")
+    until(lambda: KNOWN in configs(machine), "the promoted manager responds")
     assert pki.identity(nodeconfig.load(machine.state).cert("node.pem")).role == "manager"
 
 
@@ -326,7 +328,7 @@ def test_the_leader_itself_is_demoted(swarm: LabCluster) -> None:
     machine = leader(swarm)
     rest = sorted(m.name for m in others(swarm, machine))
     machine.pyswarm("node", "demote", machine.name)
-    until(lambda: machine.daemons() == ["supervisor", "agent"], "its manager has ended")
+    until(lambda: machine.daemons() == ["supervisor", "agent"], "the demoted node's manager has exited")
     healthy(swarm, *rest)
     others(swarm)[0].pyswarm("node", "promote", machine.name)
     healthy(swarm, "m1", "m2", "m3")
@@ -337,20 +339,20 @@ def test_a_worker_finds_a_leader_that_it_has_never_heard_of(swarm: LabCluster) -
     healthy(swarm, "m1", "m2", "m3")
     first, worker = leader(swarm), swarm.lab.machine("w1")
     worker.kill()
-    until(lambda: _state(first, "w1") == NodeState.DOWN, "it is missed")
+    until(lambda: _state(first, "w1") == NodeState.DOWN, "w1 is marked down")
     known = (f"{others(swarm, first)[0].address}:2378",)
     nodeconfig.save(replace(nodeconfig.load(worker.state), managers=known))
     worker.start()
-    until(lambda: _state(first, "w1") == NodeState.READY, "it has found the leader", 60)
+    until(lambda: _state(first, "w1") == NodeState.READY, "w1 has found the leader", 60)
 
 
 def test_a_worker_becomes_a_manager_and_a_worker_again(swarm: LabCluster) -> None:
     worker = swarm.lab.machine("w1")
     others(swarm)[0].pyswarm("node", "promote", "w1")
     healthy(swarm, "m1", "m2", "m3", "w1")
-    until(lambda: KNOWN in configs(worker), "its manager answers")
+    until(lambda: KNOWN in configs(worker), "the promoted manager responds")
     worker.pyswarm("node", "demote", "w1")
-    until(lambda: worker.daemons() == ["supervisor", "agent"], "its manager has ended")
+    until(lambda: worker.daemons() == ["supervisor", "agent"], "the demoted node's manager has exited")
     healthy(swarm, "m1", "m2", "m3")
 
 
@@ -363,7 +365,7 @@ def test_a_manager_leaves_and_joins_again(swarm: LabCluster) -> None:
     assert "Removing it leaves 2 managers out of 3" in refused.stderr
     machine.pyswarm("leave", "--force")
     assert machine.processes() == []
-    assert _state(first, machine.name) == NodeState.DOWN, "it has told so"
+    assert _state(first, machine.name) == NodeState.DOWN, "the manager reported that it left"
     assert list(machine.state.rglob("*.pem")) == []
     healthy(swarm, *rest)
     first.pyswarm("node", "rm", machine.name)
@@ -378,7 +380,10 @@ def test_a_dead_manager_that_was_removed_is_notified_and_joins_again(swarm: LabC
     first = leader(swarm)
     machine = others(swarm, first)[0]
     machine.kill()
-    until(lambda: manager_status(first)[machine.name] == "Unreachable", "it is missed")
+    until(
+        lambda: manager_status(first)[machine.name] == "Unreachable",
+        "the killed manager is marked unreachable",
+    )
     first.pyswarm("node", "rm", "--force", machine.name)
     machine.start()
     refused = machine.exec("pyswarm", "start")
@@ -408,9 +413,9 @@ def test_roles_may_change_faster_than_the_managers_can_apply_them(swarm: LabClus
                 if pid := supervisor.holder(machine.run / "manager.lock"):
                     os.kill(pid, signal.SIGKILL)
     healthy(swarm, "m1", "m2", "m3")
-    until(lambda: KNOWN in configs(machine), "its manager answers")
+    until(lambda: KNOWN in configs(machine), "the promoted manager responds")
     first.pyswarm("node", "demote", machine.name)
-    until(lambda: machine.daemons() == ["supervisor", "agent"], "its manager has ended")
+    until(lambda: machine.daemons() == ["supervisor", "agent"], "the demoted node's manager has exited")
     first.pyswarm("node", "promote", machine.name)
     first.pyswarm("node", "demote", machine.name)
     first.pyswarm("node", "promote", machine.name)
@@ -431,7 +436,7 @@ def test_the_survivor_of_a_lost_quorum_starts_a_new_cluster(swarm: LabCluster) -
     write(survivor, "after-the-loss")
     until(
         lambda: manager_status(survivor)["m2"] == manager_status(survivor)["m3"] == "Unreachable",
-        "the others are out",
+        "the lost managers are marked unreachable",
     )
     for machine in lost:
         machine.start()
@@ -439,7 +444,7 @@ def test_the_survivor_of_a_lost_quorum_starts_a_new_cluster(swarm: LabCluster) -
     for machine in lost:
         until(
             lambda machine=machine: {"before-the-loss", "after-the-loss"} <= configs(machine),
-            f"{machine.name} has joined anew, and knows all",
+            f"{machine.name} has rejoined and has both configs",
         )
 
 
@@ -447,18 +452,20 @@ def test_a_step_that_would_lose_the_quorum_is_refused(swarm: LabCluster) -> None
     first = leader(swarm)
     second, third = others(swarm, first)
     third.kill()
-    until(lambda: manager_status(first)[third.name] == "Unreachable", "it is known to be dead")
+    until(
+        lambda: manager_status(first)[third.name] == "Unreachable", "the killed manager is marked unreachable"
+    )
     for refusal in (
         no_quorum_refusal(first, "node", "demote", second.name),
         no_quorum_refusal(second, "leave"),
         no_quorum_refusal(first, "leave"),
     ):
         assert "would have no quorum" in refusal
-        assert third.name in refusal, "the reason is named"
+        assert third.name in refusal, "the refusal names the unreachable manager"
     # The dead manager may be removed, and then the second, but not the last.
     first.pyswarm("node", "demote", third.name)
     healthy(swarm, *sorted((first.name, second.name)))
-    until(lambda: _state(first, third.name) == NodeState.DOWN, "its node is down")
+    until(lambda: _state(first, third.name) == NodeState.DOWN, "the dead node is marked down")
     first.pyswarm("node", "rm", third.name)
     first.pyswarm("node", "demote", second.name)
     healthy(swarm, first.name)

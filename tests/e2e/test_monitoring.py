@@ -70,7 +70,10 @@ def test_alerts_are_silent_on_a_healthy_cluster_and_fire_for_faults(shared: Clus
     shared.cli("service", "create", "--name", "mon", "--limit-memory", "64m", "busybox", *SLEEPER)
     shared.cli("service", "create", "--name", "mon-once", "--restart-condition", "none", "busybox", "true")
     try:
-        until(lambda: any(s.startswith("container_last_seen") for s in measured(shared)), "it is measured")
+        until(
+            lambda: any(s.startswith("container_last_seen") for s in measured(shared)),
+            "container metrics are exported",
+        )
         healthy = measured(shared)
         assert firing(healthy, tmp_path) == set()
         shared.cli(

@@ -102,7 +102,7 @@ def test_a_failing_update_pauses_and_the_next_one_continues(cluster: Cluster) ->
     result = cluster.run_cli("service", "update", "--args", BROKEN, "web")
     assert result.returncode == 1
     assert "paused" in result.stderr
-    assert "cannot start" in result.stderr, "the failing task's last words"
+    assert "cannot start" in result.stderr, "the error includes the failed task's last log lines"
     assert update_state(cluster, "web") == "paused"
     alive = [task for task in cluster.running("web") if args(task) == tuple(SLEEPER)]
     assert len(alive) == 1, "a paused update leaves the other task alone"
@@ -132,7 +132,9 @@ def test_a_task_with_a_host_port_runs_until_its_successor_can_start(cluster: Clu
         assert "pulling the image" in cluster.cli("service", "ps", "--no-trunc", "web")
         assert [task.id for task in cluster.running("web")] == [old.id]
         allowed.set()
-        (new,) = until(lambda: [t for t in cluster.running("web") if t.id != old.id], "the successor runs")
+        (new,) = until(
+            lambda: [t for t in cluster.running("web") if t.id != old.id], "the replacement task runs"
+        )
         until(lambda: cluster.service("web").update_status.state == "completed", "the update is complete")
         mount = "type=bind,src=/no/such/path,dst=/x"
         failed = cluster.run_cli("service", "update", "--mount-add", mount, "web")
@@ -239,7 +241,7 @@ def test_a_dependency_is_healthy_before_its_dependent_starts(cluster: Cluster, t
     deploy(cluster, tmp_path, "shop", DEPENDING, "--detach")
     waiting = until(
         lambda: [t for t in cluster.tasks("shop_web") if t.waiting_for],
-        "the dependent says what it waits for",
+        "the dependent task reports its dependency",
     )
     assert waiting[0].waiting_for == "waiting for shop_db (healthy)"
     assert "shop_db (healthy)" in cluster.cli("service", "ps", "--no-trunc", "shop_web")
@@ -251,10 +253,10 @@ def test_a_dependency_is_healthy_before_its_dependent_starts(cluster: Cluster, t
     os.kill(cluster.containers()[db.id], signal.SIGKILL)
     until(
         lambda: cluster.run_cli("exec", "shop_db.1", "touch", "/tmp/ready").returncode == 0,
-        "its successor has started",
+        "the replacement database task has started",
     )
     until(lambda: [t for t in cluster.running("shop_db") if t.id != db.id], "the dependency comes back")
-    assert [task.id for task in cluster.running("shop_web")] == [web.id], "its dependent runs on"
+    assert [task.id for task in cluster.running("shop_web")] == [web.id], "the dependent task keeps running"
 
 
 CONFIGURED = """
@@ -282,7 +284,7 @@ def test_a_changed_config_rolls_its_service(cluster: Cluster, tmp_path: Path) ->
     (second,) = cluster.wait_running("paint_web", 1)
     assert second.id != first.id
     assert "colour: blue" in cluster.cli("service", "logs", "paint_web")
-    assert old.id in [each.id for each in _configs(cluster)], "the first revision still needs it"
+    assert old.id in [each.id for each in _configs(cluster)], "the first revision still needs the old config"
 
 
 def _configs(cluster: Cluster) -> list[Config]:
@@ -309,7 +311,7 @@ def test_a_job_runs_its_tasks_and_ends(cluster: Cluster) -> None:
     for _, step in moments:
         at_once += step
         most = max(most, at_once)
-    assert most == 2, "two at a time, and no more"
+    assert most == 2, "exactly two tasks run concurrently"
     assert cluster.cli("service", "logs", "job").count("done") == 4
 
 
@@ -326,7 +328,7 @@ services:
 def test_a_cron_job_runs_on_schedule(cluster: Cluster, tmp_path: Path) -> None:
     deploy(cluster, tmp_path, "clock", CRON, "--detach")
     until(lambda: _iteration(cluster) >= 3, "the job has run three times")
-    until(lambda: len(_iterations(cluster)) <= 3, "the oldest run is forgotten")
+    until(lambda: len(_iterations(cluster)) <= 3, "the oldest run is removed")
     done = until(
         lambda: len(found := ended(cluster, "clock_tick", TaskState.COMPLETE)) > 1 and found,
         "two runs are kept",
@@ -368,7 +370,7 @@ def test_a_crash_loop_backs_off_and_reports_it(cluster: Cluster) -> None:
         shown = cluster.cli("service", "ps", "--no-trunc", "crash")
         return shown if held.search(shown) else ""
 
-    shown = until(said, "ps says that the task is held back")
+    shown = until(said, "ps shows the restart delay")
     assert shown.count("Failed") >= 4
     assert "non-zero exit (1)" in shown
 

@@ -51,7 +51,8 @@ def test_a_partition_restarts_only_the_container_that_crashed(swarm):
     swarm.wait_node("w1", NodeState.READY)
 
     until(
-        lambda: [t.status.offline_restarts for t in swarm.running("web")] == [1], "the manager learns of it"
+        lambda: [t.status.offline_restarts for t in swarm.running("web")] == [1],
+        "the manager records the offline restart",
     )
     assert [task.id for task in swarm.tasks("db")] == [db.id]
     assert [task.id for task in swarm.running("web")] == [web.id]

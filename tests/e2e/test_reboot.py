@@ -67,11 +67,14 @@ def test_everything_comes_back(own: Cluster) -> None:
     daemons.start(own.config)
     until(lambda: own.pid("agent") and (own.run / "pyswarm.sock").exists(), "the daemons are up")
     # Until the agent has registered, the managers still have the state from before the crash.
-    until(lambda: not before & {t.id for t in own.running("web")}, "the lost tasks are known to be lost")
+    until(
+        lambda: not before & {t.id for t in own.running("web")},
+        "the lost tasks are no longer recorded as running",
+    )
     after = own.wait_running("web", 3)
     assert not before & {t.id for t in after}, "a container cannot have survived"
     lost = [t for t in own.tasks("web") if t.id in before]
-    assert lost, "the history forgot the tasks that the crash ended"
+    assert lost, "the task history lacks the tasks lost in the crash"
     assert all(t.status.state > TaskState.RUNNING for t in lost)
     starts = (own.state / "agent" / "volumes" / "data" / "_data" / "starts").read_text()
     assert starts.count("started") == 6

@@ -46,7 +46,9 @@ def test_an_operator_builds_in_a_sandbox(shared: Cluster, tmp_path: Path) -> Non
     assert inside("cat", "/uid_map")[:2] == ["0", str(FIRST_ID)]
     assert inside("stat", "-c", "%u:%g", "/bin/busybox", "/owned") == ["0:0", "100000:7"]
     assert inside("cat", "/loopback") == ["1"] and "default" in inside("cat", "/routes")
-    assert inside("cat", "/gateway") == inside("grep", "-w", "node", "/etc/hosts"), "as in a container"
+    assert inside("cat", "/gateway") == inside("grep", "-w", "node", "/etc/hosts"), (
+        "host-gateway resolves as in a container"
+    )
 
     again = remote_cli(home, "build", "-t", "boxed-web", str(context))
     assert again.returncode == 0 and "Using cache" in again.stdout + again.stderr, again

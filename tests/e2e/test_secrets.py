@@ -55,8 +55,10 @@ def test_a_secret_stays_secret(shared: Cluster) -> None:
         )
         assert inside.strip() == f"{value} 1000 1001 400"
         needle = value.encode()
-        assert mounted(shared.run), "the run directory is no tmpfs: the search below would miss it"
-        assert files_with(shared.run, needle), "the search is blind: it should find the file on the tmpfs"
+        assert mounted(shared.run), "the run directory is not a tmpfs: the search below would miss it"
+        assert files_with(shared.run, needle), (
+            "the search does not work: it should find the file on the tmpfs"
+        )
         assert files_with(shared.state, needle) == []
         assert arguments_with(needle) == []
         for answer in (

@@ -91,7 +91,7 @@ def test_units_are_enabled_and_contain_their_processes(machine: SystemdMachine) 
     assert answer(machine) == "shop_web"
     assert len(containers(machine)) == 2
     groups = machine.run("cat", f"/proc/{containers(machine)[0]}/cgroup")
-    assert "pyswarm-agent.service" not in groups, "systemd would count a container with the agent"
+    assert "pyswarm-agent.service" not in groups, "the container is in the agent unit's cgroup"
     scopes = machine.run("systemctl", "list-units", "--no-legend", "pyswarm-*.scope").splitlines()
     driver = json.loads((machine.directory / "state" / "node.json").read_text())["cgroup_driver"]
     assert (len(scopes), "/pyswarm.slice/pyswarm-" in groups) == (
@@ -108,7 +108,7 @@ def test_a_killed_daemon_is_restarted_without_affecting_containers(
     before, pid = monitored(machine), machine.unit(unit, "MainPID")
     machine.run("kill", "-9", pid)
     until(lambda: is_replaced(machine, unit, pid), f"systemd starts {unit} again")
-    until(lambda: counts_both(machine), "the manager counts both")
+    until(lambda: counts_both(machine), "the manager reports both tasks")
     assert monitored(machine) == before
     assert answer(machine) == "shop_web"
 
@@ -120,18 +120,18 @@ def test_containers_serve_while_the_units_are_stopped(machine: SystemdMachine) -
     assert monitored(machine) == before
     assert answer(machine) == "shop_web"
     machine.run("systemctl", "start", MANAGER, AGENT)
-    until(lambda: counts_both(machine), "the manager counts both")
+    until(lambda: counts_both(machine), "the manager reports both tasks")
     assert monitored(machine) == before
 
 
 def test_a_shutdown_stops_each_container_as_its_service_specifies(machine: SystemdMachine) -> None:
     began = time.monotonic()
     machine.shut_down()
-    assert time.monotonic() - began < 20, "something was waited for that does not listen"
+    assert time.monotonic() - began < 20, "the shutdown waited for a process that ignores its stop signal"
     assert (machine.directory / "state" / "disk" / "told").read_text() == "saved\n"
     machine.boot()
     until(lambda: answer(machine) == "shop_web", "the service answers after the boot")
-    until(lambda: counts_both(machine), "the manager counts both")
+    until(lambda: counts_both(machine), "the manager reports both tasks")
 
 
 def test_after_a_power_cut_everything_comes_back_by_itself(machine: SystemdMachine) -> None:

@@ -74,7 +74,7 @@ def healthy(swarm: LabCluster) -> None:
         ready = {n.status.state for n in swarm.nodes().values()} == {NodeState.READY}
         return sorted(statuses) == ["Leader", "Reachable", "Reachable"] and ready
 
-    until(settled, "the managers and nodes are well")
+    until(settled, "the managers and nodes are healthy")
 
 
 def identity(machine: Machine) -> TLS:
@@ -116,20 +116,22 @@ def test_the_root_is_replaced_while_the_cluster_works(swarm: LabCluster, tmp_pat
     swarm.cli("ca", "--rotate", "--detach")
     until(lambda: rotation(swarm).certificates == 3, "the managers have renewed their certificates")
     assert rotation(swarm).waiting == ("w1",)
-    assert swarm.cli("ca") == old, "the old root is in force as long as a node may come back with it"
+    assert swarm.cli("ca") == old, "the old root stays in use while a down node may still need it"
     assert accepts_client(swarm.lab.machine("m3"), 2378, old_identity, tmp_path)
     os.kill(supervisor.holder(swarm.first.run / "manager.lock"), signal.SIGKILL)
     other = swarm.lab.machine("m2")
-    until(lambda: other.exec("pyswarm", "ca").stdout == old, "another manager leads")
+    until(lambda: other.exec("pyswarm", "ca").stdout == old, "another manager becomes the leader")
     late = swarm.lab.machine("w2")
     late.pyswarm("join", *swarm.lab.join_arguments(late, token)[:-1], f"{other.address}:2377")
     away.start()
-    until(lambda: rotation(swarm).done, "the rotation goes on under another leader, and ends")
+    until(lambda: rotation(swarm).done, "the rotation completes under the new leader")
     new = swarm.cli("ca")
     assert new != old
     for machine in swarm.lab.machines:
         config = nodeconfig.load(machine.state)
-        until(lambda config=config: config.cert("ca.pem").decode() == new, f"{machine.name} trusts it")
+        until(
+            lambda config=config: config.cert("ca.pem").decode() == new, f"{machine.name} trusts the new root"
+        )
         assert pki.issuer_id(config.cert("node.pem"), new) == pki.key_id(new)
     own = identity(swarm.lab.machine("m2"))
     for machine in managers(swarm):
@@ -139,12 +141,12 @@ def test_the_root_is_replaced_while_the_cluster_works(swarm: LabCluster, tmp_pat
                     accepts_client(machine, port, own, tmp_path)
                     and not accepts_client(machine, port, old_identity, tmp_path)
                 ),
-                f"port {port} of {machine.name} refuses the old root's certificates, and takes the new one's",
+                f"port {port} of {machine.name} refuses the old root's certificates and accepts the new root's",
             )
     healthy(swarm)
-    assert {m.name: containers_of(m) for m in managers(swarm)} == pids, "no container noticed"
+    assert {m.name: containers_of(m) for m in managers(swarm)} == pids, "the containers are unaffected"
 
-    assert swarm.nodes()["w2"].status.state == NodeState.READY, "it has joined in the middle of this"
+    assert swarm.nodes()["w2"].status.state == NodeState.READY, "w2 joined during the rotation"
     stranger = JoinOptions(
         token=token, remote=f"{other.address}:2377", state_dir=tmp_path / "state", run_dir=tmp_path / "run"
     )
@@ -165,7 +167,7 @@ def test_consecutive_rotations_keep_the_managers_quorum(swarm: LabCluster) -> No
     for config in (nodeconfig.load(machine.state) for machine in managers(swarm)):
         until(
             lambda config=config: config.store_roots.read_bytes() == config.cert("ca.pem"),
-            "the managers' etcds have forgotten the old roots",
+            "etcd on each manager trusts only the new root",
         )
     until(lambda: all(map(containers_of, managers(swarm))), "the service runs on every manager again")
 
@@ -210,10 +212,12 @@ def test_a_locked_managers_disk_reveals_nothing(swarm: LabCluster) -> None:
     node_keys = [nodeconfig.load(m.state).cert("node.key").splitlines()[1] for m in managers(swarm)]
     tokens = [swarm.cli("join-token", "-q", role).strip()[-25:] for role in ("worker", "manager")]
     for machine in managers(swarm):
-        assert files_with(machine.state / "etcd", needle.encode()) == [], "etcd holds nothing in clear"
+        assert files_with(machine.state / "etcd", needle.encode()) == [], "etcd stores no plain text"
         for token in tokens:
             assert files_with(machine.state, token.encode()) == []
-        assert files_with(machine.state, b"PRIVATE KEY"), "the search is blind: without autolock it is there"
+        assert files_with(machine.state, b"PRIVATE KEY"), (
+            "the search does not work: without autolock it should find the key"
+        )
 
     assert "SWMKEY-1-" in swarm.cli("swarm", "update", "--autolock=true")
     for machine in managers(swarm):
@@ -228,8 +232,8 @@ def test_a_manager_that_was_restarted_waits_for_the_key(swarm: LabCluster) -> No
     key = lock(swarm)
     pids = containers_of(machine)
     os.kill(supervisor.holder(machine.run / "manager.lock"), signal.SIGKILL)
-    until(lambda: is_locked(machine), "m3 says that it is locked")
-    assert swarm.nodes()["m3"].status.state == NodeState.READY, "its agent works on"
+    until(lambda: is_locked(machine), "m3 reports that it is locked")
+    assert swarm.nodes()["m3"].status.state == NodeState.READY, "m3's agent keeps running"
     assert containers_of(machine) == pids
     refused = machine.exec("pyswarm", "backup", "/dev/null/backup")
     assert (refused.returncode, "is locked" in refused.stderr) == (1, True)
@@ -249,18 +253,21 @@ def test_a_machine_that_was_switched_off_opens_with_the_new_key(swarm: LabCluste
     before = locked.read_bytes()
     new = swarm.cli("unlock-key", "--rotate", "-q").strip()
     assert new != old
-    until(lambda: locked.read_bytes() != before, "m3's keys are locked anew")
+    until(lambda: locked.read_bytes() != before, "m3's keys are locked with the new unlock key")
     machine.kill()
     swarm.wait_node("m3", NodeState.DOWN)
     machine.start()
-    until(lambda: is_locked(machine), "m3 says that it is locked")
+    until(lambda: is_locked(machine), "m3 reports that it is locked")
     assert "use the previous key" in unlock(machine, old).stderr
     assert unlock(machine, new).returncode == 0
     healthy(swarm)
     swarm.cli("swarm", "update", "--autolock=false")
     for each in managers(swarm):
         config = nodeconfig.load(each.state)
-        until(lambda config=config: not nodeconfig.locked(config), f"{each.name}'s keys are in clear")
+        until(
+            lambda config=config: not nodeconfig.locked(config),
+            f"{each.name}'s keys are stored in plain text",
+        )
         assert not (config.certs / "node.key").is_symlink()
     no_key = swarm.run_cli("unlock-key")
     assert (no_key.returncode, "no unlock key is set" in no_key.stderr) == (1, True)
@@ -305,7 +312,7 @@ def test_certificates_from_an_external_ca(tmp_path: Path) -> None:
         until(lambda: nodeconfig.locked(cluster.config), "the keys are locked from the start")
         assert cluster.cli("unlock-key", "-q").startswith("SWMKEY-1-")
         cluster.cli("ca", "--rotate", "--quiet")
-        assert outside.requests[-1]["profile"] == "CA", "the CA outside has vouched for the new root"
+        assert outside.requests[-1]["profile"] == "CA", "the external CA has signed the new root"
         assert outside.callers[-1] == cluster.config.node_id
         new = cluster.cli("ca")
         assert pki.issuer_id(cluster.config.cert("node.pem"), new) == pki.key_id(new)

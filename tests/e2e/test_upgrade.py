@@ -55,7 +55,9 @@ def test_recorded_state_starts(swarm: LabCluster, request: pytest.FixtureRequest
     swarm.cli("volume", "update", "--node", "", "shop_data")
     web = swarm.wait_running("shop_web", 3)
     swarm.wait_running("shop_everywhere", 1)
-    assert swarm.cli("exec", web[0].id, "cat", "/run/secrets/pw").strip() == "hunter2", "its key came along"
+    assert swarm.cli("exec", web[0].id, "cat", "/run/secrets/pw").strip() == "hunter2", (
+        "the recorded key decrypts the secret"
+    )
     assert swarm.cli("exec", web[0].id, "cat", "/etc/settings").strip() == "a=1"
     until(lambda: _answers(f"{swarm.first.address}:18084"), "the published port answers")
     swarm.cli("service", "scale", "-d", "shop_web=1")
@@ -76,7 +78,7 @@ def _newer_state_is_refused(swarm: LabCluster) -> None:
     def summary() -> bool:
         return f"has schema {SCHEMA_VERSION + 1}" in swarm.run_cli("service", "ls").stderr
 
-    until(summary, "the command line says what is wrong")
+    until(summary, "the CLI reports the newer schema")
 
 
 async def _raise_schema(config: nodeconfig.NodeConfig) -> None:

@@ -32,7 +32,7 @@ def test_a_node_gets_the_new_version_and_a_dependency_it_lacks(
         swarm.init()
         wheel = versions.current_wheel(tmp_path, "9.0", needs="made_up_library")
         library = versions.library_wheel(tmp_path / "index", "made_up_library")
-        # Only the command can find the library: the daemons were started without these.
+        # Only the command can find the library: the daemons were started without these variables.
         monkeypatch.setenv("PIP_NO_INDEX", "1")
         monkeypatch.setenv("PIP_FIND_LINKS", str(library.parent))
 

@@ -33,4 +33,4 @@ def test_a_postgres_outlives_its_node(swarm: LabCluster, tmp_path: Path) -> None
     with trial.under_load():
         print(trial.play("drained"))
         print(trial.play("cut off"))
-    until(lambda: "pg_data.kept-" in swarm.cli("volume", "ls", "-q"), "what the lost node wrote last is kept")
+    until(lambda: "pg_data.kept-" in swarm.cli("volume", "ls", "-q"), "the lost node's last writes are kept")

@@ -60,12 +60,18 @@ def test_data_moves_with_its_service(swarm: LabCluster, tmp_path: Path) -> None:
     held = swarm.cli("exec", "shop_db.1", "sh", "-c", LIST)
     try:
         assert swarm.cli("volume", "move", "shop_data", other) == "shop_data\n"
-        until(lambda: swarm.where(swarm.running("shop_db")) == [other], "it runs where its data have come to")
+        until(
+            lambda: swarm.where(swarm.running("shop_db")) == [other],
+            "the service runs on the volume's new node",
+        )
         assert swarm.cli("exec", "shop_db.1", "sh", "-c", LIST) == held
-        until(lambda: _copies(swarm) == [other], "nothing is left behind")
+        until(lambda: _copies(swarm) == [other], "only the new node has the volume")
 
         swarm.cli("node", "update", "--availability", "drain", other)
-        until(lambda: swarm.where(swarm.running("shop_db")) == [home], "a drain takes the data along")
+        until(
+            lambda: swarm.where(swarm.running("shop_db")) == [home],
+            "a drain moves the volume with its service",
+        )
         assert swarm.cli("exec", "shop_db.1", "sh", "-c", LIST) == held
     finally:
         swarm.cli("node", "update", "--availability", "active", other)
@@ -118,7 +124,10 @@ def test_a_drained_database_waits_for_its_data(swarm: LabCluster, tmp_path: Path
     drained = swarm.run_cli("node", "update", "--availability", "drain", home)
     assert f"volume shop_data stays on {home}, and shop_db cannot run" in drained.stderr
     reason = f"waiting for node {home}, which holds the volume shop_data: drained"
-    until(lambda: [t for t in swarm.tasks("shop_db") if t.status.err == reason], "it waits and says why")
+    until(
+        lambda: [t for t in swarm.tasks("shop_db") if t.status.err == reason],
+        "the task is pending and reports the reason",
+    )
     for command in (("service", "ps", "shop_db"), deploy, ("stack", "plan", *deploy[3:])):
         assert f"node update --availability active {home}" in swarm.run_cli(*command).stderr
     listed = swarm.cli("volume", "ls").splitlines()

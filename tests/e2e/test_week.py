@@ -36,7 +36,10 @@ def swarm() -> Iterator[LabCluster]:
             *("busybox", "httpd", "-f", "-p", "80"),
         )
         cluster.wait_running("web", 3)
-        until(lambda: all("404" in fetch(each) for each in service_addresses(cluster)), "the pages are there")
+        until(
+            lambda: all("404" in fetch(each) for each in service_addresses(cluster)),
+            "the service responds at every address",
+        )
         yield cluster
     finally:
         cluster.leave()
@@ -98,7 +101,9 @@ def test_a_cluster_is_upgraded_while_it_serves_requests(swarm: LabCluster, tmp_p
         done = current_cli(swarm, "upgrade", wheel)
         assert done.returncode == 0, done.stdout + done.stderr
         taken = {line.partition(":")[0] for line in done.stdout.splitlines()[1:]}
-        assert taken == {"m1", "w1"}, "in which order, depends on who leads by now"
+        assert taken == {"m1", "w1"}, (
+            "both nodes are upgraded, in an order that depends on the current leader"
+        )
         _check_cluster_works(swarm, "new")
     assert not visitors.failures
     assert visitors.answers > 100
@@ -116,9 +121,9 @@ def test_a_version_that_does_not_start_is_rolled_back(swarm: LabCluster) -> None
     assert done.returncode == 1
     assert "did not become healthy with 0.9, and was rolled back" in done.stderr
     assert "it is broken" in done.stderr
-    assert "agent exited 4 times" in done.stderr, "it does not wait for the timeout"
+    assert "agent exited 4 times" in done.stderr, "the rollback does not wait for the timeout"
     found = {name: node.description.engine_version for name, node in swarm.nodes().items()}
-    assert len(set(found.values())) == 1, "the others were left alone"
+    assert len(set(found.values())) == 1, "the other nodes were not upgraded"
     until(
         lambda: {node.status.state for node in swarm.nodes().values()} == {NodeState.READY},
         "the nodes are back",
@@ -132,10 +137,13 @@ def test_settings_change_while_it_works(swarm: LabCluster) -> None:
     swarm.cli("node", "update", "--metrics-addr", swarm.first.address, "--engine-label-add", "rack=7", "m1")
     until(
         lambda: "Metrics Address:\t" + address in swarm.run_cli("node", "inspect", "--pretty", "m1").stdout,
-        "it shows",
+        "node inspect shows the metrics address",
     )
-    until(lambda: "node_meta{" in fetch(address, path="/metrics"), "Prometheus is served")
-    until(lambda: swarm.nodes()["m1"].description.engine_labels == {"rack": "7"}, "the managers know")
+    until(lambda: "node_meta{" in fetch(address, path="/metrics"), "Prometheus metrics are served")
+    until(
+        lambda: swarm.nodes()["m1"].description.engine_labels == {"rack": "7"},
+        "the managers have the new engine label",
+    )
 
 
 @pytest.mark.usefixtures("upgraded")
@@ -178,17 +186,17 @@ def _check_cluster_works(swarm: LabCluster, word: str) -> None:
         ready = {node.status.state for node in swarm.nodes().values()} == {NodeState.READY}
         return sorted(statuses) == ["Leader", "Reachable"] and ready
 
-    until(healthy, "the managers and nodes are well")
+    until(healthy, "the managers and nodes are healthy")
     swarm.cli("service", "create", "-d", "--name", word, "--mode", "global", "busybox", *SLEEPER)
     for machine in managers:
         machine.pyswarm("service", "update", "-d", "--label-add", f"{machine.name}=1", word)
     assert swarm.service(word).spec.labels == {machine.name: "1" for machine in managers}, (
-        "each has taken a write"
+        "each manager has accepted a write"
     )
     swarm.wait_running(word, 3)
     swarm.cli("service", "rm", word)
     running = {task.id for task in swarm.running("web")}
     until(
         lambda: running == {id for m in swarm.lab.machines for id in containers_of(m)},
-        "the containers are those of the tasks",
+        "the containers match the running tasks",
     )

@@ -295,7 +295,7 @@ def until(check: Callable[[], bool], seconds: float = 30.0) -> None:
     """Wait for `check` to become true."""
     deadline = time.monotonic() + seconds
     while not check():
-        assert time.monotonic() < deadline, "it did not happen in time"
+        assert time.monotonic() < deadline, "the condition was not met in time"
         time.sleep(0.01)
 
 

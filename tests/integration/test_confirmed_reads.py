@@ -70,7 +70,7 @@ async def test_a_deposed_leader_does_not_answer_from_memory(store: EtcdStore) ->
         async with store.campaign("second", LONG, until_gone=at_once) as second:
             await store.commit([Put(task("t1"))], second.fence)
             assert await controller.read(lambda view: view.get(Task, "t1")) is None, (
-                "what it remembers is old"
+                "the deposed leader's cached state is stale"
             )
             with pytest.raises(Deposed):
                 await controller.read_latest(lambda view: view.get(Task, "t1"))
@@ -112,7 +112,7 @@ async def test_a_dead_leader_is_replaced_before_its_lease_expires(store: EtcdSto
     async with store.campaign("first", LONG) as first:
         with suppress(TimeoutError):
             async with asyncio.timeout(0.5), store.campaign("second", LONG, until_gone=never):
-                raise AssertionError("two lead")
+                raise AssertionError("two leaders at once")
         start = time.monotonic()
         async with store.campaign("second", LONG, until_gone=at_once) as second:
             assert time.monotonic() - start < LONG / 2

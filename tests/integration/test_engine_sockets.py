@@ -139,7 +139,7 @@ async def test_the_server_exits_when_it_has_no_clients(
             async with http.get("http://docker/events") as events:
                 assert events.status == 200
                 done, _ = await asyncio.wait([running], timeout=1.0)
-                assert not done, "it ended with a client connected"
+                assert not done, "the server exited with a client connected"
         await running
 
 
@@ -152,5 +152,5 @@ async def test_a_stream_ends_with_its_client(tmp_path: Path) -> None:
             events = await http.get("http://docker/events")
             assert answering()
             events.close()
-            while answering():  # noqa: ASYNC110 - nothing tells of the end of a task of aiohttp's
+            while answering():  # noqa: ASYNC110 - aiohttp has no event for a finished handler
                 await asyncio.sleep(0.01)

@@ -49,7 +49,7 @@ async def member(tmp_path: Path, root: KeyPair) -> AsyncGenerator[Member, None]:
 
 async def until(condition: Callable[[], bool], seconds: float = 10.0) -> None:
     async with asyncio.timeout(seconds):
-        while not condition():  # noqa: ASYNC110 - what another process does has no event
+        while not condition():  # noqa: ASYNC110 - there is no event for another process's state
             await asyncio.sleep(0.01)
 
 
@@ -255,14 +255,14 @@ async def test_next_manager_starts_at_once_after_a_kill(member: Member) -> None:
             await until(lambda: not alive(second_pid), 2.0)
 
 
-async def test_orphan_is_ended_before_a_new_one_starts(member: Member) -> None:
+async def test_an_orphaned_etcd_is_stopped_before_a_new_one_starts(member: Member) -> None:
     """An etcd that outlived its manager still holds the lock. This should be impossible, but depends on the kernel."""
     await member.start()
     await write_some(member)
     pid = member.process.pid
     assert pid is not None
     (member.config.directory / "pid").write_text(f"{pid} 999999999\n")
-    member.process._stopping = True  # pyright: ignore[reportPrivateUsage] - its supervisor stands aside
+    member.process._stopping = True  # pyright: ignore[reportPrivateUsage] - disables the automatic restart
     second = EtcdProcess(member.config, member.tls)
     # The first manager releases the lock when it exits.
     lock = member.process._lock  # pyright: ignore[reportPrivateUsage]

@@ -54,7 +54,7 @@ async def test_a_built_image_keeps_its_digest(lab: Lab, images: Images) -> None:
     async with another(lab, 2, fetch) as second:
         configs = await asyncio.gather(*(second.ensure(pinned, "", "") for _ in range(3)))
         assert {config.id for config in configs} == {image_id}
-        assert asked == [pinned], "who asks for the same image meanwhile waits for the same copy"
+        assert asked == [pinned], "concurrent requests for one image share a transfer"
         assert await second.resolve("demo:1") == digest
         assert (await second.mount(configs[0]) / "bin" / "busybox").exists()
         assert (await second.ensure(pinned, "never", "")).id == image_id
@@ -74,7 +74,9 @@ async def test_an_image_of_a_registry_is_found_by_the_registrys_digest(
         await second.ensure(f"{name}@{digest}", "", "")
         gone = f"127.0.0.1:1/demo:1@{digest}"
         async with another(lab, 3, second.export) as third:
-            assert (await third.ensure(gone, "", "")).id == image_id, "from a node when the registry is away"
+            assert (await third.ensure(gone, "", "")).id == image_id, (
+                "the image comes from a node when the registry is down"
+            )
             async with another(lab, 4, third.export) as fourth:
                 assert (await fourth.ensure(gone, "", "")).id == image_id
                 await fourth.remove("127.0.0.1:1/demo:1")

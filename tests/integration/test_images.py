@@ -69,7 +69,9 @@ async def test_build_ensure_mount(lab: Lab, images: Images) -> None:
     assert mounts.is_mount(root)
     await asyncio.gather(*(successor.release(()) for _ in range(3)))
     assert not mounts.is_mount(root)
-    assert mounts.is_mount(await images.mount(config)), "noticed that another process let it go"
+    assert mounts.is_mount(await images.mount(config)), (
+        "the image is mounted again after another process released it"
+    )
 
     _, root = await asyncio.gather(images.release(()), images.mount(config))
     assert mounts.is_mount(root), "a release keeps an image that was requested after it began"
@@ -105,9 +107,9 @@ async def test_a_failed_build_names_its_step(lab: Lab, images: Images) -> None:
     assert any("exit 7" in line for line in lines)
     assert [line for line in lines if line.startswith(RED)] == [f"{RED}oops"]
     assert json.loads(await images._library.buildah.run("containers", "--json") or "null") is None, (
-        "nothing is left"
+        "no build container is left"
     )
-    assert not [line for line in lines if "building at STEP" in line], "what is raised is not told before"
+    assert not [line for line in lines if "building at STEP" in line], "the raised error is not also printed"
     with pytest.raises(Invalid, match=r"build\.network"):
         await images.build(BuildImage(context=str(lab.context), network="bridge"), lines.append)
 
@@ -287,9 +289,9 @@ async def test_save_and_load(lab: Lab, images: Images) -> None:
     found = await images.inspect(image_id)
     assert sorted(found["RepoTags"]) == ["demo:1", "team/other:2"]
     assert (await images.ensure(pinned, "never", "")).id == image_id, (
-        "services are pinned to the former digest"
+        "services stay pinned to the digest from before the save"
     )
-    assert f"demo:1@{await images.resolve('demo:1')}" == pinned, "and are not changed by the next deploy"
+    assert f"demo:1@{await images.resolve('demo:1')}" == pinned, "the next deploy resolves the same digest"
     with pytest.raises(Invalid, match="not an archive of images"):
         (lab.directory / "bad.tar").write_bytes(b"nothing")
         await images.load(lab.directory / "bad.tar")
@@ -419,7 +421,7 @@ async def test_one_name_means_one_image(lab: Lab, images: Images) -> None:
     await images._library.buildah.run("tag", first, "docker.io/library/app:latest")  # as a pull writes it
     await images._library.names.settle("docker.io/library/app:latest")
     assert await newest() == (first, first)
-    assert images.built_here("app") is None, "a registry has it"
+    assert images.built_here("app") is None, "the image counts as pulled, not as built here"
     file = lab.directory / "app.tar"
     await images.tag("app:2", "app")
     await images.save(["app"], file)

@@ -293,7 +293,7 @@ async def test_a_confirmed_read_goes_through_the_log_where_there_are_several_mem
         return after.raftIndex - before.raftIndex
 
     await client.call(PUT, pb.PutRequest(key=b"/read", value=b"1"))
-    assert await entries() == 0, "one member has nobody to differ from"
+    assert await entries() == 0, "a single member needs no log entry to confirm a read"
     second = await group.join()
     await client.configure([second.config.local_endpoint, first.config.local_endpoint])
     assert await entries() > 0
@@ -301,4 +301,4 @@ async def test_a_confirmed_read_goes_through_the_log_where_there_are_several_mem
     with pytest.raises(Unavailable):
         await client.read(request)
     os.kill(second.process.pid or 0, signal.SIGCONT)
-    assert await eventually(entries) > 0, "nobody answers without the others, and all do after a pause"
+    assert await eventually(entries) > 0, "reads need the other members, and work again after the pause"

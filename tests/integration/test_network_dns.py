@@ -148,10 +148,10 @@ async def test_names_of_the_tasks_networks(lab: Lab) -> None:
     assert all(answer.ttl <= 5 for answer in ask(machine, "client", "web").rr)
     upstream = lab.in_outside(Upstream)
     lab.on_close(upstream.close)
-    assert names("api") == ["198.51.100.7"] != [vip_two], "names of other networks are not known here"
+    assert names("api") == ["198.51.100.7"] != [vip_two], "names on other networks do not resolve locally"
     one.set_health("store11", False)
     await machine.call("apply", tables(one, two), (), by_id(client))
-    assert names("store") == ["10.0.1.22"], "what was answered before is no answer any more"
+    assert names("store") == ["10.0.1.22"], "an unhealthy task is dropped from later responses"
     assert names("store", tcp=True) == ["10.0.1.22"]
 
 

@@ -123,7 +123,7 @@ async def test_an_encrypted_network_sends_nothing_in_plain_text(lab: Lab) -> Non
         assert two.in_task("m2", lambda: _send_text("10.0.2.10", long)) == b"m1 " + long
         assert not wire.carries(text)
         sizes = {len(frame) for frame in wire.frames}
-        assert 1450 <= max(sizes) <= 1514, "packets are as large as the wire takes, and none was cut in two"
+        assert 1450 <= max(sizes) <= 1514, "packets fill the link's MTU and are not fragmented"
         assert not any(frame[12:14] == b"\x08\x00" and frame[20] & 0x3F for frame in wire.frames)
         assert one.in_task("m1", lambda: _send_text("10.0.1.2", text)) == b"m2 " + text
         until(lambda: wire.carries(text))

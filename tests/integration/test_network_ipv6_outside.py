@@ -62,7 +62,7 @@ async def test_outbound_ipv6(lab: Lab) -> None:
         _join(net, machine, net.id, 10)
     tasks = {net.id: task(net.id, net) for net in (open_, other, hidden)}
     await machine.call("apply", tables(hidden), (), by_id(tasks["hidden"]))
-    assert _setting(machine, "all/forwarding") == "0", "nobody needs it"
+    assert _setting(machine, "all/forwarding") == "0", "no network needs forwarding yet"
     await machine.call("apply", tables(open_, other, hidden), (), tasks)
     await machine.call("attach_many", list(tasks.values()))
     server = lab.in_outside(lambda: Echo("outside", host="::"))
@@ -76,7 +76,7 @@ async def test_outbound_ipv6(lab: Lab) -> None:
                 machine.in_task("open", lambda address=address: tcp(address, timeout=1))
     with pytest.raises(OSError, match="unreachable"):
         machine.in_task("open", lambda: tcp("2001:db8:78::1"))
-    assert _setting(machine, "eth0/accept_ra") == "2", "its own way out, if routers advertise that"
+    assert _setting(machine, "eth0/accept_ra") == "2", "the host still accepts router advertisements"
     assert await machine.call("repair") == []
     machine.kill()
     await machine.start()

@@ -51,10 +51,12 @@ async def test_containers_are_hosts_on_the_lan(lab: Lab) -> None:
     lab.on_close(server.close)
     with echo(one, "a"), echo(two, "b"):
         assert one.in_task("a", lambda: tcp("10.77.0.51")) == "b 10.77.0.50"
-        assert one.in_task("a", lambda: tcp(OUTSIDE)) == "outside 10.77.0.50", "no translation"
+        assert one.in_task("a", lambda: tcp(OUTSIDE)) == "outside 10.77.0.50", (
+            "the source address is not translated"
+        )
         assert lab.in_outside(lambda: tcp("10.77.0.51")) == f"b {OUTSIDE}"
         assert lab.in_outside(lambda: tcp(one.addr, 8080)) == f"a {OUTSIDE}", (
-            "published ports go by the overlay"
+            "published ports use the overlay"
         )
         assert one.in_task("a", lambda: _resolve("web.b")) == ["10.77.0.51"]
         assert await one.call("repair") == []

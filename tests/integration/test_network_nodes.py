@@ -277,7 +277,7 @@ async def test_networks_move_to_another_port(lab: Lab) -> None:
         assert one.in_task("a", lambda: tcp("10.0.1.11")) == "b 10.0.1.10"
 
 
-async def test_drift_is_repaired_by_itself(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_drift_is_repaired_automatically(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     machine = lab.machines[0]
     monkeypatch.setenv("REPAIR_INTERVAL", "0.05")
     machine.kill()

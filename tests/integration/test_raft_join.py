@@ -141,7 +141,7 @@ async def cluster(tmp_path: Path) -> AsyncGenerator[Cluster, None]:
         yield cluster
     finally:
         if managing is not None:
-            assert not managing.done(), "the leader's care has ended"
+            assert not managing.done(), "the leader's membership loop has exited"
             managing.cancel()
             await asyncio.gather(managing, return_exceptions=True)
         for stub in stubs:
@@ -251,7 +251,9 @@ async def test_the_leader_removes_demoted_members_and_keeps_the_node_records_cur
     )
     status = (await cluster.node("m2")).manager_status
     assert status is not None and status.reachability == "reachable"
-    assert (status.addr, status.api) == ADDRESSES, "others can find it, whatever becomes of its agent"
+    assert (status.addr, status.api) == ADDRESSES, (
+        "the manager's addresses are recorded independently of its agent"
+    )
     await cluster.role("m2", "worker")
     assert member.supervision is not None
     with pytest.raises(MemberRemoved):
@@ -281,7 +283,7 @@ async def test_a_removed_manager_that_is_promoted_again_starts_with_an_empty_sto
     assert await voters(cluster.store) == ["m1", "m2"]
     assert joining.stored_member_id(member.config) not in ("", previous)
     assert joining.is_initialized(member.config)
-    assert (member.config.directory / "former" / "member").exists(), "what it had is put aside"
+    assert (member.config.directory / "former" / "member").exists(), "the old etcd data is moved aside"
 
 
 async def test_a_manager_whose_data_are_lost_gets_a_new_member(cluster: Cluster) -> None:

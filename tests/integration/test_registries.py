@@ -194,7 +194,7 @@ async def test_a_rate_limit_and_an_expired_login(
         new = publish(registry, "app:1", node_architecture(), "s390x")
         front.limited = 2
         pin = await images.pin(name, LOGIN)
-        assert (pin.digest, pin.warning) == (new, ""), "a short limit is waited out"
+        assert (pin.digest, pin.warning) == (new, ""), "a short rate limit is waited out"
         for limited, auth, reason in (
             (1_000, LOGIN, "429"),
             (0, header({"username": USER}), "refused access"),
@@ -229,11 +229,13 @@ async def test_each_node_gets_its_own_member_of_an_index(
     async with node(lab, proxy, "other", mirror) as other, node(lab, proxy, "own", mirror) as own:
         assert await own.platforms(pinned) == sorted([node_platform(), "linux/s390x"])
         await other.pull("app:1", platform="linux/s390x")
-        assert await other.platforms(pinned) == sorted([node_platform(), "linux/s390x"]), "from the store"
+        assert await other.platforms(pinned) == sorted([node_platform(), "linux/s390x"]), (
+            "the platforms are read from the local store"
+        )
         own.fetch_from(other.export)
         assert (await own.ensure(pinned, "", "")).architecture == node_architecture()
         assert (await other.ensure(pinned, "", "")).architecture == node_architecture(), (
-            "though it has another"
+            "the node's own platform is used even if another one was pulled"
         )
 
 

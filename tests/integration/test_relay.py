@@ -108,7 +108,7 @@ async def test_many_clients_are_proxied_by_a_helper_process(
         assert {await ask(one) for _ in range(20)} == {b"hello you bye"}
         await relay.serve({("tcp", one): server.target, ("tcp", other): server.target})
         assert await ask(other) == b"hello you bye"
-        assert relay.accepted == here, "another process had them"
+        assert relay.accepted == here, "the helper process accepted these connections"
         await relay.serve({("tcp", other): server.target})
         while True:
             with suppress(ConnectionResetError):  # the relay notices the change a moment later

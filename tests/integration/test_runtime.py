@@ -104,7 +104,7 @@ async def test_a_device_by_its_name(
     assert [name for name in HOOKS if not (tmp_path / name).exists()] == []
 
 
-# ------------------------------------------------------------------------------------------------ ends
+# ----------------------------------------------------------------------------------------------- exits
 
 
 @pytest.mark.parametrize("name", ["TERM", "SIGKILL", "2", "RTMIN+3"])
@@ -293,7 +293,7 @@ async def test_interrupted_creation_is_rolled_back(runtime: Conmon, make: Make, 
         with pytest.raises(asyncio.CancelledError):
             await making
             making.cancel()
-            raise asyncio.CancelledError  # it was quicker than the cancellation
+            raise asyncio.CancelledError  # creation finished before the cancellation
         await runtime.delete(launch.task.id)
         assert await runtime.known() == ()
         assert await runtime.create(launch) > 0

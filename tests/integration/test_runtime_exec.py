@@ -303,7 +303,7 @@ async def test_exec_after_adoption(runtime: Conmon, make: Make) -> None:
         after.close()
 
 
-async def test_execs_of_a_killed_agent_are_ended(runtime: Conmon, make: Make) -> None:
+async def test_execs_of_a_killed_agent_are_terminated(runtime: Conmon, make: Make) -> None:
     task_id = await run(runtime, make())
     before = inside(runtime, make, task_id)
     bundle = make.paths.task_run(task_id) / "bundle"

@@ -131,7 +131,7 @@ async def test_follow_from_before_the_container(runtime: Conmon, make: Make) -> 
     assert await follow(make.paths, "unknown") == []
 
 
-async def test_no_logs_wanted(runtime: Conmon, make: Make) -> None:
+async def test_logging_can_be_disabled(runtime: Conmon, make: Make) -> None:
     from dataclasses import replace
 
     launch = make("/bin/echo", "secret")

@@ -146,7 +146,7 @@ async def test_read_only_root(runtime: Conmon, make: Make) -> None:
 _STATUS = "grep -E '^(CapEff|CapBnd|CapInh|CapAmb|NoNewPrivs|Seccomp):' /proc/self/status | tr '\\t\\n' '= '"
 
 
-async def test_default_rights(runtime: Conmon, make: Make) -> None:
+async def test_default_privileges(runtime: Conmon, make: Make) -> None:
     text = await shell(runtime, make, _STATUS)
     assert "CapEff:=00000000a80425fb" in text
     assert "CapBnd:=00000000a80425fb" in text
@@ -156,7 +156,7 @@ async def test_default_rights(runtime: Conmon, make: Make) -> None:
     assert "Seccomp:=2" in text
 
 
-async def test_changed_rights(runtime: Conmon, make: Make) -> None:
+async def test_changed_privileges(runtime: Conmon, make: Make) -> None:
     text = await shell(
         runtime, make, _STATUS, cap_drop=("ALL",), cap_add=("net_admin", "CAP_CHOWN"), no_new_privileges=True
     )

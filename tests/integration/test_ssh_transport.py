@@ -138,7 +138,7 @@ def test_commands_share_one_connection_and_leave_no_socket(servers: Servers) -> 
     servers.pyswarm("-H", servers.url(1), "service", "create", "-d", "--name", "web", "nginx")
     assert "web" in servers.pyswarm("-H", servers.url(1), "service", "ls").stdout
     missing = servers.pyswarm("-H", servers.url(1), "service", "inspect", "other", "web", code=1)
-    assert json.loads(missing.stdout)[0]["Spec"]["Name"] == "web", "a call after a failed one"
+    assert json.loads(missing.stdout)[0]["Spec"]["Name"] == "web", "a call works after a failed one"
     assert servers.logins(1) == 1
     assert not list(servers.directory.glob("pyswarm-ssh-*/tunnel-*"))
 
@@ -153,7 +153,7 @@ def test_a_context_learns_of_a_manager_and_fails_over_to_it(servers: Servers) ->
     servers.stop(1)
     assert f"{servers.url(1)} is unavailable; used {servers.url(2)}" in servers.pyswarm("info").stderr
     servers.start(1)
-    assert servers.answering() == "m2", "it stays with the one that answered last"
+    assert servers.answering() == "m2", "the context stays with the manager that answered last"
     servers.stop(1)
     servers.stop(2)
     errors = servers.pyswarm("node", "ls", code=1).stderr

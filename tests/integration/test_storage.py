@@ -111,7 +111,7 @@ async def test_the_writable_layer_lies_over_the_image(lab: Lab, storage: Storage
     assert (lower / "data" / "file").read_text() == "content"
     assert stat.S_IMODE(root.stat().st_mode) == 0o755
     again, _ = await prepare(Storage(lab.paths, NODE), lower, task())
-    assert (again / "new").read_text() == "mine", "a successor finds the layer as it is"
+    assert (again / "new").read_text() == "mine", "the next agent finds the layer unchanged"
     assert await storage.known() == ["t1"]
     await storage.release("t1", keep_layer=True)
     assert not mounts.is_mount(root)
@@ -132,7 +132,7 @@ async def test_a_container_keeps_its_files_from_one_run_to_the_next(
     root, _ = await prepare(storage, lower, made)
     (root / "before").write_text("copied in")
     await storage.release("c1", keep_layer=True)
-    assert "c1" not in await storage.known(), "no task speaks for it"
+    assert "c1" not in await storage.known(), "no task owns the layer"
     first, second = (replace(made, id=each) for each in ("t1", "t2"))
     root, _ = await prepare(storage, lower, first)
     assert (root / "before").read_text() == "copied in" and storage.layer_image("c1") == IMAGE.id
@@ -189,7 +189,7 @@ async def test_a_new_volume_gets_the_images_content(lab: Lab, storage: Storage, 
     for task_id in ("t1", "t2"):
         await storage.release(task_id, keep_layer=False)
     assert storage.uses.size("db") == len("mine") + 1
-    assert storage.uses.prune() == ([], 0), "named volumes are only pruned when all are asked for"
+    assert storage.uses.prune() == ([], 0), "named volumes are pruned only with --all"
     assert storage.uses.prune(all_volumes=True)[0] == ["db"]
     with pytest.raises(NotFound):
         storage.uses.inspect("db")
@@ -272,7 +272,7 @@ async def test_an_anonymous_volume_that_was_written_to_goes_to_the_trash(
     assert entry.origin.endswith(":/data")
     storage.trash.restore(entry.id, "rescued")
     assert (Path(storage.uses.inspect("rescued").mountpoint) / "sub" / "suid").read_text() == "y"
-    assert storage.uses.prune() == ([], 0), "it is a named volume now"
+    assert storage.uses.prune() == ([], 0), "the restored volume is a named volume"
 
 
 @pytest.mark.parametrize(("depth", "option"), [("top", "ro"), ("whole", "rro")])
@@ -362,8 +362,12 @@ async def test_a_subpath_cannot_escape_its_volume(lab: Lab, storage: Storage, lo
     _, made = await prepare(Storage(lab.paths, NODE), lower, wanted)
     assert names(made["/a"].source) == ["here"]
     assert Path(made["/b"].source).read_text() == "one"
-    assert len(mounts.mounts_below(Path(made["/b"].source))) == 1, "a successor does not mount it again"
-    assert names(made["/c"].source) == ["file", "in", "link", "up"], "the volume itself"
+    assert len(mounts.mounts_below(Path(made["/b"].source))) == 1, (
+        "the next agent does not mount the subpath again"
+    )
+    assert names(made["/c"].source) == ["file", "in", "link", "up"], (
+        "a mount without a subpath shows the whole volume"
+    )
     await storage.release("t1", keep_layer=False)
     assert (data / "in" / "here").exists()
     with pytest.raises(Invalid, match="subpath 'link'"):
@@ -371,7 +375,7 @@ async def test_a_subpath_cannot_escape_its_volume(lab: Lab, storage: Storage, lo
     await storage.forget("t1")
 
 
-async def test_volumes_from_elsewhere(lab: Lab, storage: Storage, lower: Path) -> None:
+async def test_volumes_with_bind_and_tmpfs_driver_options(lab: Lab, storage: Storage, lower: Path) -> None:
     there = lab.directory / "there"
     there.mkdir()
     spec = VolumeSpec(
@@ -412,7 +416,7 @@ async def test_a_volume_is_mounted_with_its_current_options(lab: Lab, storage: S
     _, made = await prepare(storage, lower, task("t2", mounts=mount), volumes=(at("new"),))
     assert names(made["/v"].source) == ["new"]
     _, made = await prepare(storage, lower, task("t3", mounts=mount))
-    assert names(made["/v"].source) == ["new"], "who says nothing takes what is there"
+    assert names(made["/v"].source) == ["new"], "a task without a volume spec uses the current options"
     for each in ("t1", "t2", "t3"):
         await storage.forget(each)
 
@@ -490,7 +494,9 @@ async def test_dockers_volume_directory_leads_to_pyswarms_without_docker(
     await storage.forget("t1")
     (tmp_path / "docker/volumes").mkdir(parents=True)
     _, made = await prepare(storage, lower, asked)
-    assert made["/volumes"].source == str(tmp_path / "docker/volumes"), "a Docker is here"
+    assert made["/volumes"].source == str(tmp_path / "docker/volumes"), (
+        "Docker's own directory is used if it exists"
+    )
     await storage.forget("t1")
 
 
@@ -593,7 +599,9 @@ async def test_secrets_and_configs_are_files_on_tmpfs(lab: Lab, storage: Storage
     held = os.open(shared, os.O_DIRECTORY)
     await prepare(storage, lower, wanted, secrets=(secret("pw", b"neu"), secret("key"), secret("abs")),
                   configs=(config("conf"), config("ini")))  # fmt: skip
-    assert (Path(f"/proc/self/fd/{held}") / "pw").read_bytes() == b"neu", "seen where it is mounted"
+    assert (Path(f"/proc/self/fd/{held}") / "pw").read_bytes() == b"neu", (
+        "the update is visible through the existing mount"
+    )
     os.close(held)
     await storage.release("t1", keep_layer=False)
     assert not shared.exists()

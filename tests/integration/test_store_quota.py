@@ -49,7 +49,7 @@ async def overwrite(store: EtcdStore, times: int) -> str:
     return ""
 
 
-async def test_a_full_store_makes_room_by_itself(member: Member) -> None:
+async def test_a_full_store_frees_space_automatically(member: Member) -> None:
     store = member.store()
     try:
         await store.commit([Put(Config(id="kept", spec=ConfigSpec(name="kept", data=b"x")))])

@@ -79,13 +79,15 @@ async def test_passes_go_from_node_to_node(pair: Pair) -> None:
 
 async def test_only_the_two_expected_nodes_can_connect(pair: Pair) -> None:
     async with pair.ends["two"].expect(ExpectedTransfer(node="one", name="data", number="1")) as arrival:
-        assert await pair.reach(node="three") is None, "the other end is not who was meant"
+        assert await pair.reach(node="three") is None, "the receiver is not the expected node"
         stranger = await pair.reach(sender="three")
         assert stranger is not None
         with stranger:
-            assert await asyncio.to_thread(stranger.recv, 1) == b"", "it is sent away"
+            assert await asyncio.to_thread(stranger.recv, 1) == b"", "an unexpected sender is disconnected"
         assert not arrival.done()
-    assert await pair.reach(sender="three", node="three") is None, "nobody listens when nothing is expected"
+    assert await pair.reach(sender="three", node="three") is None, (
+        "the node does not listen unless it expects a transfer"
+    )
 
 
 async def test_an_interrupted_pass_fails(pair: Pair) -> None:

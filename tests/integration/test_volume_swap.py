@@ -61,7 +61,7 @@ async def test_a_replica_replaces_only_another_replica(tmp_path: Path) -> None:
     home.write("second, longer")
     with other.file().open() as previous:
         assert await _copied(home, other, "2", "1") == ""
-        assert previous.read() == "first", "a pass that comes in changes no file of the copy before it"
+        assert previous.read() == "first", "an incoming pass changes no file of the previous replica"
     assert other.file().read_text() == "second, longer"
     assert other.volumes() == ["data"]
 
@@ -123,7 +123,7 @@ def test_a_directory_being_removed_is_not_listed_as_a_volume(
     monkeypatch.setattr("node_agent.volumes.store._delete", look)
     store.remove("data")
     assert left[-1] == []
-    assert not store.data("data").exists(), "another one of the name can begin"
+    assert not store.data("data").exists(), "a new volume can reuse the name"
 
 
 def test_memory_use_does_not_grow_with_the_number_of_files(tmp_path: Path) -> None:
@@ -179,7 +179,7 @@ async def test_every_container_that_uses_the_volume_is_frozen(tmp_path: Path) ->
     worker.calls.clear()
     with pytest.raises(Invalid, match="before exited 1"):
         async with freezer.hold({"data": FreezeHooks(before=["false"], after=["unlock"])}):
-            raise AssertionError("nobody stands still")
+            raise AssertionError("the block ran although the before hook failed")
     assert worker.calls == ["false in a"]
 
     (tmp_path / "still" / "data.json").write_text(copy)  # the agent died during the freeze
@@ -224,7 +224,7 @@ async def test_frozen_containers_resume_when_the_copy_is_cancelled(tmp_path: Pat
         async with VolumeFreezer(tmp_path / "still", lambda name: ["a"], worker).hold(
             {"data": FreezeHooks()}
         ):
-            raise AssertionError("it was broken off")
+            raise AssertionError("the block ran although the freeze was interrupted")
     assert worker.calls == ["freeze a", "let go a"]
 
 

@@ -295,8 +295,10 @@ async def test_network_modes_and_image_mounts(agent: Agent) -> None:
         namespace, names = (await agent.logged("t3")).split()
         assert namespace == str(Path("/proc/self/ns/net").readlink())
         assert int(names) > 0
-        assert (await agent.logged("t4")).strip() == "1", "loopback alone"
-        assert worker.tasks()["t1"].status.state == S.RUNNING, "the guest's end leaves the owner's network"
+        assert (await agent.logged("t4")).strip() == "1", "loopback is the only interface"
+        assert worker.tasks()["t1"].status.state == S.RUNNING, (
+            "the network's owner keeps running after the task that shares it stops"
+        )
 
 
 async def test_adoption_without_a_restart(agent: Agent) -> None:

@@ -112,7 +112,7 @@ def test_the_package_installs_beside_docker(installed: list[Guest]) -> None:
     for guest in installed:
         assert guest.run("pyswarm --version").startswith("pyswarm")
         assert guest.run("systemctl is-active etcd || true") == "inactive", (
-            "it would take the managers' ports"
+            "Debian's etcd service would take the managers' ports"
         )
 
 

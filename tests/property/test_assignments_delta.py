@@ -56,7 +56,7 @@ class Agent:
         assert set(delta.removed_networks) <= set(self.tables.networks)
         for change in delta.network_changes:
             table = self.tables.networks[change.network_id]
-            assert changed_table(table, change) != table, "a change that changes nothing"
+            assert changed_table(table, change) != table, "the delta contains a change without effect"
         self.tables.update(delta)
         remove(self.tasks, delta.removed_tasks)
         remove(self.secrets, delta.removed_secrets)
@@ -78,7 +78,7 @@ def by_id(objects: Iterable[_Stored]) -> dict[str, _Stored]:
     return {obj.id: obj for obj in objects}
 
 
-def remove(held: dict[str, Any], ids: Iterable[str]) -> None:  # Any: each kind in turn
+def remove(held: dict[str, Any], ids: Iterable[str]) -> None:  # Any: called for each kind of object
     for id in ids:
         del held[id]
 

@@ -91,7 +91,7 @@ def _reference(parts: Any, environment: Mapping[str, str]) -> str:
 def test_interpolation_agrees_with_the_reference(parts: Any, environment: dict[str, str]) -> None:
     template = _write(parts)
     if "$${" in template:
-        return  # a doubled dollar before a brace counts as an opening brace, as docker compose has it
+        return  # a doubled dollar before a brace counts as an opening brace, as in docker compose
     assert Substitution(environment).fill(template) == _reference(parts, environment)
 
 

@@ -179,7 +179,7 @@ def test_created_fields_are_returned_by_inspect(
         held = {key: found[key] for key in value} if isinstance(value, dict) else found
         assert held == value, name
     for name, value in host.items():
-        # As with dockerd, `default` is shown by the name of the network that it has become.
+        # As with dockerd, `default` is shown as the name of the network that it resolved to.
         assert shown["HostConfig"][name] == (
             "front" if (name, value) == ("NetworkMode", "default") else value
         ), name

@@ -278,7 +278,7 @@ def wire(value: object) -> Any:
 @given(service)
 def test_service_spec(spec: ServiceSpec) -> None:
     read = structs.service_spec(wire(structs.service_spec_json(spec)))
-    assert replace(read, asked="") == spec, "but for what is remembered of how it was asked for"
+    assert replace(read, asked="") == spec, "the spec round-trips, apart from the stored original request"
 
 
 EXTENSIONS = (

@@ -45,7 +45,7 @@ def test_states_only_move_forward(states: list[TaskState]) -> None:
 
 @settings(max_examples=200)
 @given(DESIRED, STATES, CONTAINERS, st.booleans(), st.data())
-def test_every_task_ends_or_holds(
+def test_every_task_reaches_a_terminal_state_or_is_held(
     desired: TaskState, observed: TaskState, container: Container, prepared: bool, data: st.DataObject
 ) -> None:
     """From any state, a few steps, whether they succeed or fail, lead to a terminal state or a held task."""

@@ -175,4 +175,6 @@ def test_an_object_can_be_deleted_and_recreated_after_it_was_read() -> None:
         Operation("late", Change("a", "c"), "gone", 4.0, 5.0),
     ]
     assert check(history, OBJECT).linearizable
-    assert not check([*history[:1], history[-1]], OBJECT).linearizable, "nobody removed it"
+    assert not check([*history[:1], history[-1]], OBJECT).linearizable, (
+        "the history has no delete that explains the last operation"
+    )

@@ -52,7 +52,9 @@ def test_backward_is_forward_reversed(lines: list[bytes], torn: bytes, chunk: in
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(ENTRY, max_size=16), st.integers(0, 16), st.integers(0, 18))
-def test_tail_is_the_end_of_all(entries: list[tuple[bytes, bytes, bytes]], cut: int, count: int) -> None:
+def test_tail_returns_the_last_lines_across_rotated_files(
+    entries: list[tuple[bytes, bytes, bytes]], cut: int, count: int
+) -> None:
     """With one stream, the tail is the last `count` complete lines, wherever the files were rotated."""
     whole = [line(number, (b"stdout", tag, text)) for number, (_, tag, text) in enumerate(entries)]
     files = [opened(b"".join(text + b"\n" for text in part)) for part in (whole[:cut], whole[cut:])]

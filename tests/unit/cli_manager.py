@@ -229,7 +229,7 @@ class CliManager:
             if answer is not None:
                 return answer
             time.sleep(0.01)
-        raise AssertionError("what the test waits for did not happen within 20 s")
+        raise AssertionError("the condition was not met within 20 s")
 
     def objects(self, question: Callable[[View], T]) -> T:
         """Run a query on the manager's view of the cluster state, and return its result."""

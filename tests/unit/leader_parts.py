@@ -33,6 +33,6 @@ def eventually(condition: Callable[[], object]):
     """Wait for a condition that depends on child processes, which start slowly on a busy machine."""
     deadline = time.monotonic() + 120
     while not (found := condition()):
-        assert time.monotonic() < deadline, "what the test waits for did not happen"
+        assert time.monotonic() < deadline, "the condition was not met in time"
         time.sleep(0.02)
     return found

@@ -82,7 +82,7 @@ class Rounds:
                 keys, self.pending[index] = sorted(self.pending[index]), set()
                 if keys:
                     plans.append(self.ask(index, reconciler, keys))
-        raise AssertionError("the reconcilers answer each other for ever")
+        raise AssertionError("the reconcilers never converge")
 
     def ask(self, index: int, reconciler: Reconciler, keys: Collection[Key]) -> Plan:
         plan = reconciler.plan(self.view, keys, self.now)

@@ -343,7 +343,7 @@ async def test_a_gap_in_the_assignments_begins_a_new_session(
     async with agent(Manager(assignments=lost), tmp_path, monkeypatch) as rig:
         await rig.manager.until(lambda: rig.manager.sessions == 2)
         applied = [await rig.worker.applied.get() for _ in range(2)]
-        assert all(a.complete for a in applied), "what came after the gap was not applied"
+        assert all(a.complete for a in applied), "assignments after the gap were not applied"
 
 
 async def test_tables_are_acknowledged_on_request_once_they_are_applied(
@@ -411,7 +411,7 @@ async def test_inputs_are_bounded_ordered_and_closed_from_either_end() -> None:
         await inputs.put(message)
     third = asyncio.ensure_future(inputs.put(messages[2]))
     await asyncio.sleep(0)
-    assert not third.done(), "the reader is behind"
+    assert not third.done(), "the writer blocks until the reader catches up"
     assert await anext(inputs) == messages[0]
     await third
     inputs.close()
@@ -463,4 +463,6 @@ async def test_a_status_that_is_not_urgent_is_sent_with_the_next_urgent_one(
         ("t2", TaskState.RUNNING),
     ]
     outbox.put(TaskStatusUpdate(task_id="t1", status=TaskStatus(state=TaskState.STARTING, started_at=1.0)))
-    assert len(await outbox.batch()) == 2, "started and not healthy yet: others may wait for that"
+    assert len(await outbox.batch()) == 2, (
+        "a start is urgent even before the task is healthy: dependents may wait for it"
+    )

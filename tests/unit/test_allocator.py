@@ -649,7 +649,9 @@ def test_a_running_standalone_container_can_join_and_leave_networks() -> None:
     rounds.put(replace(placed, status=replace(placed.status, state=TaskState.RUNNING)))
     both = tuple(NetworkAttachmentSpec(target=each) for each in ("two", "one"))
     rounds.put(replace(owner, spec=replace(owner.spec, task=replace(owner.spec.task, networks=both))))
-    assert addresses(rounds, owner, "one") == [placed.networks[0].addresses[0]], "that one stays"
+    assert addresses(rounds, owner, "one") == [placed.networks[0].addresses[0]], (
+        "the existing address is kept"
+    )
     assert addresses(rounds, owner, "two")
     rounds.put(replace(owner, spec=replace(owner.spec, task=replace(owner.spec.task, networks=both[:1]))))
     assert [each.network_id for each in rounds.tasks(owner)[0].networks] == ["two"]

@@ -56,7 +56,7 @@ def test_a_new_digest_is_one_revision_for_the_services_that_follow_it(swarm):
     _, update = history(swarm)
     assert (update.trigger, update.state, update.message) == ("image", "succeeded", "Update app:latest")
     push(swarm, 1)
-    assert check(swarm) == [pinned(1)] * 3, "a tag that is moved back is followed too"
+    assert check(swarm) == [pinned(1)] * 3, "a tag that is moved back is also followed"
 
 
 def test_a_tag_is_checked_once_in_its_period(swarm):

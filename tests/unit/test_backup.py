@@ -75,7 +75,9 @@ def test_an_encrypted_backup_opens_only_with_its_passphrase(
         with pytest.raises(Invalid, match=reason):
             backup.load(path, passphrase)
     data = path.read_bytes()
-    assert data != backup.encrypted(backup.pack(original), "correct horse"), "no two are alike"
+    assert data != backup.encrypted(backup.pack(original), "correct horse"), (
+        "each encryption gives different bytes"
+    )
     for bad in (data[:40], data[:-1], data[:60] + bytes((data[60] ^ 1,)) + data[61:]):
         path.write_bytes(bad)
         with pytest.raises(Invalid, match="not the passphrase that it was made with, or the file is damaged"):

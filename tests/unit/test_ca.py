@@ -136,7 +136,7 @@ def test_all_certificates_of_a_node_are_revoked_at_once(authority: Authority, cl
         node = trust.issued(node, who, NOW)
         serials.append(who.serial)
     assert node.certificate_serial == serials[-1]
-    assert [c.serial for c in node.certificates] == serials[1:], "the first one has ended"
+    assert [c.serial for c in node.certificates] == serials[1:], "the first certificate has expired"
     found = trust.revoked(cluster, node, NOW).root_ca.revoked
     assert [(r.serial, r.until) for r in found] == [(c.serial, c.until) for c in node.certificates]
 

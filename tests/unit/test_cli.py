@@ -351,7 +351,7 @@ def test_networks_secrets_and_configs(swarm: CliManager, tmp_path: Path) -> None
 def test_volumes(swarm: CliManager) -> None:
     assert swarm("volume", "create", "--label", "a=b", "data").stdout == "data\n"
     assert swarm("volume", "create", "data").stdout == "data\n", (
-        "as docker has it: scripts create without a look"
+        "as in Docker: scripts create a volume without checking whether it exists"
     )
     assert swarm("volume", "ls").stdout == "DRIVER    VOLUME NAME\nlocal     data\n"
     shown = json.loads(swarm("volume", "inspect", "data").stdout)[0]
@@ -726,7 +726,9 @@ def test_credential_helpers(home: Path, monkeypatch: pytest.MonkeyPatch) -> None
         credentials.find("odd")
     credentials.store("reg", credentials.Login(username="me", password="pw"))
     warnings: list[str] = []
-    assert list(credentials.registry_auths(warnings.append)) == ["reg"], "a build goes on without the other"
+    assert list(credentials.registry_auths(warnings.append)) == ["reg"], (
+        "a build continues without the unreadable login"
+    )
     assert len(warnings) == 1 and "without the login for odd" in warnings[0]
 
 

@@ -263,7 +263,7 @@ def test_progress_counts_done_waiting_and_failed_containers(project: Project, sp
     )
     once = {web.spec.name}
     found = compose_wait.startup_status([web], [up, ended], healthy=True, now=100.0, completing=once)
-    assert (len(found.done), found.failed) == (2, ()), "others wait for its end"
+    assert (len(found.done), found.failed) == (2, ()), "a service that others wait to complete may exit"
     ended = replace(ended, status=replace(ended.status, exit_code=3))
     found = compose_wait.startup_status([web], [up, ended], healthy=True, now=100.0, completing=once)
     assert found.failed == ("container shop-web-2 exited (3)",)
@@ -281,7 +281,7 @@ def test_a_dependency_that_has_failed_blocks_its_dependents(project: Project, sp
     assert compose_wait.blocked([db, web], [_task(db, 1, TaskState.RUNNING)]) == []
     again = replace(db.spec.task, restart=RestartPolicy(condition="any"))
     db = replace(db, spec=replace(db.spec, task=again))
-    assert compose_wait.blocked([db, web], [dead]) == [], "the managers go by the policy of now"
+    assert compose_wait.blocked([db, web], [dead]) == [], "the managers apply the current restart policy"
 
 
 def test_an_unhealthy_container_ends_the_wait(project: Project, specs: StackSpecs) -> None:
@@ -293,8 +293,10 @@ def test_an_unhealthy_container_ends_the_wait(project: Project, specs: StackSpec
     assert compose_wait.unhealthy([db, web], tasks, ()) == [
         "dependency failed to start: container shop-db-1 is unhealthy"
     ]
-    assert compose_wait.unhealthy([db, web], tasks, {ill.id}) == [], "that was before"
-    assert compose_wait.unhealthy([db], tasks, ()) == [], "nobody waits for its health"
+    assert compose_wait.unhealthy([db, web], tasks, {ill.id}) == [], (
+        "a failure from before this command is ignored"
+    )
+    assert compose_wait.unhealthy([db], tasks, ()) == [], "no service depends on db's health"
     assert compose_wait.unhealthy([db], tasks, (), [db.id]) == ["container shop-db-1 is unhealthy"]
 
 
@@ -313,7 +315,7 @@ def test_anonymous_volumes_stay_with_their_service(project: Project, specs: Stac
     bare = replace(bare, task=replace(bare.task, container=replace(bare.task.container, mounts=mounts)))
     first = with_names(bare, None, ["/data/", "/own"])
     found = {each.target: each.source for each in first.task.container.mounts}
-    assert found["/own"] == "own", "the image's is covered"
+    assert found["/own"] == "own", "an explicit mount overrides the image's volume"
     assert found["/cache"].endswith("-{{.Task.Slot}}") and found["/data/"].endswith("-{{.Task.Slot}}")
     assert with_names(bare, first, ["/data/", "/own"]) == first
     assert with_names(bare, first, ["/data/", "/own"], renew="changed") == first, "nothing has changed"
@@ -326,7 +328,9 @@ def test_anonymous_volumes_stay_with_their_service(project: Project, specs: Stac
     changed = replace(bare, task=replace(bare.task, force_update=1))
     again = with_names(changed, first, ["/data/", "/own"])
     assert again.task.container.mounts == first.task.container.mounts
-    assert with_names(bare, bare, ["/data/"]) == bare, "a container from before they had names stays"
+    assert with_names(bare, bare, ["/data/"]) == bare, (
+        "a container from before anonymous volumes had names is not replaced"
+    )
 
 
 def test_up_restarts_services_whose_containers_have_exited(project: Project, specs: StackSpecs) -> None:

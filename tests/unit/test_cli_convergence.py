@@ -339,7 +339,9 @@ def test_a_scheduled_job_is_not_waited_for() -> None:
     nightly = replace(job, spec=replace(job.spec, cron=CronSchedule(schedule="0 3 * * *")))
     assert assess(nightly, [], 100.0).verdict == "stable"
     failed = task(1, FAILED, COMPLETE, of=nightly, err="exit 1")
-    assert assess(nightly, [failed], 100.0).verdict == "stable", "an earlier run says nothing about a deploy"
+    assert assess(nightly, [failed], 100.0).verdict == "stable", (
+        "an earlier failed run does not fail a deploy"
+    )
 
 
 def test_no_replicas_is_converged_at_once() -> None:

@@ -88,7 +88,7 @@ def test_the_unlock_key(swarm: CliManager) -> None:
     new = swarm("unlock-key", "--rotate").stdout
     assert "Successfully rotated manager unlock key." in new and key not in new
     swarm("swarm", "update", "--task-history-limit", "3")
-    assert swarm("unlock-key", "-q").stdout.strip() in new, "other settings leave it as it is"
+    assert swarm("unlock-key", "-q").stdout.strip() in new, "changing other settings keeps the unlock key"
     assert (
         "true"
         in swarm("info", "--format", "{{.Swarm.Cluster.Spec.EncryptionConfig.AutoLockManagers}}").stdout

@@ -132,7 +132,7 @@ async def create_records(leader: Leader) -> None:
     await leader.until(lambda view: iteration(view) == 1, "the job has run")
     await leader.end("hourly", TaskState.COMPLETE)
     await leader.end("web", TaskState.FAILED)
-    await leader.until(lambda view: newest(view).restarts == 1, "a task has followed")
+    await leader.until(lambda view: newest(view).restarts == 1, "the failed task is replaced")
     await leader.put(
         lambda view: replace(DATA, meta=Meta(), backups=replace(DATA.backups, tried=time_of(leader)))
     )
@@ -145,18 +145,21 @@ def time_of(leader: Leader) -> float:
 async def assert_nothing_is_delayed(leader: Leader, wall: WallClock) -> None:
     await leader.until(
         lambda view: max(task.meta.updated_at for task in view.tasks()) <= wall.time,
-        "its clock was looked at",
+        "future timestamps are corrected",
     )
     wall.advance(6)
-    await leader.until(lambda view: newest(view).desired_state == TaskState.RUNNING, "its delay is over")
+    await leader.until(
+        lambda view: newest(view).desired_state == TaskState.RUNNING, "the restart delay is over"
+    )
     await leader.end("web", TaskState.FAILED)
     await leader.until(
-        lambda view: newest(view).restarts == 2, "the next task follows the last one, not the first"
+        lambda view: newest(view).restarts == 2,
+        "the restart count continues from the latest task, not the first",
     )
     assert await leader.controller.read(lambda view: newest(view).backoff) == 2
     runs = await leader.controller.read(iteration)
     wall.advance(STABLE_AFTER)
-    await leader.until(lambda view: _last_run(view) <= wall.time, "the clock is taken to be right")
+    await leader.until(lambda view: _last_run(view) <= wall.time, "the corrected clock is trusted")
     wall.advance(HOUR)
     await leader.until(lambda view: iteration(view) == runs + 1, "the job runs at the next hour")
     assert await leader.controller.read(lambda view: backups_due(view, wall.time)[0]), (
@@ -204,10 +207,13 @@ async def test_a_machine_that_boots_with_an_old_time_repeats_no_job(monkeypatch:
         await leader.end("web", TaskState.FAILED)
         booted.advance(20)
         booted.time = wall.time + 60
-        await leader.until(lambda view: newest(view).desired_state == TaskState.RUNNING, "its clock is right")
+        await leader.until(
+            lambda view: newest(view).desired_state == TaskState.RUNNING,
+            "the task starts once the clock is corrected",
+        )
         assert await leader.controller.read(iteration) == 1
         booted.advance(HOUR)
-        await leader.until(lambda view: iteration(view) == 2, "the next run is in time")
+        await leader.until(lambda view: iteration(view) == 2, "the next run starts on time")
 
 
 def _last_run(view: View) -> float:
@@ -239,13 +245,13 @@ async def test_setting_the_clock_does_not_trigger_an_early_failover(
             await leader.put(lambda view, obj=obj: obj)
         wall.advance(60)
         wall.time += HOUR
-        await leader.until(lambda view: _since(view) >= NOON + HOUR, "the clock was looked at")
+        await leader.until(lambda view: _since(view) >= NOON + HOUR, "the clock change is detected")
         assert await leader.controller.read(at) == "n1"
         wall.advance(500)
         await asyncio.sleep(0.1)
         assert await leader.controller.read(at) == "n1"
         wall.advance(60)
-        await leader.until(lambda view: at(view) == "n2", "it goes on from the copy in time")
+        await leader.until(lambda view: at(view) == "n2", "the volume fails over to its replica on time")
 
 
 def _since(view: View) -> float:

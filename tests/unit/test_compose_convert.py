@@ -575,7 +575,7 @@ services:
 volumes: {data: {name: "data-{{.Task.Slot}}"}}
 """)
     assert _only(specs).task.container.mounts[0].source == "data-{{.Task.Slot}}"
-    assert specs.volumes == (), "each task has its own"
+    assert specs.volumes == (), "each task gets its own volume"
 
 
 def test_a_namespace_can_be_shared_by_the_name_of_a_container(stack: Convert) -> None:
@@ -748,7 +748,9 @@ def test_a_template_that_cannot_be_expanded_is_refused_at_its_line(stack, tmp_pa
         stack(text % "{{.Task.Slot}} {{.Message}}")
     assert stack(text % "{{.Message}}").services
     project = load_project([tmp_path / "compose.yml"], environ={}, project_name="p")
-    assert convert_stack(project, "p", one_machine=True).services, "to docker compose they are text"
+    assert convert_stack(project, "p", one_machine=True).services, (
+        "docker compose treats the braces as plain text"
+    )
 
 
 def test_a_platform_with_a_variant_asks_for_nodes_of_its_architecture(stack: Convert) -> None:

@@ -106,7 +106,7 @@ def test_prune_lists_the_volumes_first_and_deletes_only_those(tmp_path):
         asked = manager("volume", "prune", "--all", input="n\n").stdout
         assert "  shop_former (on " in asked
         assert "  stray (on " in asked
-        assert "anonymous-1" not in asked, "the stopped service's templated mount means it"
+        assert "anonymous-1" not in asked, "the stopped service's templated mount refers to this volume"
         assert not deleted(manager)
         manager("volume", "prune", "--all", input="y\n")
         requests = [args for verb, args in manager.played.asked if verb == "volume.prune"]

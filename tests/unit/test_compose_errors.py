@@ -506,7 +506,7 @@ def test_common_mistakes_get_a_hint(tmp_path: Path, text: str, hint: str) -> Non
     assert hint in "\n".join(_problems(tmp_path, {"compose.yml": text}))
 
 
-def test_consistency_in_a_short_volume_is_no_mistake(tmp_path: Path) -> None:
+def test_consistency_in_a_short_volume_is_accepted(tmp_path: Path) -> None:
     assert not _load(
         tmp_path, {"compose.yml": "services: {a: {image: x, volumes: ['.:/a:cached']}}"}
     ).warnings

@@ -19,7 +19,9 @@ def test_later_reports_use_the_difference_and_a_repeated_report_changes_nothing(
     shares.share(report(110.0, 5.0), 100.0)
     assert shares.share(report(115.0, 10.0), 100.0) == 1.0
     assert shares.share(report(115.0, 10.0), 100.0) == 1.0
-    assert shares.share(report(116.0, 9.0), 100.0) == 0.0, "a container that was replaced"
+    assert shares.share(report(116.0, 9.0), 100.0) == 0.0, (
+        "the counter was reset because the container was replaced"
+    )
 
 
 def test_a_report_from_before_the_start_gives_zero() -> None:

@@ -32,4 +32,6 @@ def test_links_of_an_image_are_not_followed(tmp_path: Path) -> None:
     (elsewhere / "file").touch()
     (lower / "link").symlink_to(elsewhere)
     assert list(differences(upper, lower, ())) == [("/link", 0), ("/link/file", 1)]
-    assert list(differences(upper, lower, ("/link/file",))) == [], "it was made to mount a file there"
+    assert list(differences(upper, lower, ("/link/file",))) == [], (
+        "paths created only as mount points are not changes"
+    )

@@ -265,7 +265,7 @@ async def test_confidential_fields_appear_in_no_response() -> None:
                 assert word not in data, (word, answer)
         stored = await leader.store.get("service", service.id)
         assert isinstance(stored, Service) and stored.spec.task.registry_auth == AUTH, (
-            "it is kept for the agents"
+            "the login stays in the store for the agents"
         )
 
 

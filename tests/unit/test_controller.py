@@ -356,7 +356,7 @@ async def test_a_read_never_sees_what_is_not_committed() -> None:
         rig.store.open.clear()
         request = asyncio.ensure_future(rig.controller.submit(create("web")))
         await rig.store.waiting.wait()
-        assert rig.names() == ["web"], "it is staged"
+        assert rig.names() == ["web"], "the write is staged"
         read = asyncio.ensure_future(rig.controller.read(lambda view: list(view.services())))
         await asyncio.sleep(0)
         assert not read.done()
@@ -462,7 +462,7 @@ def test_replaced_timers_do_not_accumulate() -> None:
     timers, key = Timers(), ("service", "x")
     for n in range(10_000):
         timers.replace(0, [key], Plan(wake={key: 1e9 + n}))
-    assert len(timers._heap) < 200  # pyright: ignore[reportPrivateUsage] - what is promised is not to grow
+    assert len(timers._heap) < 200  # pyright: ignore[reportPrivateUsage] - the heap's size is under test
     assert timers.next() == 1e9 + 9_999
 
 

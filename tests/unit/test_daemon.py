@@ -277,7 +277,7 @@ def test_a_failed_init_removes_what_it_created(tmp_path: Path, monkeypatch: pyte
     (state / "agent/volumes").mkdir(parents=True)
     with pytest.raises(Fatal, match="no etcd"):
         initializing.init(options)
-    assert [p.name for p in state.rglob("*")] == ["agent", "volumes"], "data from before stays"
+    assert [p.name for p in state.rglob("*")] == ["agent", "volumes"], "existing data is kept"
 
 
 # ---------------------------------------------------------------------------------------------- units
@@ -364,7 +364,7 @@ def test_a_private_file_is_written_atomically_with_owner_only_access(
     with pytest.raises(OSError, match="No space"):
         write_private(path, b"three")
     assert path.read_bytes() == b"two"
-    assert [p.name for p in tmp_path.iterdir()] == ["key"], "nothing is left over"
+    assert [p.name for p in tmp_path.iterdir()] == ["key"], "no temporary file is left"
 
 
 def test_starting_creates_the_socket_group(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -376,4 +376,4 @@ def test_starting_creates_the_socket_group(tmp_path: Path, monkeypatch: pytest.M
     assert calls == [["groupadd", "--system", "no-such-group-here"]]
     monkeypatch.setattr(daemons, "SOCKET_GROUP", "root")
     daemons.start(config(tmp_path, service_manager="supervisor"))
-    assert len(calls) == 1, "it is there"
+    assert len(calls) == 1, "an existing group is not created again"

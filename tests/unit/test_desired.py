@@ -212,12 +212,14 @@ def test_new_content_is_a_new_version_and_the_service_moves_to_it(make: Callable
     assert new.spec.labels[VERSION_OF_LABEL] == name
     (reference,) = getattr(world.all(Service)["shop_web"].spec.task.container, kind)
     assert (reference.source_id, reference.target) == (new.id, name), (
-        "the container sees the name people wrote"
+        "the container sees the name from the Compose file"
     )
-    assert first.id in {o.id for o in world.all(cls).values()}, "the way back needs it"
+    assert first.id in {o.id for o in world.all(cls).values()}, "a rollback needs the old version"
     assert {a.action for a in world.deploy(**changed).actions} == {"unchanged"}
     world.deploy(**changed, prune=True)
-    assert first.id in {o.id for o in world.all(cls).values()}, "pruning keeps the way back too"
+    assert first.id in {o.id for o in world.all(cls).values()}, (
+        "pruning also keeps the version that a rollback needs"
+    )
 
 
 def test_a_version_name_does_not_reveal_the_secrets_content() -> None:
@@ -230,7 +232,7 @@ def test_a_version_name_does_not_reveal_the_secrets_content() -> None:
         world.deploy(secrets=(secret(b"two"),))
         names |= {n for n in world.all(Secret) if n.startswith("shop_pw-")}
         world.state.view.new_id()
-    assert len(names) == 2, "the same content, another name"
+    assert len(names) == 2, "the same content gets different version names"
 
 
 def test_prune_removes_unlisted_objects_unless_other_stacks_use_them() -> None:

@@ -158,11 +158,13 @@ async def test_a_shorter_heartbeat_period_applies_only_once_the_node_knows_it() 
             session = leader.dispatcher._sessions["n1"]  # pyright: ignore[reportPrivateUsage]
             overdue = leader.dispatcher._overdue  # pyright: ignore[reportPrivateUsage]
             assert not overdue(session, session.last_heartbeat + 1.9 * SINGLE_NODE_PERIOD), (
-                "still the slow period"
+                "the long period still applies"
             )
             assert overdue(session, session.last_heartbeat + 2.1 * SINGLE_NODE_PERIOD)
             await beat(leader, first, "n1")
-            assert overdue(session, session.last_heartbeat + 0.3), "now it knows"
+            assert overdue(session, session.last_heartbeat + 0.3), (
+                "the short period applies after a heartbeat"
+            )
         finally:
             watch.cancel()
             await asyncio.gather(watch, return_exceptions=True)
@@ -182,9 +184,9 @@ async def test_an_agent_without_heartbeats_gets_extra_time_while_its_machine_ans
         leader.dispatcher._probe_hosts = answering  # pyright: ignore[reportPrivateUsage]
         _, kept = await register(leader, "n1")
         watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
-        assert await until_down(leader, "n1") >= 0.75, "but not for ever"
+        assert await until_down(leader, "n1") >= 0.75, "the extra time is limited"
         assert asked[0] == {REQUEST.addr}
-        assert len(asked) < 12, "once in a period"
+        assert len(asked) < 12, "the machine is probed once per period"
         assert (await leader.node("n1")).status.answers
         watch.cancel()
         del kept
@@ -212,7 +214,7 @@ async def test_the_machine_of_a_down_node_is_probed_until_it_stops_answering(
         ):
             while (await leader.node("n1")).status.answers:  # noqa: ASYNC110
                 await asyncio.sleep(0.005)
-            assert looks == [{"10.0.0.7"}] * 4, "one silence may be chance"
+            assert looks == [{"10.0.0.7"}] * 4, "one failed probe is not enough"
             await leader.put(replace(node("n2"), status=replace(silent, addr="10.0.0.8")))
             while {"10.0.0.8"} not in looks:  # noqa: ASYNC110
                 await asyncio.sleep(0.005)
@@ -233,7 +235,7 @@ async def test_an_unreachable_machine_is_recorded_once_the_store_is_available_ag
         async with run_concurrently(machines.MachineProber(leader.controller, nobody).run()) as (following,):
             while (await leader.node("n1")).status.answers:
                 await until_first(following, timeout=0.005)
-                assert not following.done(), "it would take the manager with it"
+                assert not following.done(), "a prober failure would stop the manager"
 
 
 async def test_a_node_that_has_left_is_down_at_once() -> None:
@@ -241,7 +243,7 @@ async def test_a_node_that_has_left_is_down_at_once() -> None:
         first, messages = await register(leader, "n1")
         await register(leader, "n2")
         await leader.dispatcher.leave(Empty(), peer("n1"))
-        assert await anext(messages, None) is None, "its session has ended"
+        assert await anext(messages, None) is None, "the node's session is closed"
         status = (await leader.node("n1")).status
         assert (status.state, status.message) == (NodeState.DOWN, "it has left the swarm")
         with pytest.raises(NotFound):
@@ -274,7 +276,7 @@ async def test_only_a_node_that_misses_heartbeats_is_marked_down() -> None:
 
         beating = asyncio.ensure_future(beats())
         assert await until_down(leader, "n1") >= 0.15
-        assert await anext(messages, None) is None, "its session has ended"
+        assert await anext(messages, None) is None, "the node's session is closed"
         assert (await leader.node("n2")).status.state == NodeState.READY
         assert (await leader.node("n1")).status.message == "heartbeat failure"
         for running in (watch, beating):
@@ -290,7 +292,7 @@ async def test_a_pause_of_the_leader_is_not_counted_against_the_nodes() -> None:
         watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
         await asyncio.sleep(0)
         await asyncio.sleep(0.05)
-        time.sleep(0.8)  # noqa: ASYNC251 - the process stands still, as under SIGSTOP
+        time.sleep(0.8)  # noqa: ASYNC251 - blocks the whole process, as SIGSTOP does
         await asyncio.sleep(0.05)
         await beat(leader, first, "n1")
         await asyncio.sleep(0.1)
@@ -431,7 +433,7 @@ async def test_only_the_agent_that_does_not_read_is_disconnected(
             await leader.put(task(f"t{number}", "n1", TaskState.ASSIGNED))
         taken = [delta async for delta in stream]
         assert len(taken) < 8
-        assert not leader.task.done(), "the leader goes on"
+        assert not leader.task.done(), "the leader keeps running"
         again = await assignments(leader, session, "n1")
         assert len((await anext(again)).tasks) == 8
         await again.aclose()

@@ -261,7 +261,7 @@ async def test_a_route_follows_the_versions_of_its_secret_and_keeps_them():
         current = view.by_name(Secret, view.service_named("shop_web").spec.domains[0].basic_auth)
         assert current.spec.data == b"sealed:new"
         assert [in_use(view, each) for each in view.secrets()] == [True, True], (
-            "the old one is for a rollback"
+            "the old version is kept for a rollback"
         )
         with pytest.raises(InUse, match="shop_web"):
             await c.api.remove(RemoveRequest(kind="secret", ref=current.id), ROOT)

@@ -57,7 +57,7 @@ def test_released_when_the_last_node_has_applied_its_tables() -> None:
     assert draining.applied("a", 1) == {}
     assert draining.applied("a", 1) == {}
     assert draining.applied("b", 1) == {"own": ("t",)}
-    assert draining.applied("b", 1) == {}, "it is told once"
+    assert draining.applied("b", 1) == {}, "a release is reported only once"
 
 
 def test_released_immediately_when_no_other_node_sends_to_the_task() -> None:

@@ -206,9 +206,9 @@ def test_an_image_without_a_tag_is_shown_as_it_was_named() -> None:
 
     stored = pinned(structs.service_spec(body("busybox")), "a")
     assert shown(stored) == "busybox"
-    assert structs.service_spec(body("busybox"), stored) == stored, "nothing is another"
+    assert structs.service_spec(body("busybox"), stored) == stored, "the same request changes nothing"
     again = structs.service_spec(body("busybox", force=1), stored)
-    assert again.task.container.image == "busybox", "it is looked up anew"
+    assert again.task.container.image == "busybox", "a forced update resolves the tag again"
     assert shown(pinned(again, "b")) == "busybox"
     assert shown(structs.service_spec(body("nginx:1"), stored)) == "nginx:1"
     tagged = pinned(structs.service_spec(body("busybox:latest")), "a")

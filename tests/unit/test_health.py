@@ -38,7 +38,7 @@ def disk(**changes: object) -> tuple[Disk, ...]:
 
 def test_a_healthy_machine_has_no_findings() -> None:
     assert checks.findings(HEALTHY) == ()
-    assert checks.findings(MachineState(now=0.0)) == (), "what is not known is no fault"
+    assert checks.findings(MachineState(now=0.0)) == (), "unknown values cause no finding"
 
 
 @pytest.mark.parametrize(
@@ -108,7 +108,7 @@ def test_unresponsive_nameservers_are_detected() -> None:
         thread.start()
         assert nameservers.unresponsive(["127.0.0.1"], port) == []
         thread.join()
-    assert nameservers.unresponsive(["127.0.0.1"], port) == ["127.0.0.1"], "nobody listens any more"
+    assert nameservers.unresponsive(["127.0.0.1"], port) == ["127.0.0.1"], "the server has stopped"
 
 
 def test_etcds_state_is_read_from_its_metrics() -> None:

@@ -131,7 +131,7 @@ async def renewed(
 
 async def test_an_old_certificate_is_renewed_for_the_same_key(ca: Ca) -> None:
     asked, config = await renewed(ca, 80 * DAY)
-    assert len(asked) == 2, "asked again when no manager was connected"
+    assert len(asked) == 2, "the request is retried when no manager was connected"
     found = pki.identity(config.cert("node.pem"))
     assert found.not_before > SystemClock().now() - 2 * DAY
     ssl_context = ssl.create_default_context(cadata=config.cert("ca.pem").decode())
@@ -145,7 +145,7 @@ async def test_a_certificate_that_the_managers_no_longer_accept_is_replaced_once
     """Possible causes: it was revoked when the node was demoted, the reply with a newer certificate was lost, or an
     interrupted role change left a certificate of the wrong role."""
     asked, config = await renewed(ca, 0.0, known, role)
-    assert len(asked) == 2, "asked again when no manager was connected, and no more once there was a new one"
+    assert len(asked) == 2, "the request is retried when no manager was connected, and not after the renewal"
     assert pki.identity(config.cert("node.pem")).role == "worker"
 
 

@@ -112,7 +112,7 @@ def test_here_documents_become_scripts(run: str, evaluated: str) -> None:
     line = last_line(f"RUN {run}")
     assert line.split()[:4] == ["RUN", "eval", '"$(printf', "%b"]
     assert script(line) == evaluated
-    assert "<<" not in line, "newer releases look for here-documents, too"
+    assert "<<" not in line, "newer buildah releases would parse << as a here-document"
 
 
 def test_run_flags_stay_before_the_script() -> None:

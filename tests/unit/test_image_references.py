@@ -243,9 +243,11 @@ def test_images_are_found_by_name_and_id(tmp_path: Path) -> None:
         image = store.find(text)
         return image.id[0] if image else ""
 
-    assert found("app:1") == "a", "what was built here comes first"
-    assert found("docker.io/app:1") == "b", "as stores have both that were written by older releases"
-    assert found("docker.io/library/app:2") == found("app:2") == "e", "one name, however it is spelt"
+    assert found("app:1") == "a", "a locally built image takes precedence"
+    assert found("docker.io/app:1") == "b", "stores written by older releases can hold both names"
+    assert found("docker.io/library/app:2") == found("app:2") == "e", (
+        "short and full names find the same image"
+    )
     assert found("nginx") == "b"
     assert found("nginx:2") == ""
     assert found(f"whatever@{index}") == "a"

@@ -69,11 +69,11 @@ async def test_only_repeated_timeouts_mean_dead(monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(liveness, "probe", told)
     async with asyncio.timeout(5):
         await until_gone("10.0.0.1:2378")
-    assert len(seen) == 5, "one lost packet is no end"
+    assert len(seen) == 5, "one lost packet does not mean that the manager is dead"
 
 
 async def test_a_machine_with_a_closed_port_still_counts_as_answering() -> None:
     assert await responding_hosts({"127.0.0.1", "224.0.0.1"}) == {"127.0.0.1"}, (
-        "the other is nobody's address"
+        "the multicast address belongs to no machine"
     )
     assert await responding_hosts(()) == set()

@@ -52,12 +52,12 @@ def test_locked_keys_are_not_on_disk_in_plain_text(config: NodeConfig) -> None:
     opened, key = vault(config), lock.as_text(new_key())
     sealer = opened.load()
     assert opened.follow(sealer, key)
-    assert not opened.follow(sealer, key), "there is nothing to do the second time"
+    assert not opened.follow(sealer, key), "the second call has nothing to do"
     held = on_disk(config)
     assert b"PRIVATE KEY" not in held
     assert all(k.hex().encode() not in held and k not in held for k in sealer.keys)
     assert vault(config).locked
-    assert config.cert("node.key") == node_key, "the agent works on: the tmpfs has it"
+    assert config.cert("node.key") == node_key, "the agent can still read the key from the tmpfs"
     with pytest.raises(Fatal, match="encryption key"):
         vault(config).load()
 

@@ -20,7 +20,7 @@ def test_modules_move_with_their_package():
     assert today("pyswarm.engine.fields") == "engine_api.structs.fields"
     fields = importlib.import_module("pyswarm.engine.fields")
     assert fields is importlib.import_module("engine_api.structs.fields")
-    assert fields.__spec__.name == "engine_api.structs.fields", "it can be reloaded, and pickled"
+    assert fields.__spec__.name == "engine_api.structs.fields", "the module can be reloaded and pickled"
 
 
 def test_an_unknown_module_is_reported_by_the_requested_name():

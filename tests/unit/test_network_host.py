@@ -29,7 +29,7 @@ def test_loading_the_bridge_filter_does_not_affect_the_hosts_bridges(
     assert _filtered(bridge) == ["0", "0", "0"], "guests on a bridge keep their network"
     (bridge / "bridge-nf-call-iptables").write_text("1")
     host.load_bridge_filter(bridge)
-    assert _filtered(bridge) == ["0", "0", "1"], "who had it loaded had a reason"
+    assert _filtered(bridge) == ["0", "0", "1"], "settings are kept if the module was already loaded"
 
 
 def test_neighbour_limits_are_only_raised(tmp_path: Path) -> None:

@@ -99,8 +99,8 @@ def test_only_healthy_members_get_connections_and_without_one_there_is_no_rule()
     assert found.rules.chains == {"v_br4097_10.0.1.2": ("dnat to 10.0.1.11",)}
     found = overlay.plan_network(table(sick, services=(WEB,)), NODE)
     assert not found.rules.chains
-    assert list(found.rules.elements["vips"]) == ['"br4097" . 10.0.1.1'], "the gateway's alone"
-    assert "10.0.1.2/32" in found.addresses, "the fabric still owns the VIP, and refuses"
+    assert list(found.rules.elements["vips"]) == ['"br4097" . 10.0.1.1'], "only the gateway's address is left"
+    assert "10.0.1.2/32" in found.addresses, "the fabric still owns the VIP and refuses connections"
 
 
 def test_an_encrypted_network_uses_the_tunnel_and_a_smaller_mtu() -> None:
@@ -433,7 +433,9 @@ def test_zone() -> None:
         )
     ]
     assert service_names.lookup(zones, "web") == service_names.lookup(zones, "web.front") == ("10.0.1.2",)
-    assert service_names.lookup(zones, "www") == ("10.0.1.12", "10.0.1.2"), "an alias of two services is both"
+    assert service_names.lookup(zones, "www") == ("10.0.1.12", "10.0.1.2"), (
+        "an alias of two services resolves to both"
+    )
     assert service_names.lookup(zones, "tasks.web") == ("10.0.1.10", "10.0.1.11")
     assert service_names.lookup(zones, "db.t3") == ("10.0.1.12",)
     assert service_names.lookup(zones, "db.t4") is None, "not healthy: not in DNS"
@@ -476,7 +478,9 @@ def test_names_of_the_containers_own_stack_take_precedence() -> None:
             == service_names.lookup([proxy], "app.front", stack)
             == (address,)
         )
-    assert service_names.lookup([default, proxy], "app", "zoo") == ("10.0.1.3",), "on whatever network it is"
+    assert service_names.lookup([default, proxy], "app", "zoo") == ("10.0.1.3",), (
+        "the own stack wins on any network"
+    )
     assert service_names.lookup([proxy, default], "abc_app", "zoo") == ("10.0.1.4",)
     assert set(service_names.lookup([proxy], "app", "other") or ()) == {"10.0.1.3", "10.0.1.4", "10.0.1.30"}
 
@@ -491,7 +495,7 @@ def test_transit_addresses_differ_by_prefix_and_avoid_metadata() -> None:
 
 def test_interfaces_keep_their_position_when_networks_are_added_or_removed() -> None:
     assert interfaces.interface_order(("a", "b"), ["b", "c"]) == ("c", "b"), (
-        "a new one takes the place that is free"
+        "a new network takes the free position"
     )
     assert interfaces.interface_order(("a", "b"), ["b"]) == (interfaces.NOWHERE, "b")
     assert interfaces.interface_order((interfaces.NOWHERE, "b"), ["b", "c", "d"]) == ("c", "b", "d")
@@ -501,5 +505,7 @@ def test_a_link_alias_resolves_only_for_its_own_task() -> None:
     zone = service_names.Zone(network="net", names={"db": ("10.0.0.2",)}, reverse={})
     own = service_names.linked([zone], {"database": "db", "cache": "redis"})
     assert service_names.lookup([own, zone], "database") == ("10.0.0.2",)
-    assert service_names.lookup([own, zone], "cache") is None, "it is there when its container comes"
+    assert service_names.lookup([own, zone], "cache") is None, (
+        "an alias resolves only once its container exists"
+    )
     assert service_names.lookup([zone], "database") is None

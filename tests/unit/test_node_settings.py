@@ -59,7 +59,7 @@ NOTHING: dict[str, Any] = {
 )
 def test_flags_change_only_their_own_setting(given: dict[str, Any], found: dict[str, Any]) -> None:
     assert changes({**NOTHING, **given}, PRESENT) == found
-    assert set(_validate(found)) == set(found), "the node takes it"
+    assert set(_validate(found)) == set(found), "the node accepts the settings"
 
 
 def test_removing_a_missing_value_is_an_error() -> None:
@@ -80,7 +80,7 @@ def test_removing_a_missing_value_is_an_error() -> None:
         {"registry_mirrors": ["https://m/path"]},
     ],
 )
-def test_a_node_refuses_other_settings(bad: dict[str, Any]) -> None:
+def test_a_node_refuses_invalid_settings(bad: dict[str, Any]) -> None:
     with pytest.raises(Invalid):
         _validate(bad)
 

@@ -62,7 +62,7 @@ async def test_a_new_agent_restarts_a_container_of_the_previous_one(bench):
 
 
 @pytest.mark.parametrize("why", ["reachable", "fenced"])
-async def test_the_task_fails_as_usual(bench, why):
+async def test_a_connected_or_fenced_node_does_not_restart_in_place(bench, why):
     setattr(bench, why, True)
     async with bench.agent() as worker:
         await worker.apply(full(with_policy()))

@@ -107,7 +107,7 @@ def test_equal_recommendations_are_not_written_again() -> None:
 def test_the_meter_averages_between_samples() -> None:
     meter = Meter()
     meter.stats = stats = {"t": ContainerStats(task_id="t", timestamp=100.0, cpu_nanos=5 * CORE, memory=7)}
-    assert meter.get("t") is None, "one figure of CPU time is no rate"
+    assert meter.get("t") is None, "a rate needs two CPU samples"
     stats["t"] = ContainerStats(
         task_id="t", timestamp=115.0, cpu_nanos=20 * CORE, memory=8, pids=3, network_rx=1500, block_write=30
     )
@@ -116,7 +116,7 @@ def test_the_meter_averages_between_samples() -> None:
     assert meter["t"] == use
     assert meter["t"] == use, "nothing new was reported"
     stats["t"] = ContainerStats(task_id="t", timestamp=130.0, cpu_nanos=0, memory=8)
-    assert meter["t"].nano_cpus == 0, "the counter began anew"
+    assert meter["t"].nano_cpus == 0, "the counter was reset"
     del stats["t"]
     assert meter.get("t") is None
     assert list(meter) == [] and len(meter) == 0

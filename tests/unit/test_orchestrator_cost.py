@@ -104,7 +104,7 @@ def test_one_task_that_fails(cluster: tuple[State, Planner]) -> None:
         task = view.get(Task, f"t3.{slot}")
         assert task is not None
         took, written = change(cluster, failed(task))
-        assert written == 2, "the ended task and its successor"
+        assert written == 2, "the failed task and its replacement"
         costs.append(took)
     assert min(costs) < 20 * SLOTS
 

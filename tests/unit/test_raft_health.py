@@ -126,9 +126,11 @@ def test_a_joining_manager_is_matched_to_its_member() -> None:
     started, waiting = member("b", "7", learner=True), unnamed("8", "https://b:2380")
     assert existing_member(joiner("b"), [member("a"), waiting]) == waiting
     assert existing_member(joiner("b", "7"), [member("a"), started]) == started
-    assert existing_member(joiner("b"), [member("a"), started]) is None, "it has no data of it any more"
+    assert existing_member(joiner("b"), [member("a"), started]) is None, (
+        "the joiner has lost that member's data"
+    )
     assert existing_member(joiner("b", "6"), [member("a"), started]) is None, (
-        "its data are of a former member"
+        "the joiner's data belongs to a previous member"
     )
     assert existing_member(joiner("c"), [member("a"), waiting]) is None
 
@@ -192,7 +194,7 @@ def test_any_membership_converges_to_the_desired_one(roles: list[str], held: lis
             data[name] = "id-" + name if state != "lost" else ""
     wanted = {node.id for node in nodes if node.spec.role == "manager"}
     for number in itertools.count():
-        assert number < 100, "it does not come to rest"
+        assert number < 100, "the membership does not converge"
         asking = [joiner(n, data.get(n, "")) for n in sorted(wanted)]
         step = next_step(nodes, members, asking)
         if step is not None:
@@ -235,11 +237,11 @@ def test_a_new_voter_gets_a_status_and_a_demoted_node_loses_it_once_it_is_out() 
         ("a", ManagerStatus(raft_id="id-a", reachability="reachable")),
         ("b", None),
     ]
-    assert with_health([out], [member("b")]) == [], "it is a member still"
+    assert with_health([out], [member("b")]) == [], "the demoted node is still a Raft member"
     assert with_health([out], [member("b", learner=True)]) == []
 
 
-def test_a_learner_is_no_manager_yet() -> None:
+def test_a_learner_is_not_a_manager_yet() -> None:
     assert with_health([manager("a")], [member("a", learner=True)]) == []
 
 

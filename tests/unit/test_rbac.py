@@ -168,7 +168,7 @@ def test_node_commands_need_an_administrator_unless_a_rule_allows_them():
     makers = {"image.build", "image.load", "image.import", "image.tag", "task.commit"}
     makers |= {verb for verb in known if verb.startswith("docker.")}  # access to Docker's socket equals root
     assert not makers & set(command_permissions.RULES), (
-        "who makes images is root on a node, or names them for others"
+        "creating images gives root on a node, or control of image names that others use"
     )
 
 
@@ -309,7 +309,9 @@ def test_every_container_field_is_either_harmless_or_checked():
     plain = TaskSpec(container=ContainerSpec(image="web"))
     assert privileges.of_task(plain) == []
     newer = replace(plain, container=replace(plain.container, unknown=b"\x01"))
-    assert privileges.of_task(newer) == ["unknown"], "a field of a newer version counts as power"
+    assert privileges.of_task(newer) == ["unknown"], (
+        "an unknown field from a newer version counts as privileged"
+    )
 
 
 @pytest.mark.parametrize(

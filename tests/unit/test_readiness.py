@@ -53,7 +53,7 @@ async def test_a_task_is_ready_once_it_listens(family: socket.AddressFamily, add
 async def test_the_wait_is_bounded_and_ignores_loopback_listeners() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         ports = {server.getsockname()[1]}
-        assert not opening.listens(os.getpid(), ports), "nobody outside reaches its loopback"
+        assert not opening.listens(os.getpid(), ports), "a loopback listener is unreachable from outside"
         async with asyncio.timeout(10):
             await opening.opened(os.getpid(), ReadinessProbe(frozenset(ports), 0.01))
 

@@ -20,11 +20,11 @@ def test_the_container_stays_briefly_after_it_exits(standalone: Literal["keep", 
     task = Task(id="t1", service_id="s1", slot=1, status=TaskStatus(state=TaskState.RUNNING))
     cluster.put(service, task)
     cluster.advance(10 * LINGER)
-    assert len(list(cluster.view.services())) == 1, "its task runs"
+    assert len(list(cluster.view.services())) == 1, "the service stays while its task runs"
     ended = TaskStatus(state=TaskState.COMPLETE, timestamp=cluster.now, finished_at=cluster.now, exit_code=0)
     cluster.put(replace(task, status=ended))
     cluster.advance(LINGER / 2)
-    assert len(list(cluster.view.services())) == 1, "somebody may wait for its exit code"
+    assert len(list(cluster.view.services())) == 1, "a client may still wait for the exit code"
     cluster.advance(LINGER)
     assert len(list(cluster.view.services())) == left
     assert len(list(cluster.view.tasks())) == left

@@ -24,6 +24,6 @@ def test_only_settings_that_differ_from_the_image_become_instructions() -> None:
         'ENV A="\\$1 \\"\\\\"',
         'LABEL "c"="d"',
         "USER app",
-    ], "an entrypoint takes the command away, so that it is said again"
+    ], "ENTRYPOINT resets CMD, so CMD is repeated"
     with pytest.raises(Invalid, match="line breaks"):
         instructions({"Env": ["A=1\n2"]}, {})

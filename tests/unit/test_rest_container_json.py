@@ -158,7 +158,7 @@ def test_a_standalone_container_is_listed_once_however_often_it_was_started() ->
 
 def test_inspect_merges_the_request_over_the_images_config() -> None:
     shown = view.inspect(Container(task=TASK), {"net1": NET}, IMAGE)
-    assert shown["Config"]["Env"] == ["B=3", "A"], "a bare name takes the image's variable away"
+    assert shown["Config"]["Env"] == ["B=3", "A"], "a name without a value unsets the image's variable"
     assert (shown["Path"], shown["Args"]) == ("/entry", ["serve"])
     assert shown["State"]["Running"] is True and shown["State"]["Health"]["Status"] == "healthy"
     assert shown["NetworkSettings"]["Ports"] == {

@@ -49,11 +49,13 @@ async def test_a_container_from_creation_to_removal(tmp_path: Path) -> None:
             shown = await rest("GET", f"/containers/{ref.replace('/', '%2F')}/json")
             assert (shown["Id"], shown["Name"], shown["State"]["Status"]) == (made["Id"], "/c1", "created")
         assert [mount["Destination"] for mount in shown["Mounts"]] == ["/data"]
-        assert shown["Mounts"][0]["Name"], "it is the container's own as long as that is there"
+        assert shown["Mounts"][0]["Name"], "the anonymous volume has a name for the container's lifetime"
         assert made["Id"] not in [each["Id"] for each in await rest("GET", "/containers/json")]
         assert made["Id"] in [each["Id"] for each in await rest("GET", "/containers/json?all=1")]
         await rest("POST", "/containers/c1/rename?name=c2", status=204)
-        assert (await rest("POST", "/containers/c2/wait"))["StatusCode"] == 0, "it does not run"
+        assert (await rest("POST", "/containers/c2/wait"))["StatusCode"] == 0, (
+            "waiting for a container that never started returns 0"
+        )
         assert "is not running" in (await rest("POST", "/containers/c2/kill", status=409))["message"]
         assert "No such container: c1" in (await rest("GET", "/containers/c1/json", status=404))["message"]
 
@@ -68,7 +70,7 @@ async def test_a_container_that_has_left_its_last_network_is_connected_again(tmp
         )
         await rest("POST", "/networks/front/disconnect", {"Container": "c1"}, 200)
         shown = await rest("GET", "/containers/c1/json")
-        assert shown["HostConfig"]["NetworkMode"] == "front", "as it was made"
+        assert shown["HostConfig"]["NetworkMode"] == "front", "NetworkMode keeps its value from creation"
         await rest("POST", "/networks/front/connect", {"Container": "c1"}, 200)
         assert list((await rest("GET", "/containers/c1/json"))["NetworkSettings"]["Networks"]) == ["front"]
         refused = await rest("POST", "/networks/front/connect", {"Container": "alone"}, 400)

@@ -84,7 +84,9 @@ def test_metrics_cover_the_cluster_its_services_and_containers() -> None:
     assert value(found, "machine_cpu_cores", node_id=NODE1) > 0
     assert value(found, "engine_daemon_health_checks_total") == 5
     assert value(found, "engine_daemon_health_checks_failed_total") == 2
-    assert len([1 for name, _ in found if name == "container_processes"]) == 1, "of tasks that exist alone"
+    assert len([1 for name, _ in found if name == "container_processes"]) == 1, (
+        "only existing tasks have metrics"
+    )
 
 
 async def test_the_metrics_port_serves_only_metrics(tmp_path: Path) -> None:

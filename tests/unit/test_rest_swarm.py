@@ -51,7 +51,7 @@ async def test_a_service_from_creation_to_removal(tmp_path: Path) -> None:
         assert now["Spec"]["Mode"] == {"Replicated": {"Replicas": 3}}
         await rest("POST", f"/services/web/update?version={now['Version']['Index']}", now["Spec"], 200)
         index, now = now["Version"]["Index"], await rest("GET", "/services/web")
-        assert now["Version"]["Index"] > index, "an update that says the same was taken, too"
+        assert now["Version"]["Index"] > index, "an update without changes also gets a new version"
         back = f"/services/web/update?rollback=previous&version={now['Version']['Index']}"
         await rest("POST", back, now["Spec"], 200)
         assert (await rest("GET", "/services/web"))["Spec"]["Mode"] == {"Replicated": {"Replicas": 1}}
@@ -89,7 +89,7 @@ async def test_a_wrong_body_is_refused_by_the_name_of_its_field(
             raise AssertionError(found["message"])
 
 
-async def test_a_body_that_is_no_json_is_refused(tmp_path: Path) -> None:
+async def test_a_body_that_is_not_json_is_refused(tmp_path: Path) -> None:
     async with rest_over(tmp_path) as rest:
         for data, kind in (
             (b"{", "application/json"),
@@ -275,7 +275,7 @@ async def test_a_chunked_list_is_complete(tmp_path: Path, monkeypatch: pytest.Mo
         monkeypatch.setattr("manager.control.query.PAGE_SIZE", 3)
         assert len(whole) == 8 and await rest("GET", "/tasks") == whole
         async with rest.http.get("/tasks") as response:
-            assert response.headers["Transfer-Encoding"] == "chunked", "and is not put together first"
+            assert response.headers["Transfer-Encoding"] == "chunked", "the list is streamed, not buffered"
 
 
 async def test_the_certificate_issuer_is_reported_as_in_docker(tmp_path: Path) -> None:

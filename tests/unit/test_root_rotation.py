@@ -267,7 +267,7 @@ def test_progress_counts_certificates_then_roots(cluster: Cluster, rotating: Clu
     )
     joining = Node(id="j", status=NodeStatus(message="joining"))
     stuck = progress(rotating, [node("a", new, both), store, joining])
-    assert (stuck.waiting, stuck.behind) == (("j",), ("m",)), "who keeps it waiting is named"
+    assert (stuck.waiting, stuck.behind) == (("j",), ("m",)), "the nodes that block the rotation are named"
     after = replace(rotating, root_ca=replace(rotating.root_ca, cert=new, rotation=None))
     last = progress(after, [node("a", new, new), node("b", new, both)])
     assert (last.certificates, last.roots, last.done) == (2, 1, False)

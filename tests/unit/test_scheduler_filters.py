@@ -271,7 +271,7 @@ def test_an_encrypted_network_needs_wireguard_where_there_are_other_nodes() -> N
     rounds.put(bare, secret, owner, *tasks_of(owner, 1, state=TaskState.NEW))
     [task] = rounds.tasks(owner)
     assert static_reason(request_of(task, rounds.view).static, bare) is None, (
-        "alone it sends nothing to others"
+        "a single node sends no traffic to other nodes"
     )
     able = node("able")
     able = replace(able, description=replace(able.description, wireguard_key="k"))
@@ -298,7 +298,7 @@ def test_claims_named_resources_in_the_nodes_order() -> None:
     assert claimed == (offered[0], offered[2], GenericResource(kind="slots", value=3))
 
 
-def test_explains_by_count() -> None:
+def test_no_suitable_node_counts_nodes_by_reason() -> None:
     unmet = reason(Code.CONSTRAINT_UNMET, constraint="node.labels.disk==ssd")
     assert no_suitable_node({reason(Code.INSUFFICIENT_MEMORY): 2, unmet: 1}).text == (
         "no suitable node (3 nodes: 2 insufficient memory, 1 not matching node.labels.disk==ssd)"

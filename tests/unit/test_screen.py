@@ -39,7 +39,7 @@ def test_a_row_that_does_not_fit_is_wrapped() -> None:
     ]
     shown = aligned(fit_to_width(table, 80), 1).splitlines()
     assert max(map(len, shown)) <= 80
-    assert any(line.startswith(f"{'1' * 12} {name}") for line in shown), "names stay whole"
+    assert any(line.startswith(f"{'1' * 12} {name}") for line in shown), "names are not truncated"
     text = " ".join(shown)
     assert all(
         word in text for word in (":1.4", "worker-eu-central-1a-07", "Failed 3 minutes ago", "exit (1)")

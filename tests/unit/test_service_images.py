@@ -77,7 +77,7 @@ async def test_a_deploy_without_a_login_keeps_the_stored_one() -> None:
             return found.spec.task.registry_auth
 
         assert await deployed("reg.example/app:2") == AUTH
-        assert await deployed("other.example/app:2") == "", "it is for its own registry alone"
+        assert await deployed("other.example/app:2") == "", "a login is used only for its own registry"
 
 
 async def test_the_login_is_used_to_look_the_image_up() -> None:
@@ -95,13 +95,17 @@ async def test_nothing_is_stopped_for_an_image_that_does_not_exist() -> None:
         ):
             await pinned(leader, Nodes(missing), "app:1.99")
         image, warnings = await pinned(leader, Nodes(missing, n1="app:1.99"), "app:1.99")
-        assert (image, len(warnings)) == ("app:1.99", 1), "a node has it"
+        assert (image, len(warnings)) == ("app:1.99", 1), "a node has the image"
         with pytest.raises(Invalid, match="no registry"):
             await pinned(leader, Nodes(Unavailable("no registry")), "app:1.99")
         behind = Nodes(Unavailable("no registry"), n1="registry")
-        assert (await pinned(leader, behind, "app:1.99"))[0] == "app:1.99", "the node where it runs finds it"
+        assert (await pinned(leader, behind, "app:1.99"))[0] == "app:1.99", (
+            "the task's node can reach the registry"
+        )
         await leader.put(running(TaskState.FAILED))
-        assert (await pinned(leader, Nodes(missing), "app:1.99"))[0] == "app:1.99", "nothing runs"
+        assert (await pinned(leader, Nodes(missing), "app:1.99"))[0] == "app:1.99", (
+            "there is no running task to protect"
+        )
 
 
 async def test_the_pinned_image_is_kept_while_the_registry_is_down() -> None:

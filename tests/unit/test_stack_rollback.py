@@ -243,7 +243,7 @@ def test_a_one_off_has_the_services_settings_but_none_of_its_traffic(swarm, proj
 def test_a_one_off_survives_a_prune_but_is_removed_when_its_command_ends(swarm, project, monkeypatch):
     def start(word):
         spec = with_container(one_off(specs(swarm)["shop_web"], word.lower(), [word]), attach_first=True)
-        swarm._call(lambda tx: new_service(tx, spec))  # as by a client that is killed afterwards
+        swarm._call(lambda tx: new_service(tx, spec))  # simulates a client that is killed afterwards
 
     monkeypatch.setattr(reaper, "LINGER", 0.0)
     write(project, {"web": service(1)})

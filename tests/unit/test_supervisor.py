@@ -33,7 +33,7 @@ time.sleep(60)
 def until(condition: Callable[[], object]) -> None:
     deadline = time.monotonic() + 10
     while not condition():
-        assert time.monotonic() < deadline, "it did not happen within 10 s"
+        assert time.monotonic() < deadline, "the condition was not met within 10 s"
         time.sleep(0.005)
 
 
@@ -84,7 +84,7 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Generator[Node]:
     made.close()
 
 
-def test_a_daemon_that_dies_is_started_again_and_stopped_in_the_end(node: Node) -> None:
+def test_a_daemon_that_dies_is_restarted_and_can_be_stopped(node: Node) -> None:
     node.supervise()
     until(lambda: len(node.starts) == 1)
     os.kill(node.starts[0], signal.SIGKILL)
@@ -123,7 +123,7 @@ def test_a_daemon_that_fails_immediately_is_restarted_with_backoff(tmp_path: Pat
     assert pauses[-1] <= supervisor.BACKOFF_MAX
     daemon.started = time.monotonic() - 60
     daemon.ended()
-    assert daemon.not_before <= time.monotonic(), "one that ran well comes back at once"
+    assert daemon.not_before <= time.monotonic(), "a daemon that ran long enough is restarted immediately"
 
 
 def test_a_lock_is_held_by_one_process_and_named(tmp_path: Path) -> None:
@@ -156,7 +156,7 @@ def test_logs_stay_bounded_while_a_daemon_writes(tmp_path: Path, monkeypatch: py
         supervisor.trim(log)
         assert log.stat().st_size == 0
         file.write(b"more")
-    assert log.read_bytes() == b"more", "it goes on at the beginning, without a hole"
+    assert log.read_bytes() == b"more", "writing continues at offset 0, without a hole"
     assert (tmp_path / "agent.log.1").stat().st_size == 101
     supervisor.rotate(log)
-    assert log.exists(), "a small one stays"
+    assert log.exists(), "a small log is not rotated"

@@ -52,7 +52,7 @@ def both(manager: CliManager, work: Any) -> Any:
     except StopIteration as done:
         assert done.value == asyncio.run(go(False))
         return done.value
-    raise AssertionError("it has waited for an event loop")
+    raise AssertionError("the call needed an event loop")
 
 
 def test_an_answer_of_many_frames_arrives_whole(manager: CliManager) -> None:

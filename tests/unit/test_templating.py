@@ -106,7 +106,7 @@ def test_payloads() -> None:
 
     assert payload(b'{{env "A"}}{{env "BARE"}}{{env "NONE"}}') == b"1"
     assert payload(b'{{secret "password"}} {{config "other"}}') == b"geheim text"
-    assert payload(b"\xff {{", None) == b"\xff {{", "without a driver bytes stay bytes"
+    assert payload(b"\xff {{", None) == b"\xff {{", "without a driver the data is unchanged"
     with pytest.raises(Invalid, match=r"config c: .*no secret"):
         payload(b'{{secret "pw"}}')
     with pytest.raises(Invalid, match="config c: a template must be UTF-8"):

@@ -27,10 +27,10 @@ def test_the_heaviest_users_are_listed_first() -> None:
     assert nodes[0].description.hostname in head
     first_row = table.splitlines()[1]
     assert first_row.startswith("web ")
-    assert " 150.0 " in first_row, "one and a half processors"
-    assert " 4kB " in first_row, "in a second"
+    assert " 150.0 " in first_row, "1.5 CPUs"
+    assert " 4kB " in first_row, "the rate is per second"
     assert "and" in watch.text(nodes, services, tasks, [later], 5).splitlines()[-1], (
-        "what does not fit is counted"
+        "rows that do not fit are counted"
     )
 
 

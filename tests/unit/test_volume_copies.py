@@ -40,7 +40,7 @@ def test_replicas_are_placed_where_their_services_can_run() -> None:
     stage.do("tick 5m")
     assert _due(stage)[0] == ["n3"]
     stage.do("availability n3 drain")
-    assert _due(stage) == ([], stage.now + 60)  # any task that ends may make room
+    assert _due(stage) == ([], stage.now + 60)  # any task that exits may free resources
     volume = stage.view.by_name(Volume, "data")
     assert volume is not None
     assert (
@@ -94,7 +94,7 @@ def test_backups_are_due_on_request_and_on_schedule() -> None:
     assert names(5000.0) == (1, float("inf"))
     assert names(5000.0, tried=4000.0) == (0, 7600.0)
     assert names(5000.0, tried=4000.0, asked=4500.0)[0] == 1
-    assert names(4500.0, tried=4000.0, trouble="no room") == (0, 4900.0), "what failed is tried again sooner"
+    assert names(4500.0, tried=4000.0, trouble="no room") == (0, 4900.0), "a failed backup is retried sooner"
 
 
 @pytest.mark.parametrize(

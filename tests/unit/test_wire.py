@@ -316,7 +316,7 @@ def test_unused_objects_are_evicted_from_the_decode_cache() -> None:
     first = known.read(Service, message(id="0"))
     for number in range(1, 4):
         known.read(Service, message(id=str(number)))
-    assert known.read(Service, message(id="0")) is first, "the last ones are kept"
+    assert known.read(Service, message(id="0")) is first, "recently used objects are kept"
     for number in range(1, 9):
         known.read(Service, message(id=str(number)))
     assert known.read(Service, message(id="0")) is not first

@@ -300,7 +300,7 @@ async def test_a_held_task_creates_its_container_and_waits(bench: Bench, image: 
         await bench.reaches("t1", S.READY)
         await bench.until(lambda: bench.happened("create t1"))
         await asyncio.sleep(0.01)
-        assert bench.last("t1").state == S.READY, "whatever is wrong with it shows when it is to start"
+        assert bench.last("t1").state == S.READY, "errors are reported only when the task starts"
         assert not bench.happened("start t1")
         await worker.apply(delta(task(desired=S.RUNNING, image=image)))
         await bench.reaches("t1", S.RUNNING if image == "busybox" else S.FAILED)
@@ -416,7 +416,7 @@ async def test_an_ended_task_is_forgotten_when_it_is_unassigned(bench: Bench) ->
         await worker.apply(full(task(image="job")))
         await bench.reaches("t1", S.COMPLETE)
         await bench.until(lambda: bench.happened("release t1"))
-        assert worker.tasks(), "its log is kept as long as the managers remember it"
+        assert worker.tasks(), "the log is kept while the task is assigned"
         await worker.apply(delta(removed_tasks=("t1",)))
         await bench.until(lambda: not worker.tasks() and not bench.machine.layers)
 
@@ -440,7 +440,7 @@ async def test_unknown_containers_are_removed(bench: Bench) -> None:
     for path in (bench.paths.run / "agent").glob("stray*"):
         path.unlink()
     async with bench.agent() as worker:
-        assert "stray" in bench.machine.containers, "nothing is killed before the managers have spoken"
+        assert "stray" in bench.machine.containers, "nothing is killed before the first assignments arrive"
         await worker.apply(full(task("t1")))
         await bench.reaches("t1", S.RUNNING)
         assert list(bench.machine.containers) == ["t1"]
@@ -482,7 +482,7 @@ async def test_an_unhealthy_standalone_container_keeps_running_and_can_recover(b
         assert not bench.happened("kill t1 SIGTERM")
 
 
-async def test_an_exit_while_starting_is_an_exit(bench: Bench) -> None:
+async def test_an_exit_while_starting_is_reported_with_its_exit_code(bench: Bench) -> None:
     bench.machine.probes["t1"] = [(1, "no")]
     async with bench.agent() as worker:
         await worker.apply(full(task(image="checked")))
@@ -590,9 +590,9 @@ async def test_a_task_stops_once_it_is_released_and_has_no_clients(bench: Bench)
         await worker.apply(delta(replace(attached, desired_state=S.SHUTDOWN)))
         applied = bench.machine.journal.count("network apply")
         assert await worker.apply(delta(released=("t1", "gone")))
-        assert bench.machine.journal.count("network apply") == applied, "there was nothing new for it"
+        assert bench.machine.journal.count("network apply") == applied, "the delta has no network changes"
         await asyncio.sleep(0.05)
-        assert not bench.happened("kill t1 SIGTERM"), "a client waits"
+        assert not bench.happened("kill t1 SIGTERM"), "the task still has a client"
         bench.machine.busy.clear()
         await bench.reaches("t1", S.SHUTDOWN)
 

@@ -237,7 +237,11 @@ class Storm:
         service has failed over to. That copy has to be at least as new as the one that was reported before."""
         names, began = [name for each in stack.VOLUMES.values() for name in each], time.time()
         if wait_for_copies:
-            until(lambda: all(self._copy_time(name) > began for name in names), "copies are fresh", TIMEOUT)
+            until(
+                lambda: all(self._copy_time(name) > began for name in names),
+                "all replicas are up to date",
+                TIMEOUT,
+            )
         before = {name: (self._volume(name).started_from, self._copy_time(name)) for name in names}
         home = self._home(stack.VOLUMES[service][0])
         yield home
@@ -280,7 +284,7 @@ class Storm:
     def _wait_for_writes(self) -> None:
         now = time.time() + 1.0  # an answer that was already on its way does not count
         for ledger in self._ledgers.values():
-            until(lambda ledger=ledger: ledger.written_since(now), f"{ledger.name} takes writes", TIMEOUT)
+            until(lambda ledger=ledger: ledger.written_since(now), f"{ledger.name} accepts writes", TIMEOUT)
 
     def _wait_for_failover(self, service: str, home: Machine) -> None:
         others = [each.name for each in self._workers if each != home]
