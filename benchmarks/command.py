@@ -59,7 +59,7 @@ def main() -> None:
         pyswarm = [sys.executable, "-m", "cli.main", "--run-dir", name]
         with CliManager(place, objects=services):
             start = cost([sys.executable, "-c", "pass"], runs, place)
-            print(f"{'':24}CPU ms  wall ms  times the interpreter's start")
+            print(f"{'':24}CPU ms  wall ms  multiple of Python's startup time")
             for words in (["service", "ls"], ["node", "ls"], ["ps"], ["compose", "config"]):
                 found = cost([*pyswarm, *words], runs, place)
                 ratio = found.cpu / start.cpu

@@ -284,7 +284,7 @@ def deployed(platform: Platform, context: Path, *, edit: bool, megabytes: int = 
         for machine in platform.machines:
             while fetch(f"{machine.address}:{PORT}", 0.2, "/") != page.read_text():
                 if time.monotonic() > deadline:
-                    raise SystemExit(f"{platform.title}: {machine.name} does not serve the new line")
+                    raise SystemExit(f"{platform.title}: {machine.name} does not serve the edited page")
                 time.sleep(0.02)
 
     if megabytes:
@@ -319,7 +319,7 @@ def measure(platform: Platform, directory: Path, runs: int) -> dict[str, Cost]:
 
 @contextlib.contextmanager
 def peak_memory(platform: Platform) -> Iterator[Counter[str]]:
-    """Collect the peak resident size in MiB of each program in the lab. Processes are looked for once a second."""
+    """Collect the peak resident size in MiB of each program in the lab. Processes are sampled once a second."""
     peaks = Counter[str]()
     done = threading.Event()
 
@@ -372,7 +372,9 @@ def main() -> None:
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--size", type=int, default=400, help="the image's size in MB")
-    parser.add_argument("--pull-size", type=int, help="that of the pulled image (default: 2.5 times --size)")
+    parser.add_argument(
+        "--pull-size", type=int, help="the pulled image's size in MB (default: 2.5 times --size)"
+    )
     parser.add_argument("--runs", type=int, default=3, help="the short rows are medians of this many runs")
     parser.add_argument("--no-docker", action="store_true", help="measure only pyswarm, without the pull")
     options = parser.parse_args()

@@ -44,7 +44,7 @@ SLEEP = ("busybox", "sleep", "1000000")
 
 @dataclass
 class Side:
-    """One of the two engines, with what was measured on it."""
+    """One of the two engines, with its measurements."""
 
     name: str
     engine: Engine
@@ -71,7 +71,7 @@ class Side:
         )
 
     def fresh(self) -> str:
-        """A name that was not used yet."""
+        """Return a name that has not been used yet."""
         self.number += 1
         return f"bench{self.number}"
 
@@ -94,7 +94,7 @@ class Side:
 
 
 def _logged(side: Side) -> None:
-    side("logs", "talker")
+    side("logs", "logger")
 
 
 def _build(*more: str) -> Callable[[Side], None]:
@@ -147,7 +147,7 @@ def _prepare(side: Side, wanted: list[str]) -> None:
         side(
             "run",
             "--name",
-            "talker",
+            "logger",
             "--log-opt",
             "max-size=1g",
             "--detach",
@@ -157,7 +157,7 @@ def _prepare(side: Side, wanted: list[str]) -> None:
             f"yes {line} | head -c {LOGS}",
         )
         client = docker.DockerClient(base_url=side.engine.address, timeout=300)
-        client.containers.get("talker").wait()
+        client.containers.get("logger").wait()
         client.close()
 
 
@@ -176,7 +176,7 @@ def _settled(sides: list[Side]) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("names", nargs="*", help="beginnings of what to measure")
+    parser.add_argument("names", nargs="*", help="measure only the commands with these prefixes")
     parser.add_argument("--rounds", type=int, default=10)
     asked = parser.parse_args()
     wanted = [name for name in WORK if not asked.names or name.startswith(tuple(asked.names))]
@@ -198,7 +198,7 @@ def main() -> None:
 
 
 def _start_dockerd(stack: ExitStack, directory: Path) -> Side:
-    place = directory / "there"
+    place = directory / "dockerd"
     inside = stack.enter_context(namespace("bench-docker"))
     address = stack.enter_context(dockerd(place, inside))
     subprocess.run(
@@ -206,15 +206,15 @@ def _start_dockerd(stack: ExitStack, directory: Path) -> Side:
         check=True,
         stdout=subprocess.DEVNULL,
     )
-    return _side("dockerd", Engine(address, 18080, inside), directory / "client-there", str(place))
+    return _side("dockerd", Engine(address, 18080, inside), directory / "client-dockerd", str(place))
 
 
 def _start_pyswarm(stack: ExitStack, directory: Path) -> Side:
-    cluster = Cluster(directory / "here")
+    cluster = Cluster(directory / "pyswarm")
     cluster.init()
     stack.callback(cluster.leave)
     address = f"unix://{cluster.config.docker_socket}"
-    return _side("pyswarm", Engine(address, 18081), directory / "client-here", str(directory / "here"))
+    return _side("pyswarm", Engine(address, 18081), directory / "client-pyswarm", str(directory / "pyswarm"))
 
 
 def _side(name: str, engine: Engine, place: Path, mark: str) -> Side:

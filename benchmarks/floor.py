@@ -48,9 +48,9 @@ class Results:
             ("create + start", self.bare_start, self.start),
             ("kill + delete", self.bare_delete, self.delete),
         )
-        lines = [f"{'ms a container':<16}{'bare runc':>10}{'pyswarm':>10}{'ratio':>8}"]
+        lines = [f"{'ms/container':<16}{'bare runc':>10}{'pyswarm':>10}{'ratio':>8}"]
         lines += [f"{name:<16}{bare:>10.1f}{ours:>10.1f}{ours / bare:>8.2f}" for name, bare, ours in rows]
-        return "\n".join([*lines, f"Python's own CPU: {self.python:.1f} ms a container"])
+        return "\n".join([*lines, f"Python's own CPU: {self.python:.1f} ms per container"])
 
 
 @contextlib.contextmanager
@@ -65,7 +65,7 @@ def _scratch() -> Generator[tuple[Path, Paths]]:
 
 
 def bare(rootfs: Path, n: int, parallel: int) -> tuple[float, float]:
-    """Seconds that runc alone takes to create and start `n` containers, and to delete them."""
+    """Return the seconds that bare runc takes to create and start `n` containers, and to delete them."""
     with _scratch() as (scratch, paths):
         return _bare(scratch, [_launch(rootfs, paths, number) for number in range(n)], parallel)
 
@@ -134,7 +134,7 @@ def _bare(scratch: Path, launches: Sequence[Launch], parallel: int) -> tuple[flo
 
 
 def _configuration(launch: Launch) -> str:
-    """config.json exactly as the runtime writes it, seccomp included, but with a namespace per container."""
+    """Return config.json exactly as the runtime writes it, seccomp included, but with a namespace per container."""
     from node_agent.runtime import host, seccomp
     from node_agent.runtime.oci_spec.config import build
 
@@ -192,7 +192,7 @@ def main() -> None:
     n = int(sys.argv[1]) if len(sys.argv) > 1 else 40
     parallel = int(sys.argv[2]) if len(sys.argv) > 2 else 4
     if os.geteuid() != 0:
-        sys.exit("benchmarks/floor.py needs root: it makes containers")
+        sys.exit("benchmarks/floor.py needs root: it creates containers")
     directory = Path(tempfile.mkdtemp(prefix="psfloor-root-", dir="/dev/shm"))
     try:
         print(f"{n} containers, {parallel} at a time")

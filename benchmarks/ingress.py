@@ -132,7 +132,7 @@ def _started(lab: LabCluster, name: str, port: int, command: Sequence[str]) -> I
 
 
 def _by_hand(lab: LabCluster, pem: Path) -> contextlib.AbstractContextManager[Contender]:
-    config = lab.directory / "hand.cfg"
+    config = lab.directory / "manual.cfg"
     config.write_text(
         HAND_CONFIG.format(port=BY_HAND, pem=pem, host=HOST, task=f"{lab.first.address}:{PUBLISHED}")
     )
@@ -193,7 +193,7 @@ def throughput(lab: LabCluster, traefik: str, rounds: int, requests: int) -> Non
     )
     with contextlib.ExitStack() as stack:
         proxies = {
-            "HAProxy by hand": stack.enter_context(_by_hand(lab, pem)),
+            "manual HAProxy": stack.enter_context(_by_hand(lab, pem)),
             "pyswarm": Contender(443, _proxy_pid(lab)),
         }
         if traefik:
@@ -210,11 +210,11 @@ def throughput(lab: LabCluster, traefik: str, rounds: int, requests: int) -> Non
 
 def _print_throughput(protocol: str, results: Mapping[str, Sequence[tuple[float, float]]]) -> None:
     for name, own in results.items():
-        ratios = [mine[0] / hand[0] for mine, hand in zip(own, results["HAProxy by hand"], strict=True)]
+        ratios = [result[0] / base[0] for result, base in zip(own, results["manual HAProxy"], strict=True)]
         low, middle, high = statistics.quantiles(ratios)
         rate, cpu = (statistics.median(column) for column in zip(*own, strict=True))
         print(
-            f"{protocol:9}{name:16}{rate:8.0f} requests/s, {middle:.2f} of by hand "
+            f"{protocol:9}{name:16}{rate:8.0f} requests/s, {middle:.2f} of manual HAProxy "
             f"(quartiles {low:.2f} to {high:.2f}), {cpu:.0f} µs of CPU per request"
         )
 
@@ -287,7 +287,7 @@ def _print_times(title: str, seconds: Sequence[float]) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument(
-        "--traefik", default=shutil.which("traefik") or "", help="the program to compare with"
+        "--traefik", default=shutil.which("traefik") or "", help="the path of the Traefik binary"
     )
     parser.add_argument("--rounds", type=int, default=21)
     parser.add_argument("--requests", type=int, default=10_000, help="per round and proxy")
@@ -296,7 +296,7 @@ def main() -> None:
     if not shutil.which("h2load"):
         parser.error("h2load is not installed: apt-get install nghttp2-client")
     if not options.traefik:
-        print("Traefik is left out: pass --traefik with the path of its program (conda-forge has it)")
+        print("Skipping Traefik: pass --traefik with the path of its binary (conda-forge has it)")
     lab = LabCluster("a", 1, 0)
     try:
         lab.init()

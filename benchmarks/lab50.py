@@ -1,4 +1,4 @@
-"""Three managers and fifty nodes in one lab: joining, a stack of 500 tasks, and what it costs the managers.
+"""Measure three managers' CPU time and memory while fifty nodes join and run a stack of 500 tasks.
 
     python benchmarks/lab50.py [--nodes 50] [--tasks 500]        (as root)
 
@@ -105,12 +105,12 @@ async def run(swarm: LabCluster, nodes: int, tasks: int) -> None:
     try:
         costs = Costs(swarm.lab.machines)
         await fleet.do("join", count=nodes)
-        costs.report(f"{nodes} nodes join at once")
+        costs.report(f"{nodes} nodes join concurrently")
         listed = swarm.cli("node", "ls", "--format", "{{.Status}}").split()
         assert listed == ["Ready"] * (nodes + len(swarm.lab.machines)), listed
-        costs.report("(they are listed)")
+        costs.report("(node ls)")
         await asyncio.sleep(IDLE)
-        costs.report(f"idle, {nodes} heartbeats a second")
+        costs.report(f"idle, {nodes} heartbeats per second")
         (swarm.directory / "compose.yml").write_text(compose(tasks))
         deploy = ("stack", "deploy", "-d", "-c", "compose.yml", "--resolve-image", "never", "fifty")
         await asyncio.to_thread(swarm.cli, *deploy, cwd=swarm.directory)
@@ -118,7 +118,7 @@ async def run(swarm: LabCluster, nodes: int, tasks: int) -> None:
         costs.report(f"a stack of {tasks} tasks runs")
         replicas = swarm.cli("stack", "services", "--format", "{{.Replicas}}", "fifty").split()
         assert sum(int(each.partition("/")[0]) for each in replicas) == tasks, replicas
-        costs.report("(it is listed)")
+        costs.report("(stack services)")
         await asyncio.sleep(IDLE)
         costs.report(f"idle, with {tasks} tasks")
         costs.memory()
@@ -126,7 +126,7 @@ async def run(swarm: LabCluster, nodes: int, tasks: int) -> None:
         await fleet.until_running(0)
         costs.report("the stack is removed")
         broken = (await fleet.do("received"))["broken"]
-        assert not broken, f"{broken} sessions broke"
+        assert not broken, f"{broken} sessions were interrupted"
     finally:
         await fleet.end()
 
@@ -144,7 +144,7 @@ def main() -> None:
     finally:
         swarm.leave()
     print(
-        f"({os.cpu_count()} cores; load {os.getloadavg()[0]:.1f} at the end; patience was {PHASE_TIMEOUT:.0f} s)"
+        f"({os.cpu_count()} cores; load {os.getloadavg()[0]:.1f} at the end; phase timeout {PHASE_TIMEOUT:.0f} s)"
     )
 
 

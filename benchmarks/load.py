@@ -1,4 +1,4 @@
-"""Whether a cluster under full load raises a false alarm: `python benchmarks/load.py [--for 1h]`, as root.
+"""Check that a cluster under full load raises no false alarm: `python benchmarks/load.py [--for 1h]`, as root.
 
 A lab of three managers and two workers runs a few services, one of which is scaled periodically. Meanwhile, one busy
 process per core saturates the machine. Nothing really fails, so no failure may be reported. These are counted, from the
@@ -6,7 +6,7 @@ managers' own events:
 
 - nodes marked down,
 - managers marked unreachable,
-- tasks that ended without being stopped,
+- tasks that exited without being stopped,
 - leader changes, and interrupted event streams,
 - requests that were refused or not answered.
 
@@ -45,11 +45,11 @@ REPORT_EVERY = 300.0
 BUSY = "import os\nparent = os.getppid()\nwhile os.getppid() == parent:\n    sum(range(1_000_000))\n"
 """A program that keeps one core busy for as long as its parent lives."""
 DOWN, UNREACHABLE, ENDED, LEADER_CHANGE, BROKEN, REFUSED = (
-    "nodes declared down",
-    "managers held unreachable",
-    "tasks ended",
-    "changes of the lead",
-    "streams broken off",
+    "nodes marked down",
+    "managers marked unreachable",
+    "unexpected task exits",
+    "leader changes",
+    "interrupted event streams",
     "requests refused",
 )
 
@@ -94,7 +94,7 @@ class Alarms:
             self.raised(UNREACHABLE, name)
         if now.leader and self._leader != node.id:
             if self._leader:
-                self.raised(LEADER_CHANGE, f"{name} leads")
+                self.raised(LEADER_CHANGE, f"{name} is the leader")
             self._leader = node.id
 
     def _see_task(self, task: Task) -> None:
@@ -165,9 +165,9 @@ def services(swarm: LabCluster) -> None:
 
 def main() -> int:
     options = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
-    options.add_argument("--for", dest="seconds", type=duration, default=3600.0, help="how long (default 1h)")
+    options.add_argument("--for", dest="seconds", type=duration, default=3600.0, help="duration (default 1h)")
     options.add_argument(
-        "--logs", type=Path, default=Path("/tmp/pyswarm-load"), help="where logs go after an alarm"
+        "--logs", type=Path, default=Path("/tmp/pyswarm-load"), help="directory for the logs after an alarm"
     )
     given = options.parse_args()
     alarms = Alarms()

@@ -42,13 +42,13 @@ async def step(name: str, work: Awaitable[object]) -> None:
 
 async def copied(data: Path, room: Path) -> None:
     """Measure a full copy, a copy without changes, and a copy after every file has changed."""
-    sender, receiver = VolumeSender(data, room / "sent"), VolumeReceiver(room / "there", room / "receiving")
-    await step("all of them", receiver.receive(sender.send("1"), whole=True))
-    await step("none has changed", receiver.receive(sender.send("2", "1"), whole=False))
+    sender, receiver = VolumeSender(data, room / "sent"), VolumeReceiver(room / "replica", room / "receiving")
+    await step("full copy", receiver.receive(sender.send("1"), whole=True))
+    await step("no file changed", receiver.receive(sender.send("2", "1"), whole=False))
     for path in data.glob("*/*"):
         path.chmod(0o600)
-    await step("each has changed", receiver.receive(sender.send("3", "2"), whole=False))
-    assert await digest(data) == await digest(room / "there"), "the copy is the volume"
+    await step("every file changed", receiver.receive(sender.send("3", "2"), whole=False))
+    assert await digest(data) == await digest(room / "replica"), "the copy differs from the volume"
 
 
 @asynccontextmanager
@@ -63,15 +63,15 @@ async def backed_up(data: Path, room: Path) -> None:
     jobs = [BackupJob(repository=repository, data=data)]
     await step("first backup", backups.save(jobs, no_freeze))
     await step("second backup", backups.save(jobs, no_freeze))
-    await step("restored", backups.load(repository, "latest", room / "back"))
+    await step("restore", backups.load(repository, "latest", room / "restored"))
 
 
 def main() -> None:
     options = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     options.add_argument("--files", type=int, default=100_000)
-    options.add_argument("--backup", action="store_true", help="back them up instead")
+    options.add_argument("--backup", action="store_true", help="measure backups instead of copies")
     options.add_argument(
-        "--directory", default="/var/tmp", help="where there is room for them, several times"
+        "--directory", default="/var/tmp", help="a directory with space for several copies of the files"
     )
     given = options.parse_args()
     room = Path(tempfile.mkdtemp(prefix="psfiles-", dir=given.directory))

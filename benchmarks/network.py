@@ -175,7 +175,7 @@ def main() -> None:
     parser.add_argument("--tasks", type=int, default=40)
     parser.add_argument("--parallel", type=int, default=4)
     parser.add_argument("--services", type=int, default=20)
-    parser.add_argument("--members", type=int, default=0, help="members of each network (default: the tasks)")
+    parser.add_argument("--members", type=int, default=0, help="members of each network (default: --tasks)")
     parser.add_argument("--networks", type=int, default=1)
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="psb-") as directory:
@@ -196,7 +196,7 @@ def _isolate(directory: str) -> ctypes.CDLL:
         libc.mount(b"tmpfs", directory.encode(), b"tmpfs", 0, None),
     ):
         if result != 0:
-            raise SystemExit(f"cannot make namespaces: {os.strerror(ctypes.get_errno())}: run as root")
+            raise SystemExit(f"cannot create namespaces: {os.strerror(ctypes.get_errno())}: run as root")
     route = netlink.Socket()
     route.run([link_messages.link_up(1)])
     route.close()

@@ -88,9 +88,11 @@ def _report(results: Mapping[str, Sequence[dict[str, float]]]) -> None:
 
 def main() -> None:
     options = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
-    options.add_argument("--peer", action="store_true", help="beside a real Docker Swarm")
+    options.add_argument("--peer", action="store_true", help="compare with a real Docker Swarm")
     options.add_argument("--rounds", type=int, default=101)
-    options.add_argument("--seconds", type=float, default=0.15, help="for each kind of work in each round")
+    options.add_argument(
+        "--seconds", type=float, default=0.15, help="duration of each measurement in a round"
+    )
     given = options.parse_args()
     results: dict[str, list[dict[str, float]]] = {}
     with contextlib.ExitStack() as stack:

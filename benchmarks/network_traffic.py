@@ -87,7 +87,7 @@ def _new_connections(address: str, seconds: float) -> dict[str, float]:
             # Close with a reset. Normally closed connections would hold their ports for a minute, until none is left.
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
 
-    return {"new connections a second": len(_each(once, seconds)) / seconds}
+    return {"new connections per second": len(_each(once, seconds)) / seconds}
 
 
 def _kept_connection(address: str, seconds: float) -> dict[str, float]:
@@ -97,7 +97,7 @@ def _kept_connection(address: str, seconds: float) -> dict[str, float]:
             connection.sendall(_REQUEST)
             connection.recv(4096)
 
-        return {"requests a second, kept": len(_each(once, seconds)) / seconds}
+        return {"keep-alive requests/s": len(_each(once, seconds)) / seconds}
 
 
 def _lookups(name: str, seconds: float) -> dict[str, float]:
@@ -112,7 +112,7 @@ def _lookups(name: str, seconds: float) -> dict[str, float]:
 
         took = _each(once, seconds)
     return {
-        "lookups a second": len(took) / seconds,
+        "lookups per second": len(took) / seconds,
         "lookup, 99th percentile, ms": statistics.quantiles(took, n=100)[98] * 1e3,
     }
 

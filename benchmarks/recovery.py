@@ -65,9 +65,9 @@ NODES = 3
 KILLED_WITH = 9
 """The service's number of tasks at the time a worker is killed."""
 MONITOR = 1.0
-"""Seconds of monitor period of the rolling update."""
+"""The rolling update's monitor period, in seconds."""
 RESTART_DELAY = 1.0
-"""Seconds between a container's end and its successor's start."""
+"""Seconds between a container's exit and its replacement's start."""
 DRAINED = 30
 """Tasks on the node that is drained."""
 DEADLINE = 120.0
@@ -145,7 +145,7 @@ def waited(condition: Callable[[], bool], what: str) -> None:
         if condition():
             return
         if polled_at > end:
-            raise TimeoutError(f"not within {DEADLINE:.0f} s: {what}")
+            raise TimeoutError(f"timed out after {DEADLINE:.0f} s waiting until: {what}")
         time.sleep(min(max(0.01, 9 * (time.monotonic() - polled_at)), 0.1))
 
 
@@ -168,14 +168,14 @@ def measured(cluster: Cluster) -> dict[str, float]:
         step(f"scale to {count}", lambda n=count: cluster.scale(n), lambda n=count: cluster.running() == n)
     step("scale 60 to 3", lambda: cluster.scale(3), lambda: cluster.containers() == 3)
     step("rolling update of 3", cluster.update, cluster.updated)
-    results["  without its monitor"] = results["rolling update of 3"] - MONITOR
+    results["  minus the monitor period"] = results["rolling update of 3"] - MONITOR
     waited(lambda: cluster.running() == 3 == cluster.containers(), "tasks before the kill")
     start = time.perf_counter()
     cluster.kill_container()
-    waited(lambda: cluster.running() == 2, "the container's end is noticed")
+    waited(lambda: cluster.running() == 2, "the container's exit is noticed")
     waited(lambda: cluster.running() == 3, "container dies")
     results["container dies"] = time.perf_counter() - start
-    results["  without its restart delay"] = results["container dies"] - RESTART_DELAY
+    results["  minus the restart delay"] = results["container dies"] - RESTART_DELAY
     cluster.scale(KILLED_WITH)
     waited(lambda: cluster.running() == KILLED_WITH == cluster.containers(), "tasks before the kill")
     step("worker dies", cluster.kill, lambda: cluster.running() == KILLED_WITH)
@@ -183,7 +183,7 @@ def measured(cluster: Cluster) -> dict[str, float]:
 
 
 def leader_dies(cluster: Cluster) -> dict[str, float]:
-    """Seconds from the death of the leader's machine to the next accepted write, on three managers."""
+    """Return the seconds from the death of the leader's machine to the next accepted write, on three managers."""
     waited(cluster.write, "a write before the kill")
     return {"leader dies": timed(cluster.kill_leader, cluster.write, "leader dies")}
 
@@ -220,7 +220,7 @@ class Pyswarm:
         self._swarm.cli("service", "create", "-d", "--name", "seed", "--mode", "global", IMAGE, *SLEEP)
         self._swarm.wait_running("seed", len(self._swarm.lab.machines))
         self._swarm.cli("service", "rm", "seed")
-        waited(lambda: self.containers() == 0, "the seed's containers end")
+        waited(lambda: self.containers() == 0, "the seed's containers exit")
 
     def _do(self, work: Any) -> Any:  # Any: whatever the client's coroutine returns
         return self._loop.run_until_complete(work)
@@ -314,7 +314,7 @@ class Pyswarm:
         )
         swarm.wait_running("web", DRAINED)
         counts: list[tuple[int, int]] = []
-        waited(lambda: counts.append(self._calls()) or counts[-1][0] > 0, "the client tells")
+        waited(lambda: counts.append(self._calls()) or counts[-1][0] > 0, "the client prints its counts")
         return took, *counts[-1]
 
     def _calls(self) -> tuple[int, int]:
@@ -601,9 +601,9 @@ def report(results: dict[str, dict[str, float]], floor: Mapping[str, float], uni
 
 def main() -> None:
     options = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
-    options.add_argument("--peer", action="store_true", help="the same on a real Docker Swarm")
+    options.add_argument("--peer", action="store_true", help="compare with a real Docker Swarm")
     options.add_argument("--only-peer", action="store_true")
-    options.add_argument("--runs", type=int, default=1, help="fresh clusters of each; medians are told")
+    options.add_argument("--runs", type=int, default=1, help="report the median of this many fresh clusters")
     given = options.parse_args()
     results: dict[str, dict[str, float]] = {}
     floor = floors()

@@ -1,4 +1,4 @@
-"""Measure what stack histories cost on a real node, and how much time a stack rollback adds to its tasks' update.
+"""Measure the cost of stack histories on a real node, and how much time a stack rollback adds to its tasks' update.
 
     python -m benchmarks.releases [--stacks 100] [--revisions 10]      (as root)
 

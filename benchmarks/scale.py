@@ -1,4 +1,4 @@
-"""One manager and a thousand nodes: what a large cluster costs its leader.
+"""Measure the leader's CPU time, memory and latency in a cluster of one manager and a thousand nodes.
 
     python benchmarks/scale.py [--nodes 1000] [--tasks 30000] [--networks]        (as root)
 
@@ -69,7 +69,7 @@ class Wave:
 
     @property
     def each(self) -> float:
-        """Milliseconds of the manager's CPU for a task."""
+        """Milliseconds of the manager's CPU time per task."""
         return self.cpu / self.tasks * 1000
 
 
@@ -102,7 +102,7 @@ class Fleet:
         assert self._process.stdin is not None and self._process.stdout is not None
         self._process.stdin.write((json.dumps({"do": command, **arguments}) + "\n").encode())
         line = await self._process.stdout.readline()
-        assert line, "the agents' process has ended"
+        assert line, "the agents' process has exited"
         return json.loads(line)
 
     async def until_running(self, count: int) -> None:
@@ -139,7 +139,7 @@ class Bench:
         target = self._spans / "manager.json"
         target.unlink(missing_ok=True)
         os.kill(self._cluster.pid("manager"), signal.SIGUSR1)
-        until(target.exists, "the manager writes its figures")
+        until(target.exists, "the manager writes its measurements")
         return {name: (int(n), s) for name, (n, s) in json.loads(target.read_text())["spans"].items()}
 
     async def measure_idle(self) -> float:
@@ -194,7 +194,9 @@ class Bench:
             status = (await self._client.get(Service, "s000")).update_status
             if status is not None and status.state == "completed":
                 break
-            assert time.perf_counter() - start < PHASE_TIMEOUT, f"the update does not end: {status}"
+            assert time.perf_counter() - start < PHASE_TIMEOUT, (
+                f"the update did not complete in time: {status}"
+            )
             assert status is None or status.state == "updating", status
             await asyncio.sleep(0.1)
         seconds = time.perf_counter() - start
@@ -236,7 +238,7 @@ async def run(cluster: Cluster, spans: Path, arguments: argparse.Namespace) -> N
         fleet = await Fleet.start(cluster, token)
         try:
             bench = Bench(cluster, client, fleet, spans, arguments.networks)
-            _print_row("manager alone", f"{bench.memory():,.0f} MiB")
+            _print_row("manager without nodes", f"{bench.memory():,.0f} MiB")
             start = time.perf_counter()
             await fleet.do("join", count=arguments.nodes)
             _print_row(f"{arguments.nodes:,} nodes joined", f"{time.perf_counter() - start:.1f} s")
@@ -258,17 +260,17 @@ async def _phases(bench: Bench, arguments: argparse.Namespace) -> None:
         waves.append(await bench.wave(len(waves), tasks, total))
         _print_row(
             f"  {total:,} tasks run",
-            f"{waves[-1].seconds:.2f} s, {waves[-1].each:.2f} ms of CPU a task, {bench.memory():,.0f} MiB",
+            f"{waves[-1].seconds:.2f} s, {waves[-1].each:.2f} ms of CPU per task, {bench.memory():,.0f} MiB",
         )
-    _print_row(f"{total:,} tasks from nothing to RUNNING", f"{time.perf_counter() - start:.1f} s")
+    _print_row(f"{total:,} tasks from creation to RUNNING", f"{time.perf_counter() - start:.1f} s")
     _summary(waves, bench.memory())
     reactions, cpu = await bench.reactions()
     ninth = sorted(reactions)[len(reactions) * 9 // 10]
     _print_row(
-        "one task fails, its replacement has arrived",
+        "task failure to its replacement's arrival",
         f"median {statistics.median(reactions):.1f} ms (goal 20 ms), 90% within {ninth:.1f} ms",
     )
-    _print_row("  the manager's CPU for it", f"{cpu:.1f} ms, with the replacement's start")
+    _print_row("  manager CPU per failure", f"{cpu:.1f} ms, with the replacement's start")
     lost, seconds = await bench.lose(max(1, arguments.nodes // 100), total)
     _print_row(
         f"{max(1, arguments.nodes // 100)} nodes lost, their {lost} tasks run again", f"{seconds:.1f} s"
@@ -277,21 +279,23 @@ async def _phases(bench: Bench, arguments: argparse.Namespace) -> None:
     _print_row(f"update of a service of {waves[0].tasks:,}, {PARALLELISM} at a time", f"{seconds:.1f} s")
     wire = await bench.received()
     _print_row("manager at the end", f"{bench.memory():,.0f} MiB")
-    _print_row("assignments sent", f"{wire['bytes'] / 2**20:,.0f} MiB; sessions that broke: {wire['broken']}")
+    _print_row(
+        "assignments sent", f"{wire['bytes'] / 2**20:,.0f} MiB; interrupted sessions: {wire['broken']}"
+    )
 
 
 def _summary(waves: list[Wave], memory: float) -> None:
     scheduling = sum(wave.spans.get("scheduling", (0, 0.0))[1] for wave in waves)
     placed = sum(wave.tasks for wave in waves)
-    _print_row("scheduling decisions", f"{placed / max(scheduling, 1e-9):,.0f} a second (goal 5,000)")
+    _print_row("scheduling decisions", f"{placed / max(scheduling, 1e-9):,.0f} per second (goal 5,000)")
     costs: list[tuple[int, float]] = []
     for total in sorted({waves[0].total, waves[len(waves) // 3].total, waves[-1].total}):
         near = [w for w in waves if w.total == total] + [w for w in waves if w.total == total - w.tasks]
         costs.append((total, statistics.mean(wave.each for wave in near)))
     summary = ", ".join(f"{cost:.2f} ms at {total:,}" for total, cost in costs)
-    _print_row("the manager's CPU for a task", f"{summary}: x{costs[-1][1] / costs[0][1]:.2f} (goal x1.5)")
+    _print_row("manager CPU per task", f"{summary}: x{costs[-1][1] / costs[0][1]:.2f} (goal x1.5)")
     _print_row("manager's memory", f"{memory:,.0f} MiB (goal 1,536 at 30,000 tasks)")
-    print("where the manager's time goes, ms a task (first wave, last wave)")
+    print("manager time by span, ms per task (first wave, last wave)")
     for name in sorted({name for wave in (waves[0], waves[-1]) for name in wave.spans}):
         first, last = (wave.spans.get(name, (0, 0.0)) for wave in (waves[0], waves[-1]))
         _print_row(
@@ -305,7 +309,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("--nodes", type=int, default=1_000)
     parser.add_argument("--tasks", type=int, default=30_000)
-    parser.add_argument("--wave", type=int, default=WAVE, help="tasks of each service")
+    parser.add_argument("--wave", type=int, default=WAVE, help="tasks per service")
     parser.add_argument("--networks", action="store_true", help="an overlay network for each service")
     arguments = parser.parse_args()
     directory = Path(tempfile.mkdtemp(prefix="pyswarm-bench-"))

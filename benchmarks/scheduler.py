@@ -1,4 +1,4 @@
-"""Scheduling decisions per second at 1,000 nodes, and how the cost of one grows with the cluster.
+"""Measure scheduling decisions per second at 1,000 nodes, and how the cost of a decision grows with the cluster.
 
     python benchmarks/scheduler.py [--nodes 1000] [--tasks 30000]
 
@@ -69,7 +69,7 @@ def cluster(nodes: int, *reconcilers: object) -> Rounds:
 
 
 def services_of(case: Case, total: int) -> Iterator[tuple[Service, list[Task]]]:
-    """Services with their NEW tasks, `total` tasks in all."""
+    """Yield services with their NEW tasks, `total` tasks in all."""
     each = max(1, total // case.services)
     for number in range(min(case.services, total)):
         owner = service(
@@ -144,7 +144,7 @@ def run_case(case: Case, nodes: int, total: int) -> None:
     print(
         f"{case.name:45} {total / scheduler.seconds:9,.0f} scheduled/s"
         f" {total / allocator.seconds:9,.0f} allocated/s"
-        f" {1 / whole:8,.0f} whole/s   cost x{growth(points, total):.2f}"
+        f" {1 / whole:8,.0f} total/s   cost x{growth(points, total):.2f}"
     )
 
 

@@ -7,12 +7,12 @@ heartbeats, assignments and stream requests, as a real agent does. It reports a 
 that is desired. Commands are read from standard input as lines of JSON, and each is answered with one line:
 
     {"do": "join", "count": 1000}                    the agents join, 50 at a time
-    {"do": "running", "count": 30000, "seconds": 60} wait until so many tasks run, by confirmed reports
+    {"do": "running", "count": 30000, "seconds": 60} wait until that many RUNNING reports are acknowledged
     {"do": "lose", "count": 10}                      that many nodes stop responding; returns their tasks
-    {"do": "react", "count": 50}                     that many tasks fail, one after the other; answers the
+    {"do": "react", "count": 50}                     that many tasks fail, one after the other; returns the
                                                      milliseconds from each report to the replacement's arrival
     {"do": "received"}                               bytes of assignments received since the last time, and
-                                                     sessions that broke so far
+                                                     the number of interrupted sessions so far
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ DEADLINE = 60.0
 
 @dataclass(slots=True)
 class Tally:
-    """What all agents together have seen."""
+    """The combined state and counters of all agents."""
 
     running: dict[str, int] = field(default_factory=dict[str, int])
     """Task id -> its agent's number, for the tasks whose RUNNING report the manager has acknowledged."""
@@ -72,11 +72,11 @@ class Tally:
     slots: dict[str, tuple[str, int]] = field(default_factory=dict[str, tuple[str, int]])
     received: int = 0
     broken: int = 0
-    """Sessions that ended."""
+    """The number of interrupted sessions."""
 
 
 class Agent:
-    """One node."""
+    """The agent of one simulated node."""
 
     def __init__(self, number: int, tally: Tally) -> None:
         self.number = number
@@ -181,7 +181,7 @@ class Agent:
         if self._connection is not None:
             await self._connection.close(None)
 
-    # ---------------------------------------------------------------------------------------- its tasks
+    # -------------------------------------------------------------------------------------------- tasks
 
     async def _assignments(self, connection: grpc.aio.Channel) -> None:
         call = connection.unary_stream(
@@ -195,7 +195,7 @@ class Agent:
             if not self._silent:
                 self._apply(objects_pb2.Assignments.FromString(data), now)
 
-    def _apply(self, message: Any, now: float) -> None:  # Any: the wire's own class
+    def _apply(self, message: Any, now: float) -> None:  # Any: a generated protobuf class
         for task in message.tasks:
             if task.id not in self._states:
                 self._arrived(task, now)
@@ -212,7 +212,7 @@ class Agent:
             self._tally.running.pop(id, None)
             self._tally.slots.pop(id, None)
 
-    def _arrived(self, task: Any, now: float) -> None:  # Any: the wire's own class
+    def _arrived(self, task: Any, now: float) -> None:  # Any: a generated protobuf class
         self._states[task.id] = int(TaskState.ASSIGNED)
         slot = (task.service_id, task.slot)
         self._tally.slots[task.id] = slot
@@ -244,7 +244,7 @@ class Agent:
                     self._tally.running.pop(id, None)
             self._tally.changed.set()
 
-    def _message(self, batch: Mapping[str, int]) -> Any:  # Any: the wire's own class
+    def _message(self, batch: Mapping[str, int]) -> Any:  # Any: a generated protobuf class
         message: Any = api_pb2.UpdateStatusRequest(session_id=self._session)
         now = time.time()
         for id, state in batch.items():

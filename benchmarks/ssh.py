@@ -31,7 +31,7 @@ def main() -> None:
         local = f"--context default --run-dir {servers.start(1).run_dir}"
         servers.use_context()
         servers.answering()
-        print(f"{'median, ms':12}{'socket':>8}{'ssh':>8}{'more':>8}")
+        print(f"{'median, ms':12}{'socket':>8}{'ssh':>8}{'added':>8}")
         for command in COMMANDS:
             lines = (f"{local} {command}", command)
             runs = [[_milliseconds(servers, line) for line in lines] for _ in range(RUNS)]

@@ -1,4 +1,4 @@
-"""What the store costs: `python benchmarks/store.py`. Starts an etcd (or three) of its own; needs root.
+"""Measure the store: `python benchmarks/store.py`, as root. It starts its own etcd, or with `--three` also a cluster.
 
 Measures serial commits of one object, 64 concurrent commits, transactions of 100 objects, reading everything, and
 watching. The same commits on the in-memory store show Python's share of the cost.
@@ -57,7 +57,7 @@ async def measure(store: Store) -> None:
         await asyncio.gather(
             *(store.commit([Put(a_task(f"wave{wave:03}x{n:017}"))]) for n in range(PARALLEL))
         )
-    row(f"{PARALLEL} at a time", f"{WAVES * PARALLEL / (time.perf_counter() - start):.0f} a second")
+    row(f"{PARALLEL} at a time", f"{WAVES * PARALLEL / (time.perf_counter() - start):.0f} per second")
 
     start = time.perf_counter()
     for part in range(BATCHES):
@@ -76,7 +76,7 @@ async def measure(store: Store) -> None:
     async with store.watch(0) as batches:
         while seen < len(listing.objects):
             seen += len((await anext(batches)).events)
-    row(f"watch of {seen} events", f"{seen / (time.perf_counter() - start):.0f} a second")
+    row(f"watch of {seen} events", f"{seen / (time.perf_counter() - start):.0f} per second")
 
 
 async def one_member(directory: Path) -> None:
@@ -131,7 +131,7 @@ async def failover(members: list[Member], store: Store) -> None:
             break
         except Unavailable:
             continue
-    row("leader stands still, next commit", f"{time.perf_counter() - start:.2f} s")
+    row("leader paused, next commit", f"{time.perf_counter() - start:.2f} s")
     await other.close()
 
 

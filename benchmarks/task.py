@@ -76,7 +76,7 @@ def _collect_spans(cluster: Cluster, directory: Path) -> dict[str, tuple[int, fl
         target = directory / f"{name}.json"
         target.unlink(missing_ok=True)
         os.kill(cluster.pid(name), signal.SIGUSR1)
-        until(target.exists, f"{name} writes its figures")
+        until(target.exists, f"{name} writes its measurements")
         for span, (calls, seconds) in json.loads(target.read_text())["spans"].items():
             found[span] = (int(calls), seconds)
     return found
@@ -101,7 +101,7 @@ def _prepare(cluster: Cluster) -> None:
 
 
 def _memory(pids: list[int]) -> float:
-    """Proportional set size in MiB: shared pages are counted once."""
+    """Return the proportional set size in MiB: shared pages are counted once."""
     total = 0
     for pid in pids:
         for line in Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines():
@@ -120,7 +120,7 @@ def resident(pids: list[int]) -> float:
 
 
 def cpu_seconds(pids: list[int]) -> float:
-    """Seconds of CPU used so far."""
+    """Return the CPU seconds that the processes have used so far."""
     ticks = 0
     for pid in pids:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
@@ -194,7 +194,7 @@ def main() -> None:
 def _print(
     rows: list[tuple[float, float, float, float]], wave: Wave, memory: float, cpu: float, each: float
 ) -> None:
-    print(f"a task, 1 to {TASKS} on an overlay network, beside bare runc, {PARALLEL} at a time (ms each)")
+    print(f"ms per task, scaling 1 to {TASKS} on an overlay network; bare runc runs {PARALLEL} at a time")
     print(f"{'runc start':>12} {'pyswarm':>9} {'ratio':>6} {'runc delete':>12} {'pyswarm':>9} {'ratio':>6}")
     for floor, up, delete, down in rows:
         print(f"{floor:12.1f} {up:9.1f} {up / floor:6.2f} {delete:12.1f} {down:9.1f} {down / delete:6.2f}")
@@ -202,13 +202,13 @@ def _print(
     stops = statistics.median(down / delete for _, _, delete, down in rows)
     print(f"median ratio: start {starts:.2f} (goal 1.2), stop {stops:.2f} (goal 2)")
     print(
-        f"\nwhere a task's time goes (last wave; spans overlap, {wave.up / (TASKS - 1) * 1000:.1f} ms a task in all)"
+        f"\ntime by span (last wave; spans overlap, {wave.up / (TASKS - 1) * 1000:.1f} ms per task in total)"
     )
     for span, (calls, seconds) in sorted(wave.spans.items(), key=lambda row: -row[1][1]):
         each_task, each_call = seconds / (TASKS - 1) * 1000, seconds / calls * 1000
-        print(f"  {span:18} {calls:6} calls {each_task:8.2f} ms a task {each_call:8.2f} ms a call")
+        print(f"  {span:18} {calls:6} calls {each_task:8.2f} ms/task {each_call:8.2f} ms/call")
     print(f"\nidle node: {memory:.0f} MiB resident (goal 200), {cpu * 100:.2f}% of a core (goal 1)")
-    print(f"each further container: {each:.2f} MiB (goal 3)")
+    print(f"each additional container: {each:.2f} MiB (goal 3)")
 
 
 if __name__ == "__main__":

@@ -101,7 +101,7 @@ def filesystem(kind: str, size: int) -> Generator[tuple[Path, Path]]:
 def main() -> int:
     options = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     options.add_argument("kinds", nargs="*", default=["ext4", "xfs", "btrfs"], metavar="FILESYSTEM")
-    options.add_argument("--size", type=int, default=1024, help="of the large file, in MiB")
+    options.add_argument("--size", type=int, default=1024, help="size of the large file in MiB")
     options.add_argument("--files", type=int, default=20_000)
     given = options.parse_args()
     missed = False
@@ -113,7 +113,9 @@ def main() -> int:
             fill(point / "small", given.files)
             large, ratio = asyncio.run(measure(point / "large", point / "large/db", outside / "large"))
             small, _ = asyncio.run(measure(point / "small", point / "small/0/0", outside / "small"))
-        print(f"{kind}: {given.size} MiB file: freeze {large:.2f} s, sent {ratio:.2f} times what changed")
+        print(
+            f"{kind}: {given.size} MiB file: freeze {large:.2f} s, sent {ratio:.2f} times the changed bytes"
+        )
         print(f"{kind}: {given.files} small files: freeze {small:.2f} s", flush=True)
         missed |= ratio > BYTES_GOAL or (kind != "ext4" and max(large, small) >= FREEZE_GOAL)
     return int(missed)

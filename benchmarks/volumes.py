@@ -121,12 +121,12 @@ def main() -> None:
             took, gap = moved(swarm)
             until(
                 lambda home=home: not (swarm.lab.machine(home).state / "agent/volumes/shop_data").exists(),
-                "gone",
+                "the volume is removed from its previous node",
             )
-            print(f"bare tool {tool:.1f} s, moved in {took:.1f} s, the service stood still for {gap:.2f} s")
+            print(f"tar {tool:.1f} s, move {took:.1f} s, downtime {gap:.2f} s")
             ratios.append(took / tool)
             gaps.append(gap)
-        print(f"ratio {statistics.median(ratios):.2f}, standstill {statistics.median(gaps):.2f} s (medians)")
+        print(f"ratio {statistics.median(ratios):.2f}, downtime {statistics.median(gaps):.2f} s (medians)")
     finally:
         swarm.leave()
         shutil.rmtree(directory, ignore_errors=True)

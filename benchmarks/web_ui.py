@@ -102,7 +102,7 @@ async def measure(manager: CliManager, tasks: Sequence[Task]) -> None:
         jar = aiohttp.CookieJar(unsafe=True)
         async with aiohttp.ClientSession(cookie_jar=jar, headers={"Origin": base}) as browser:
             await browser.post(f"{base}/api/session", json={"token": token})
-            processes = {"the page's server": ui.pid, "the manager": os.getpid()}
+            processes = {"server": ui.pid, "manager": os.getpid()}
             began = time.perf_counter()
             spent = {name: cpu_seconds([pid]) for name, pid in processes.items()}
             async with browser.ws_connect(f"{base}/api/state", origin=base) as socket:
@@ -112,10 +112,9 @@ async def measure(manager: CliManager, tasks: Sequence[Task]) -> None:
                 took = [f"{name} {cpu_seconds([pid]) - spent[name]:.2f} s" for name, pid in processes.items()]
                 print(f"first view: {time.perf_counter() - began:.2f} s; CPU: {', '.join(took)}")
                 print(f"sent: {len(zlib.compress(first.encode())) >> 10} KiB")
-                late = [await _change(manager, socket, task) for task in tasks[:CHANGES]]
-                print(
-                    f"a change is told after {statistics.median(late) * 1000:.0f} ms, {max(late) * 1000:.0f} at most"
-                )
+                delays = [await _change(manager, socket, task) for task in tasks[:CHANGES]]
+                median, longest = statistics.median(delays) * 1000, max(delays) * 1000
+                print(f"update delay: median {median:.0f} ms, longest {longest:.0f} ms")
                 print(f"memory: {resident([ui.pid]):.0f} MiB")
     finally:
         ui.terminate()
@@ -141,10 +140,10 @@ def measure_in_browser(manager: CliManager, tasks: Sequence[Task], changes: int,
             if done % max(STEP, changes // 12 // STEP * STEP) == 0:
                 tools.send("HeapProfiler.collectGarbage")
                 heap = tools.send("Runtime.getHeapUsage")["usedSize"] / 2**20
-                renderer = tools.send("Memory.getDOMCounters")["nodes"]
+                dom_nodes = tools.send("Memory.getDOMCounters")["nodes"]
                 print(
-                    f"{time.strftime('%H:%M')}, {done} changes: browser {heap:.1f} MiB and {renderer} nodes of "
-                    f"its document, server {resident([server]):.1f} MiB",
+                    f"{time.strftime('%H:%M')}, {done} changes: browser {heap:.1f} MiB and {dom_nodes} DOM nodes, "
+                    f"server {resident([server]):.1f} MiB",
                     flush=True,
                 )
             some = [tasks[(done + i) % len(tasks)] for i in range(STEP)]
@@ -175,7 +174,7 @@ def first_view(page: Page, what: str, processes: Mapping[str, int]) -> None:
     """Time the first view, from opening the address until the nodes are drawn. The browser is running with an empty
     cache, and the server has loaded the cluster, as it has when `pyswarm ui` prints the address."""
     browser = page.context.browser
-    assert browser is not None, "it was launched"
+    assert browser is not None, "the page has no browser"
     context = browser.new_context(viewport=page.viewport_size, storage_state=page.context.storage_state())
     new = context.new_page()
     new.add_init_script(PAINTED)
@@ -188,7 +187,7 @@ def first_view(page: Page, what: str, processes: Mapping[str, int]) -> None:
     while not (painted := new.evaluate(marks)):
         new.wait_for_timeout(20)
     found = {each["name"]: each["value"] for each in tools.send("Performance.getMetrics")["metrics"]}
-    spent = {"page": found["TaskDuration"]}
+    spent = {"browser": found["TaskDuration"]}
     spent |= {name: cpu_seconds([pid]) - before[name] for name, pid in processes.items()}
     summary = ", ".join(f"{name} {seconds:.2f} s" for name, seconds in spent.items())
     print(f"{what}: {painted[0] / 1000:.2f} s; CPU: {summary}", flush=True)
@@ -202,7 +201,7 @@ def _ui_of(manager: CliManager) -> int:
         with contextlib.suppress(OSError):
             if b"\0ui\0" in (path / "cmdline").read_bytes() and mark in (path / "environ").read_bytes():
                 return int(path.name)
-    raise AssertionError("the page is served by nobody")
+    raise AssertionError("no web UI process is connected to this manager")
 
 
 def main() -> None:
@@ -212,7 +211,7 @@ def main() -> None:
     parser.add_argument("--nodes", type=int, default=100)
     parser.add_argument("--tasks", type=int, default=5_000)
     parser.add_argument("--changes", type=int, default=3_600)
-    parser.add_argument("--minutes", type=float, default=0, help="for which the changes last")
+    parser.add_argument("--minutes", type=float, default=0, help="spread the changes over this many minutes")
     options = parser.parse_args()
     one = cluster(1, REPLICAS)
     with tempfile.TemporaryDirectory() as directory, CliManager(Path(directory), objects=one) as manager:
