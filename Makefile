@@ -1,10 +1,10 @@
-# pyswarm: `make demo` shows it, `make test` proves it, `make help` lists the rest.
+# pyswarm: `make demo` runs the demo, `make test` runs all tests, and `make help` lists the other targets.
 SHELL := /bin/bash
 PYTHON ?= python3
 BIN := .venv/bin
 SOURCES := cli web engine_api manager node_agent compose pyswarm tests proto benchmarks scripts examples
 
-# Without compiled files every worker of the tests spends four seconds on rewriting assertions.
+# Without cached bytecode, each pytest worker spends four seconds rewriting assertions.
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: help docs deb demo demo-down test test-gitops test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-deploy bench-update bench-sizes bench-network bench-freeze bench-lab bench-load bench-web-ui bench-page bench-releases record-builds compare-docker sim chaos chaos-data chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
@@ -44,9 +44,9 @@ demo: deps .venv/installed ## Start a one-node cluster, deploy the shop, send it
 demo-down: ## Remove the demo cluster and everything it created
 	@scripts/demo.sh down
 
-# Half as many again as there are cores: some tests wait.
+# 1.5 workers per core, because some tests mostly wait.
 WORKERS := $(shell echo $$(( $$(nproc) * 3 / 2 )))
-# Processes that play real clusters side by side; they wait more than they work.
+# The number of pytest workers that run real clusters concurrently. These tests mostly wait.
 LANES := 2
 FAST := not root and not e2e and not sim and not differential
 
@@ -152,7 +152,7 @@ bench-update: deps-dev .venv/installed-dev ## Measure the downtime of a stop-fir
 bench-network: deps-dev .venv/installed-dev ## Measure throughput, connections and DNS lookups; ARGS=--peer compares with Docker Swarm (as root)
 	$(BIN)/python benchmarks/network_speed.py $(ARGS)
 
-bench-ingress: deps-dev .venv/installed-dev ## Compare the proxy with HAProxy configured by hand and Traefik, and time its changes (needs nghttp2-client; as root)
+bench-ingress: deps-dev .venv/installed-dev ## Compare the proxy with a manually configured HAProxy and Traefik, and time its changes (needs nghttp2-client; as root)
 	$(BIN)/python benchmarks/ingress.py $(ARGS)
 
 bench-freeze: deps-dev .venv/installed-dev ## Measure how long a volume copy pauses its containers, and the bytes sent, on ext4, XFS and btrfs (as root)
@@ -184,5 +184,5 @@ compare-clients: deps-dev .venv/installed-dev ## Compare the responses that Dock
 compare-docker: deps-dev .venv/installed-dev ## Compare the same container under pyswarm and under dockerd (needs docker.io; as root)
 	$(BIN)/python -m tests.parity $(ARGS)
 
-clean: ## Remove what builds and tests leave in the checkout
+clean: ## Remove build output and test caches
 	rm -rf build .pytest_cache .ruff_cache .hypothesis .import_linter_cache

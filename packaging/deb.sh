@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Builds the Debian package of pyswarm, for the distribution and the Python that this machine has: deb.sh [DIRECTORY]
-# Needs dpkg-deb, python3-venv and a package index for pip. The package depends on the list of install-deps.sh; its Python
-# packages come along, in an environment of its own under /usr/lib/pyswarm.
+# Builds the Debian package of pyswarm, for this machine's distribution and Python: deb.sh [DIRECTORY]
+# Needs dpkg-deb, python3-venv and a package index for pip. The package depends on those that install-deps.sh lists.
+# Its Python dependencies are bundled in a virtual environment under /usr/lib/pyswarm.
 set -eu
 cd "$(dirname "$0")/.."
 target=${1:-build/deb}
@@ -17,7 +17,7 @@ chmod 755 "$stage"
 "$stage/tools/bin/python" -m pip --python "$stage/root$home/bin/python" install -q --disable-pip-version-check \
     --no-compile -c constraints.txt .
 
-# The environment as it will lie on a machine: nothing in it names the folder in which it was made.
+# Remove every reference to the staging directory from the virtual environment.
 site=$(echo "$stage/root$home"/lib/python3*/site-packages)
 find "$stage/root$home/bin" -type f -delete
 find "$stage/root$home" -name __pycache__ -prune -exec rm -r {} +
@@ -59,9 +59,10 @@ Depends: python3 (>= 3.$minor), python3 (<< 3.$((minor + 1))), $depends
 Recommends: wireguard-go
 Section: admin
 Priority: optional
-Description: Compose files on a cluster of Linux machines
- One command makes a machine a cluster, the next brings a stack to life: with the
- commands that people know from Docker and Swarm.
+Description: container orchestrator for Compose files
+ pyswarm runs Compose files on a cluster of Linux machines, using the commands
+ of Docker and Swarm. One command creates the cluster. A second deploys a stack
+ and waits until it is running.
 EOF
 (cd "$stage/root" && find usr -type f -print0 | sort -z | xargs -0 md5sum) > "$stage/root/DEBIAN/md5sums"
 chmod 644 "$stage/root/DEBIAN/control" "$stage/root/DEBIAN/md5sums"

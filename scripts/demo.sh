@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The demo: a one-node cluster, the shop of examples/stacks, and requests to its published port and its domain.
+# The demo: a one-node cluster, the shop from examples/stacks, and requests to its published port and its domain.
 #   demo.sh up | down
 # Environment: SHOP_PORT; PYSWARM_STATE_DIR and PYSWARM_RUN_DIR as for pyswarm; PYSWARM_INIT_FLAGS, more flags for
 # `pyswarm init`; DEMO_CACHE, where the base image's root file system is kept until `down`.

@@ -1,3 +1,3 @@
 #!/usr/bin/env bash
-# The list of packages comes with the program: see there.
+# The real script, with the list of packages, ships in the `cli` package.
 exec "$(dirname "$0")/../cli/machine/install-deps.sh" "$@"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the Debian or Ubuntu packages that a pyswarm node needs; `--dev` adds what tests and examples use,
-# and `--machines` what the tests on virtual machines use.
+# Installs the Debian or Ubuntu packages that a pyswarm node needs; `--dev` adds those for tests and examples,
+# and `--machines` those for the tests on virtual machines.
 # Contacts no mirror if all are installed. `--missing` only prints the missing ones, `--list` all that a node needs.
 set -eu
 packages=(etcd-server runc conmon buildah nftables libnftables1 iproute2 catatonit
@@ -15,7 +15,7 @@ fi
 # Encrypted networks need WireGuard: in the kernel, or else wireguard-go (1 MB).
 [ -e /sys/module/wireguard ] || modprobe --dry-run --quiet wireguard 2>/dev/null || packages+=(wireguard-go)
 examples=(debootstrap curl)
-# Docker's libraries for node are tested with whatever npm there is.
+# The tests of Docker's Node.js libraries use an existing npm, if there is one.
 command -v npm > /dev/null && node=() || node=(nodejs npm)
 dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs faketime make openssh-server pebble postgresql prometheus redis-server restic sudo systemd xfsprogs btrfs-progs)
 # Ubuntu has Chromium only as a snap.
@@ -57,7 +57,7 @@ drop_in=/etc/systemd/system/etcd.service.d/pyswarm.conf
 if [[ " ${missing[*]} " == *" etcd-server "* && ! -e $drop_in && ! -e /etc/systemd/system/etcd.service &&
     ! -e /usr/local/lib/systemd/system/etcd.service ]]; then
     mkdir -p "${drop_in%/*}"
-    printf '%s\n' "# Made when pyswarm's packages were installed. Delete this file to use the service." "[Unit]" \
+    printf '%s\n' "# Added with pyswarm's packages. Delete this file to use the service." "[Unit]" \
         "ConditionPathExists=!$drop_in" > $drop_in
 fi
 # Each agent runs its own HAProxy while the cluster has a domain. The package's service starts only once the user has

@@ -7,7 +7,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not answer: it is down, or the managers have no quorum"
+          summary: "{{ $labels.instance }} cannot be scraped: it is down, or the managers have no quorum"
           what_to_do: "on that machine: pyswarm doctor"
       - alert: ManagerUnreachable
         expr: pyswarm_managers{reachability="unreachable"} > 0

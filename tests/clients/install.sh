@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the clients for sessions/: `python` (Testcontainers, Ansible with community.docker) or `node` (dockerode,
-# Testcontainers), below build/clients. Does nothing when they are there.
+# Testcontainers), under build/clients. Does nothing if they are up to date.
 # usage: install.sh python|node
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -20,7 +20,7 @@ if [ "$1" = node ]; then
 else
     pip=("$here/../../.venv/bin/python" -m pip --quiet --disable-pip-version-check)
     "${pip[@]}" install --no-deps --upgrade --target "$to/python" -r "$wanted" >&2
-    # Of Ansible's package with everything (54 MB) the one collection is kept.
+    # Extract only community.docker and its dependency from the full Ansible package (54 MB).
     "${pip[@]}" download --no-deps --dest "$to/all" 'ansible==12.3.0' >&2
     python3 - "$to/all"/ansible-*.whl "$to/python" <<'END'
 import sys, zipfile

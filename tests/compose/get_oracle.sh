@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Prints the path of a program to compare with, and fetches it first if need be: the newest one of Debian's suites,
-# unpacked into a cache of our own and not installed. Works without root.
+# Prints the path of a reference program for differential tests. If it is not cached, it is downloaded from Debian sid
+# and unpacked into the cache, not installed. Works without root.
 # usage: get_oracle.sh docker-compose|docker|docker-buildx|dockerd|etcd
 # The cache is $PYSWARM_TEST_CACHE, or ~/.cache/pyswarm-tests.
 set -euo pipefail
 program="${1:-docker-compose}"
-case "$program" in # the file of each package that makes it, the program first; the others lie beside it
+case "$program" in # PACKAGE:PATH of the program, then of the helpers that go into the same directory
     docker-compose) files=(docker-compose:usr/libexec/docker/cli-plugins/docker-compose) version="version" ;;
     docker) files=(docker-cli:usr/bin/docker) version="--version" ;;
     docker-buildx) files=(docker-buildx:usr/libexec/docker/cli-plugins/docker-buildx) version="version" ;;

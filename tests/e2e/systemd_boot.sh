@@ -1,8 +1,8 @@
 #!/bin/bash
-# Boots systemd as the first process of namespaces of its own: a machine whose root is an overlay over this one's,
-# whose /var/lib/pyswarm is a real directory, and whose network has nothing but a loopback. It is process 1 of a
-# fresh pid namespace, in fresh mount, network, IPC, host name and cgroup namespaces, when it starts.
-#   systemd_boot.sh DIRECTORY PATH...     DIRECTORY: root/, upper/, work/, state/; PATH: shown as they are
+# Boots systemd as PID 1 of a test machine. The machine's root is an overlay over the host's, its /var/lib/pyswarm is
+# a real directory, and its only network interface is loopback. This script must start as PID 1 of a new PID namespace,
+# in new mount, network, IPC, UTS and cgroup namespaces.
+#   systemd_boot.sh DIRECTORY PATH...     DIRECTORY: root/, upper/, work/, state/; PATH: bind-mounted from the host
 set -eu
 directory=$1
 root=$directory/root
@@ -21,7 +21,7 @@ done
 mkdir -p "$root/var/lib/pyswarm"
 mount --bind "$directory/state" "$root/var/lib/pyswarm"
 
-# The hierarchies that the machine has, each seen from the cgroup that this process was put into.
+# Mount the host's cgroup hierarchies, each rooted at this process's cgroup.
 groups=$root/sys/fs/cgroup
 if [ "$(stat -f -c %T /sys/fs/cgroup)" = cgroup2fs ]; then
     mount -t cgroup2 cgroup2 "$groups"

@@ -20,7 +20,7 @@ for bind in "$@"; do
     mount --bind "${bind%:*}" "./${bind##*:}"
 done
 ip link set lo up
-# runc does not work after chroot(2), so the root is exchanged for real.
+# runc does not work after chroot(2), so use pivot_root.
 pivot_root . mnt
 hash -r
 umount --lazy /mnt

@@ -6,7 +6,7 @@ $db = new mysqli('db', 'app', $password, 'guestbook');
 $db->query('CREATE TABLE IF NOT EXISTS guests (id INT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(200) NOT NULL)');
 if ($_SERVER['REQUEST_METHOD'] === 'POST') {
     $insert = $db->prepare('INSERT INTO guests (name) VALUES (?)');
-    $insert->execute([$_POST['name'] ?? 'somebody']);
+    $insert->execute([$_POST['name'] ?? 'anonymous']);
 }
 echo "<!doctype html>\n<title>Guests</title>\n<ul>\n";
 foreach ($db->query('SELECT name FROM guests ORDER BY id') as $guest) {

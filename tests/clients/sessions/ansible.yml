@@ -1,12 +1,12 @@
 # A session of Ansible's community.docker: a playbook that declares a host's objects, and is run repeatedly.
 # Needs docker_host, port (free), folder (an empty one) and the image busybox in the engine. On the second run
-# nothing may change; tags select the tasks: have (a few of them: short), look, away.
+# nothing may change; tags select the tasks: have (create; `short` is a subset), look (inspect), away (remove).
 - hosts: localhost
   gather_facts: false
   module_defaults:
     group/community.docker.docker: {docker_host: "{{ docker_host }}"}
   tasks:
-    - name: what is there
+    - name: create the objects
       tags: have
       block:
         - name: folder
@@ -28,7 +28,7 @@
         - name: image
           community.docker.docker_image:
             {name: "ansible-site:1", source: build, build: {path: "{{ folder }}/site"}, state: present}
-        - name: image's other name
+        - name: image tag
           community.docker.docker_image_tag: {name: "ansible-site:1", repository: ["ansible-site:stable"]}
         - name: network
           tags: short
@@ -130,7 +130,7 @@
               services:
                 store: {image: busybox, command: sleep 1000, stop_grace_period: 0s, volumes: ["kept:/kept"]}
               volumes: {kept: {}}
-    - name: what can be seen
+    - name: inspect the objects
       tags: look
       block:
         - name: command
@@ -160,7 +160,7 @@
         - name: network
           community.docker.docker_network_info: {name: ansible-net}
           register: network
-        - name: what was seen
+        - name: report
           ansible.builtin.copy:
             dest: "{{ folder }}/seen"
             mode: "0644"
@@ -175,35 +175,35 @@
               swarm: {{ swarm.docker_swarm_active }} {{ swarm.docker_swarm_manager }} {{ swarm.nodes | length }} {{ swarm.services | map(attribute='Replicas') | sort }}
               service: {{ service.exists }} {{ service.service.Spec.Labels }}
               network: {{ network.network.Containers.values() | map(attribute='Name') | list }}
-    - name: nothing left
+    - name: remove the objects
       tags: away
       block:
-        - name: project away
+        - name: remove project
           community.docker.docker_compose_v2:
             project_name: ansible-project
             definition: {services: {store: {image: busybox}}, volumes: {kept: {}}}
             state: absent
             remove_volumes: true
-        - name: stack away
+        - name: remove stack
           community.docker.docker_stack: {name: ansible-stack, state: absent, absent_retries: 30, absent_retries_interval: 1}
-        - name: service away
+        - name: remove service
           community.docker.docker_swarm_service: {name: ansible-service, image: busybox, state: absent}
-        - name: containers away
+        - name: remove containers
           community.docker.docker_container: {name: "{{ item }}", state: absent, force_kill: true}
           loop: [ansible-web, ansible-plain, ansible-stopped]
-        - name: secret away
+        - name: remove secret
           community.docker.docker_secret: {name: ansible-secret, state: absent}
           register: gone
           until: gone is succeeded
           retries: 20
           delay: 1
-        - name: config away
+        - name: remove config
           community.docker.docker_config: {name: ansible-config, state: absent}
-        - name: networks away
+        - name: remove networks
           community.docker.docker_network: {name: "{{ item }}", state: absent}
           loop: [ansible-net, ansible-overlay]
-        - name: volume away
+        - name: remove volume
           community.docker.docker_volume: {name: ansible-data, state: absent}
-        - name: images away
+        - name: remove images
           community.docker.docker_image: {name: "{{ item }}", state: absent}
           loop: ["ansible-site:1", "ansible-site:stable"]

@@ -67,7 +67,7 @@ configs: {conf: {content: "made from text"}}
 secrets: {word: {file: shared.conf}}
 END
 
-part "Morning: up"
+part "Up"
 c config --services | sort
 c build -q
 progress up -d --wait
@@ -86,7 +86,7 @@ c top store | grep -c 'sleep 1000'
 docker network inspect day_back --format '{{.Internal}} {{json .Labels}}' | sed 's/"com.docker.compose.config-hash":"[0-9a-f]*"/HASH/'
 docker volume inspect day_data --format '{{json .Labels}}' | sed 's/"com.docker.compose.config-hash":"[0-9a-f]*"/HASH/'
 
-part "Noon: again, and changes"
+part "Up again, with and without changes"
 progress up -d
 echo "second page" > web/index.html
 progress up -d --build --wait
@@ -103,7 +103,7 @@ c exec -T store cat /tmp/file
 c run --rm --no-deps -T -e X=1 prepare sh -c 'echo run $X; hostname | wc -c'
 c run --rm -T web sh -c 'exit 5'
 
-part "Afternoon: stopping, scaling, profiles"
+part "Stopping, scaling, profiles"
 progress pause store
 c ps --format '{{.Service}} {{.State}}' | sort
 progress unpause store
@@ -121,7 +121,7 @@ c ls --format json | sed 's/"ConfigFiles":"[^"]*"/FILES/'
 progress rm -sf store
 c up nosuch
 
-part "Evening: down"
+part "Down"
 progress --profile more down -v --rmi local
 c ps -aq
 docker network ls -q --filter label=com.docker.compose.project=day

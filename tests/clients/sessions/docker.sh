@@ -166,7 +166,7 @@ d volume rm notes
 d volume rm notes
 d volume inspect notes
 
-part "Putting away"
+part "Cleanup"
 d rmi app:2 ofjob:1 | sed 's/sha256:.*/ID/' | sort -u
 d container prune -f
 d volume prune -f | tail -1

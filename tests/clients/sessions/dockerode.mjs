@@ -31,14 +31,14 @@ const split = async (stream) => {
 }
 const page = () => new Promise((done) => http.get({ port, host: "127.0.0.1" }, async (answer) => done(await text(answer))).on("error", (e) => done(e.code)))
 
-// What the engine is
+// Engine version and information
 say("ping", (await docker.ping()).toString())
 const version = await docker.version()
 say("version", version.Os, version.Components[0].Name, typeof version.ApiVersion, typeof version.KernelVersion)
 const info = await docker.info()
 say("info", info.OSType, typeof info.NCPU, info.Swarm.LocalNodeState, info.Swarm.ControlAvailable)
 
-// An image from an archive, told line by line
+// Build an image from an archive, with streamed progress
 const events = await docker.getEvents({ filters: { label: ["day=dockerode"], type: ["container"] } })
 const happened = []
 events.on("data", (piece) => { for (const line of piece.toString().trim().split("\n")) happened.push(JSON.parse(line)) })
@@ -58,7 +58,7 @@ say("image", shown.RepoTags, shown.Config.Labels, shown.Config.Cmd, shown.Archit
 say("listed", (await docker.listImages({ filters: { label: ["kind=site"] } })).map((each) => each.RepoTags))
 await image.tag({ repo: "node-site", tag: "latest" })
 
-// A container that serves
+// Run a server container
 const container = await docker.createContainer({
   Image: "node-site:1", name: "node-web", Labels: { day: "dockerode" }, Env: ["A=1"], ExposedPorts: { "80/tcp": {} },
   HostConfig: { PortBindings: { "80/tcp": [{ HostIp: "127.0.0.1", HostPort: port }] }, Memory: 64 << 20, RestartPolicy: { Name: "on-failure", MaximumRetryCount: 2 } },
@@ -82,7 +82,7 @@ await new Promise((done) => files.on("finish", done))
 say("archive", found)
 say("no archive", await failure(() => container.getArchive({ path: "/nosuch" })))
 
-// Commands in it
+// Run commands in the container
 const run = async (options, input) => {
   const exec = await container.exec({ AttachStdout: true, AttachStderr: true, ...options })
   const stream = await exec.start({ hijack: true, stdin: Boolean(options.AttachStdin) })
@@ -116,7 +116,7 @@ say("commit", committed.Id.startsWith("sha256:"))
 await container.remove()
 say("removed", await failure(() => container.inspect()))
 
-// One that is attached to before it starts, and fed
+// Attach to a container before it starts, and write to its standard input
 const cat = await docker.createContainer({ Image: "busybox", Cmd: ["cat"], OpenStdin: true, StdinOnce: true, AttachStdin: true, AttachStdout: true, Labels: { day: "dockerode" } })
 const pipe = await cat.attach({ stream: true, stdin: true, stdout: true, stderr: true, hijack: true })
 await cat.start()
@@ -130,7 +130,7 @@ output.end()
 say("run", result.StatusCode, (await heard).trim())
 await ran.remove({ v: true })
 
-// Logs that go on
+// Follow logs
 const talker = await docker.createContainer({ Image: "busybox", Cmd: ["sh", "-c", "echo one; echo two >&2; sleep 0.3; echo three"], Labels: { day: "dockerode" } })
 await talker.start()
 say("followed", await split(await talker.logs({ follow: true, stdout: true, stderr: true })))

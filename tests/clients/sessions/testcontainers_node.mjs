@@ -1,5 +1,5 @@
 // A Testcontainers for node session: tests create the containers that they need and leave none behind.
-// Needs DOCKER_HOST, the images `busybox` and the reaper's in the engine; prints the results.
+// Needs DOCKER_HOST, and the `busybox` and reaper images in the engine; prints the results.
 import { createRequire } from "node:module"
 import { mkdirSync, writeFileSync } from "node:fs"
 import { text } from "node:stream/consumers"
@@ -10,7 +10,7 @@ const say = (what, ...values) => console.log(what + ":", ...values.map((v) => (t
 const server = ["sh", "-c", 'mkdir -p /www; echo "$TITLE" > /www/index.html; echo ready; exec httpd -f -h /www']
 const page = async (container, port = 80) => (await (await fetch(`http://127.0.0.1:${container.getMappedPort(port)}/`)).text()).trim()
 
-// The library lets go of its connections: without a runner of tests, node would end while it waits for a log.
+// The library unrefs its connections, so without a test runner Node.js would exit while it waits for a log.
 const awake = setInterval(() => {}, 1000)
 
 const runtime = await getContainerRuntimeClient()

@@ -24,15 +24,15 @@ class Store:
     def __exit__(self, *_) -> None:
         self._socket.close()
 
-    def __call__(self, *words: str):
-        parts = [f"*{len(words)}\r\n".encode()]
-        for word in words:
-            data = str(word).encode()
+    def __call__(self, *arguments: str):
+        parts = [f"*{len(arguments)}\r\n".encode()]
+        for argument in arguments:
+            data = str(argument).encode()
             parts.append(b"$%d\r\n%s\r\n" % (len(data), data))
         self._socket.sendall(b"".join(parts))
-        return self._answer()
+        return self._read_reply()
 
-    def _answer(self):
+    def _read_reply(self):
         line = self._file.readline().rstrip(b"\r\n")
         kind, rest = line[:1], line[1:]
         if kind == b"-":
@@ -41,7 +41,7 @@ class Store:
             size = int(rest)
             return None if size < 0 else self._file.read(size + 2)[:-2].decode()
         if kind == b"*":
-            return [self._answer() for _ in range(int(rest))]
+            return [self._read_reply() for _ in range(int(rest))]
         return int(rest) if kind == b":" else rest.decode()
 
 
@@ -64,7 +64,7 @@ class Handler(BaseHTTPRequestHandler):
                 else:
                     self._send(404, {"error": f"no such resource: {self.path}"})
         except (OSError, RuntimeError) as error:
-            self._send(503, {"error": f"the store does not answer: {error}"})
+            self._send(503, {"error": f"the store is unavailable: {error}"})
 
     def _send(self, code: int, body: dict) -> None:
         data = json.dumps(body).encode() + b"\n"

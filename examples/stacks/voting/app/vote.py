@@ -1,4 +1,4 @@
-"""Takes votes: POST / with vote=cats or vote=dogs puts one into the queue."""
+"""Accepts votes: POST / with vote=cats or vote=dogs puts one into the queue."""
 
 import socket
 
@@ -9,7 +9,7 @@ OPTIONS = ("cats", "dogs")
 PAGE = """<!doctype html>
 <title>Cats or dogs?</title>
 <form method="post">{buttons}</form>
-<p>{said}</p>
+<p>{message}</p>
 <footer>served by {host}</footer>
 """
 app = Flask(__name__)
@@ -25,5 +25,5 @@ def page():
         queue.rpush("votes", choice)
     buttons = "".join(f'<button name="vote" value="{each}">{each}</button>' for each in OPTIONS)
     return PAGE.format(
-        buttons=buttons, said=f"voted for {choice}" if choice else "", host=socket.gethostname()
+        buttons=buttons, message=f"voted for {choice}" if choice else "", host=socket.gethostname()
     )

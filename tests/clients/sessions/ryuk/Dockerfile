@@ -1,5 +1,5 @@
-# Stands for testcontainers/ryuk, with docker's command line for the work: removes what a session has labelled, some
-# time after the session's connection has ended.
+# A stand-in for testcontainers/ryuk that uses the docker CLI. It removes the objects with a session's labels shortly
+# after the session's connection closes.
 FROM busybox
 COPY docker libc.so.6 ld-linux-x86-64.so.2 session ryuk /bin/
 RUN mkdir -p /lib64 /lib /var/run && mv /bin/ld-linux-x86-64.so.2 /lib64/ && mv /bin/libc.so.6 /lib/
