@@ -54,16 +54,16 @@ def main() -> None:
         for number in range(100)
     ]
     with tempfile.TemporaryDirectory() as name:
-        place = Path(name)
-        (place / "compose.yml").write_text(FILE)
+        workdir = Path(name)
+        (workdir / "compose.yml").write_text(FILE)
         pyswarm = [sys.executable, "-m", "cli.main", "--run-dir", name]
-        with CliManager(place, objects=services):
-            start = cost([sys.executable, "-c", "pass"], runs, place)
+        with CliManager(workdir, objects=services):
+            start = cost([sys.executable, "-c", "pass"], runs, workdir)
             print(f"{'':24}CPU ms  wall ms  multiple of Python's startup time")
-            for words in (["service", "ls"], ["node", "ls"], ["ps"], ["compose", "config"]):
-                found = cost([*pyswarm, *words], runs, place)
+            for arguments in (["service", "ls"], ["node", "ls"], ["ps"], ["compose", "config"]):
+                found = cost([*pyswarm, *arguments], runs, workdir)
                 ratio = found.cpu / start.cpu
-                print(f"{' '.join(words):24}{found.cpu:6.0f}  {found.wall:7.0f}  {ratio:.1f}")
+                print(f"{' '.join(arguments):24}{found.cpu:6.0f}  {found.wall:7.0f}  {ratio:.1f}")
 
 
 if __name__ == "__main__":

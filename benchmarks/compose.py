@@ -41,7 +41,7 @@ def document(services: int) -> str:
     )
 
 
-def best(run: Callable[[], object]) -> float:
+def best_time(run: Callable[[], object]) -> float:
     """Return the seconds of the fastest of several runs."""
     times: list[float] = []
     for _ in range(ROUNDS):
@@ -51,13 +51,13 @@ def best(run: Callable[[], object]) -> float:
     return min(times)
 
 
-def program(name: str) -> str:
+def docker_binary(name: str) -> str:
     """Return the path of Docker's program with that name, from the tests' cache. It is downloaded if necessary."""
     script = ROOT / "tests" / "compose" / "get_oracle.sh"
     return subprocess.run([script, name], capture_output=True, text=True, check=True).stdout.strip()
 
 
-def process(command: list[str]) -> Callable[[], object]:
+def command_runner(command: list[str]) -> Callable[[], object]:
     """Return a function that runs the command, and raises an error if the command fails."""
 
     def run() -> object:
@@ -73,7 +73,7 @@ def main() -> None:
     from compose.plan import StackState, plan_stack
 
     print(f"import                       {1000 * (time.perf_counter() - start):8.1f} ms")
-    compose, docker = program("docker-compose"), program("docker")
+    compose, docker = docker_binary("docker-compose"), docker_binary("docker")
     environ = dict(os.environ)
     for services in (1, 10, 100, 1000):
         with tempfile.TemporaryDirectory() as directory:
@@ -86,12 +86,12 @@ def main() -> None:
                 "pyswarm convert": lambda project=project: convert_stack(project, "bench"),
                 "pyswarm plan": lambda specs=specs: plan_stack(specs, StackState(), True),
                 "pyswarm canonical": lambda project=project: project.canonical(),
-                "docker compose config": process([compose, "-f", str(file), "config"]),
-                "docker stack config": process([docker, "stack", "config", "-c", str(file)]),
+                "docker compose config": command_runner([compose, "-f", str(file), "config"]),
+                "docker stack config": command_runner([docker, "stack", "config", "-c", str(file)]),
             }
             print(f"{services} services, {file.stat().st_size // 1024} KiB")
             for name, run in rows.items():
-                print(f"  {name:<26} {1000 * best(run):8.1f} ms")
+                print(f"  {name:<26} {1000 * best_time(run):8.1f} ms")
 
 
 if __name__ == "__main__":

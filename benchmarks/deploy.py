@@ -210,8 +210,8 @@ def write_files(directory: Path, megabytes: int) -> None:
         for _ in range(megabytes):
             file.write(os.urandom(750_000))
     for number in range(megabytes * 25):
-        (folder := directory / str(number // 100)).mkdir(exist_ok=True)
-        (folder / str(number)).write_text(os.urandom(5_000).hex())
+        (subdirectory := directory / str(number // 100)).mkdir(exist_ok=True)
+        (subdirectory / str(number)).write_text(os.urandom(5_000).hex())
 
 
 def write_contexts(directory: Path, megabytes: int, pulled: int) -> None:
@@ -232,8 +232,8 @@ def write_contexts(directory: Path, megabytes: int, pulled: int) -> None:
 
 def program_of(pid: int) -> str:
     """Return the name of a process's program, or of its Python module. Raises OSError if it has exited."""
-    words = Path(f"/proc/{pid}/cmdline").read_text().split("\0")
-    return words[words.index("-m") + 1] if "python" in words[0] and "-m" in words else Path(words[0]).name
+    argv = Path(f"/proc/{pid}/cmdline").read_text().split("\0")
+    return argv[argv.index("-m") + 1] if "python" in argv[0] and "-m" in argv else Path(argv[0]).name
 
 
 def processes(platform: Platform) -> set[int]:
@@ -269,7 +269,7 @@ def cost(platform: Platform, work: Callable[[], None]) -> Cost:
     return Cost(seconds, cpu, received)
 
 
-def deployed(platform: Platform, context: Path, *, edit: bool, megabytes: int = 0) -> Cost:
+def measure_deploy(platform: Platform, context: Path, *, edit: bool, megabytes: int = 0) -> Cost:
     """Deploy, wait until all nodes serve the current page, and return the cost.
 
     With `edit`, the page is changed first. With `megabytes`, a data file of that size is rewritten as well.
@@ -299,17 +299,19 @@ def deployed(platform: Platform, context: Path, *, edit: bool, megabytes: int = 
 
 def measure(platform: Platform, directory: Path, runs: int) -> dict[str, Cost]:
     def median(context: str, *, edit: bool) -> Cost:
-        costs = [deployed(platform, directory / context, edit=edit) for _ in range(runs)]
+        costs = [measure_deploy(platform, directory / context, edit=edit) for _ in range(runs)]
         return sorted(costs, key=lambda each: each.seconds)[runs // 2]
 
-    rows = {"in the context: first time": deployed(platform, directory / "context", edit=True)}
+    rows = {"in the context: first time": measure_deploy(platform, directory / "context", edit=True)}
     rows["in the context: nothing changed"] = median("context", edit=False)
     rows["in the context: one line changed"] = median("context", edit=True)
     platform.keep_as_base()
-    deployed(platform, directory / "on-base", edit=True)
+    measure_deploy(platform, directory / "on-base", edit=True)
     rows["in the base image: nothing changed"] = median("on-base", edit=False)
     rows["in the base image: one line changed"] = median("on-base", edit=True)
-    rows["in the base image: 10 MB changed"] = deployed(platform, directory / "data", edit=True, megabytes=10)
+    rows["in the base image: 10 MB changed"] = measure_deploy(
+        platform, directory / "data", edit=True, megabytes=10
+    )
     if isinstance(platform, Docker):
         platform.push(directory / "large", f"{platform.registry}/large")
     if (directory / "registry" / "docker").exists():

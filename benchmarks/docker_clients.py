@@ -43,13 +43,13 @@ SLEEP = ("busybox", "sleep", "1000000")
 
 
 @dataclass
-class Side:
+class Target:
     """One of the two engines, with its measurements."""
 
     name: str
     engine: Engine
     directory: Path
-    mark: str
+    marker: str
     """A string that identifies the engine's processes by their command lines."""
     seconds: dict[str, list[float]] = field(default_factory=dict[str, list[float]])
     cpu: dict[str, list[float]] = field(default_factory=dict[str, list[float]])
@@ -70,12 +70,12 @@ class Side:
             check=True,
         )
 
-    def fresh(self) -> str:
+    def new_name(self) -> str:
         """Return a name that has not been used yet."""
         self.number += 1
         return f"bench{self.number}"
 
-    def measure(self, name: str, work: Callable[[Side], None]) -> None:
+    def measure(self, name: str, work: Callable[[Target], None]) -> None:
         before, start = self._cpu(), time.perf_counter()
         work(self)
         self.seconds.setdefault(name, []).append(time.perf_counter() - start)
@@ -84,7 +84,7 @@ class Side:
     def _cpu(self) -> float:
         """Return the CPU seconds of the engine's processes, including children that they have waited for."""
         ticks = 0
-        for pid in processes(self.mark):
+        for pid in processes(self.marker):
             try:
                 fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
             except OSError:
@@ -93,58 +93,60 @@ class Side:
         return ticks / TICKS
 
 
-def _logged(side: Side) -> None:
-    side("logs", "logger")
+def _read_logs(target: Target) -> None:
+    target("logs", "logger")
 
 
-def _build(*more: str) -> Callable[[Side], None]:
-    def build(side: Side) -> None:
-        (side.directory / "context").mkdir(exist_ok=True)
-        (side.directory / "context" / "Dockerfile").write_text(
-            f"FROM busybox\nENV N={side.fresh()}\nCOPY Dockerfile /\nRUN echo built > /file\nCMD true\n"
+def _build(*flags: str) -> Callable[[Target], None]:
+    def build(target: Target) -> None:
+        (target.directory / "context").mkdir(exist_ok=True)
+        (target.directory / "context" / "Dockerfile").write_text(
+            f"FROM busybox\nENV N={target.new_name()}\nCOPY Dockerfile /\nRUN echo built > /file\nCMD true\n"
         )
-        side("build", "--quiet", "--tag", "small", *more, str(side.directory / "context"))
+        target("build", "--quiet", "--tag", "small", *flags, str(target.directory / "context"))
 
     return build
 
 
-WORK: Mapping[str, Callable[[Side], None]] = {
-    f"ps, {CONTAINERS} containers": lambda side: side("ps"),
-    f"service ls, {SERVICES} services": lambda side: side("service", "ls"),
-    "inspect": lambda side: side("inspect", "idle1"),
-    "service create": lambda side: side(
+WORK: Mapping[str, Callable[[Target], None]] = {
+    f"ps, {CONTAINERS} containers": lambda target: target("ps"),
+    f"service ls, {SERVICES} services": lambda target: target("service", "ls"),
+    "inspect": lambda target: target("inspect", "idle1"),
+    "service create": lambda target: target(
         "service",
         "create",
         "--detach",
         "--no-resolve-image",
         "--name",
-        side.fresh(),
+        target.new_name(),
         "--replicas",
         "0",
         *SLEEP,
     ),
-    "run --rm true": lambda side: side("run", "--rm", "busybox", "true"),
-    "run --detach": lambda side: side("run", "--detach", "--name", side.fresh(), *SLEEP),
-    "exec true": lambda side: side("exec", "idle1", "true"),
-    "cp 1 GiB in": lambda side: side("cp", str(side.directory.parent / "large"), "idle1:/large"),
-    "cp 1 GiB out": lambda side: side("cp", "idle1:/large", str(side.directory / "copied")),
-    "logs, 100 MiB": _logged,
+    "run --rm true": lambda target: target("run", "--rm", "busybox", "true"),
+    "run --detach": lambda target: target("run", "--detach", "--name", target.new_name(), *SLEEP),
+    "exec true": lambda target: target("exec", "idle1", "true"),
+    "cp 1 GiB in": lambda target: target("cp", str(target.directory.parent / "large"), "idle1:/large"),
+    "cp 1 GiB out": lambda target: target("cp", "idle1:/large", str(target.directory / "copied")),
+    "logs, 100 MiB": _read_logs,
     "build": _build(),
 }
 SLOW = ("cp", "logs", "build")
 """Slow commands, which are run at most seven times."""
 
 
-def _prepare(side: Side, wanted: list[str]) -> None:
-    load_images(side.engine, side.directory, reapers=False)
+def _prepare(target: Target, wanted: list[str]) -> None:
+    load_images(target.engine, target.directory, reapers=False)
     for number in range(CONTAINERS if any("ps" in each for each in wanted) else 1):
-        side("run", "--detach", "--name", f"idle{number + 1}", *SLEEP)
+        target("run", "--detach", "--name", f"idle{number + 1}", *SLEEP)
     if any("service ls" in each for each in wanted):
         for number in range(SERVICES):
-            side("service", "create", "--detach", "--no-resolve-image", "--name", f"service{number}", *SLEEP)
+            target(
+                "service", "create", "--detach", "--no-resolve-image", "--name", f"service{number}", *SLEEP
+            )
     if any("logs" in each for each in wanted):
         line = "x" * 99
-        side(
+        target(
             "run",
             "--name",
             "logger",
@@ -156,21 +158,21 @@ def _prepare(side: Side, wanted: list[str]) -> None:
             "-c",
             f"yes {line} | head -c {LOGS}",
         )
-        client = docker.DockerClient(base_url=side.engine.address, timeout=300)
+        client = docker.DockerClient(base_url=target.engine.address, timeout=300)
         client.containers.get("logger").wait()
         client.close()
 
 
-def _settled(sides: list[Side]) -> None:
+def _wait_for_services(targets: list[Target]) -> None:
     """Wait until all services run on both engines."""
-    for side in sides:
-        client = docker.APIClient(base_url=side.engine.address)
+    for target in targets:
+        client = docker.APIClient(base_url=target.engine.address)
 
         def done(client: docker.APIClient = client) -> bool:
             tasks = client.tasks(filters={"desired-state": "running"})
             return all(each["Status"]["State"] == "running" for each in tasks)
 
-        until(done, f"the services of {side.name} run", 300)
+        until(done, f"the services of {target.name} run", 300)
         client.close()
 
 
@@ -178,54 +180,56 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", help="measure only the commands with these prefixes")
     parser.add_argument("--rounds", type=int, default=10)
-    asked = parser.parse_args()
-    wanted = [name for name in WORK if not asked.names or name.startswith(tuple(asked.names))]
+    options = parser.parse_args()
+    wanted = [name for name in WORK if not options.names or name.startswith(tuple(options.names))]
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-docker-")))
         with (directory / "large").open("wb") as large:
             for _ in range(LARGE >> 20 if any("cp" in each for each in wanted) else 0):
                 large.write(os.urandom(1 << 20))
-        sides = [_start_dockerd(stack, directory), _start_pyswarm(stack, directory)]
-        for side in sides:
-            _prepare(side, wanted)
-        _settled(sides)
+        targets = [_start_dockerd(stack, directory), _start_pyswarm(stack, directory)]
+        for target in targets:
+            _prepare(target, wanted)
+        _wait_for_services(targets)
         print(f"{'ms':<28}{'dockerd':>9}{'pyswarm':>9}{'ratio':>8}    CPU {'dockerd':>9}{'pyswarm':>9}")
         for name in wanted:
-            for turn in range(min(7, asked.rounds) if name.startswith(SLOW) else asked.rounds):
-                for side in sides[:: -1 if turn % 2 else 1]:
-                    side.measure(name, WORK[name])
-            _show(name, *sides)
+            for round_number in range(min(7, options.rounds) if name.startswith(SLOW) else options.rounds):
+                for target in targets[:: -1 if round_number % 2 else 1]:
+                    target.measure(name, WORK[name])
+            _print_row(name, *targets)
 
 
-def _start_dockerd(stack: ExitStack, directory: Path) -> Side:
-    place = directory / "dockerd"
+def _start_dockerd(stack: ExitStack, directory: Path) -> Target:
+    workdir = directory / "dockerd"
     inside = stack.enter_context(namespace("bench-docker"))
-    address = stack.enter_context(dockerd(place, inside))
+    address = stack.enter_context(dockerd(workdir, inside))
     subprocess.run(
         [oracle("docker"), "-H", address, "swarm", "init", "--advertise-addr", "127.0.0.1"],
         check=True,
         stdout=subprocess.DEVNULL,
     )
-    return _side("dockerd", Engine(address, 18080, inside), directory / "client-dockerd", str(place))
+    return _target("dockerd", Engine(address, 18080, inside), directory / "client-dockerd", str(workdir))
 
 
-def _start_pyswarm(stack: ExitStack, directory: Path) -> Side:
+def _start_pyswarm(stack: ExitStack, directory: Path) -> Target:
     cluster = Cluster(directory / "pyswarm")
     cluster.init()
     stack.callback(cluster.leave)
     address = f"unix://{cluster.config.docker_socket}"
-    return _side("pyswarm", Engine(address, 18081), directory / "client-pyswarm", str(directory / "pyswarm"))
+    return _target(
+        "pyswarm", Engine(address, 18081), directory / "client-pyswarm", str(directory / "pyswarm")
+    )
 
 
-def _side(name: str, engine: Engine, place: Path, mark: str) -> Side:
-    place.mkdir()
-    return Side(name, engine, place, mark)
+def _target(name: str, engine: Engine, workdir: Path, marker: str) -> Target:
+    workdir.mkdir()
+    return Target(name, engine, workdir, marker)
 
 
-def _show(name: str, there: Side, here: Side) -> None:
-    theirs, ours = (1000 * statistics.median(side.seconds[name]) for side in (there, here))
-    used = [1000 * statistics.mean(side.cpu[name]) for side in (there, here)]
-    ratio = statistics.median(map(truediv, here.seconds[name], there.seconds[name]))
+def _print_row(name: str, baseline: Target, candidate: Target) -> None:
+    theirs, ours = (1000 * statistics.median(target.seconds[name]) for target in (baseline, candidate))
+    used = [1000 * statistics.mean(target.cpu[name]) for target in (baseline, candidate)]
+    ratio = statistics.median(map(truediv, candidate.seconds[name], baseline.seconds[name]))
     columns = f"{theirs:>9.0f}{ours:>9.0f}{ratio:>8.2f}        {used[0]:>9.0f}{used[1]:>9.0f}"
     print(f"{name:<28}{columns}", flush=True)
 

@@ -76,7 +76,7 @@ def measure(rootfs: Path, n: int, parallel: int) -> Results:
         launches = [_launch(rootfs, paths, number) for number in range(n)]
         bare_start, bare_delete = _bare(scratch, launches, parallel)
         used = time.process_time()
-        start, delete = asyncio.run(_ours(paths, launches, parallel))
+        start, delete = asyncio.run(_time_runtime(paths, launches, parallel))
         used = time.process_time() - used
     return Results(
         bare_start=bare_start / n * 1e3,
@@ -120,14 +120,14 @@ def _bare(scratch: Path, launches: Sequence[Launch], parallel: int) -> tuple[flo
             stderr=subprocess.DEVNULL,
         )
 
-    def begin(launch: Launch) -> None:
+    def start_one(launch: Launch) -> None:
         runc("create", "--bundle", str(bundles[launch.task.id]), launch.task.id)
         runc("start", launch.task.id)
 
     bundles = {launch.task.id: bundle(launch) for launch in launches}
     with ThreadPoolExecutor(parallel) as pool:
         started = time.perf_counter()
-        list(pool.map(begin, launches))
+        list(pool.map(start_one, launches))
         running = time.perf_counter()
         list(pool.map(lambda launch: runc("delete", "--force", launch.task.id), launches))
         return running - started, time.perf_counter() - running
@@ -144,29 +144,31 @@ def _configuration(launch: Launch) -> str:
     return json.dumps(config)
 
 
-async def _ours(paths: Paths, launches: Sequence[Launch], parallel: int) -> tuple[float, float]:
+async def _time_runtime(paths: Paths, launches: Sequence[Launch], parallel: int) -> tuple[float, float]:
     runtime = Conmon(paths)
 
-    async def begin(launch: Launch) -> None:
+    async def start_one(launch: Launch) -> None:
         await runtime.create(launch)
         await runtime.start(launch.task.id)
 
-    async def end(launch: Launch) -> None:
+    async def remove_one(launch: Launch) -> None:
         await runtime.kill(launch.task.id, "KILL")
         await runtime.wait(launch.task.id)
         await runtime.delete(launch.task.id)
 
     try:
         started = time.perf_counter()
-        await _all(begin, launches, parallel)
+        await _run_parallel(start_one, launches, parallel)
         running = time.perf_counter()
-        await _all(end, launches, parallel)
+        await _run_parallel(remove_one, launches, parallel)
         return running - started, time.perf_counter() - running
     finally:
         runtime.close()
 
 
-async def _all(work: Callable[[Launch], Awaitable[None]], launches: Sequence[Launch], parallel: int) -> None:
+async def _run_parallel(
+    work: Callable[[Launch], Awaitable[None]], launches: Sequence[Launch], parallel: int
+) -> None:
     waiting = list(reversed(launches))
 
     async def worker() -> None:

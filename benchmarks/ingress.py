@@ -35,7 +35,7 @@ from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import LabCluster
 
 HOST = "bench.internal"
-PUBLISHED, BY_HAND, TRAEFIK = 9000, 8443, 8444
+PUBLISHED, MANUAL, TRAEFIK = 9000, 8443, 8444
 LOADS: Mapping[str, Sequence[str]] = {
     "HTTP/1.1": ("--h1", "--clients=16"),
     "HTTP/2": ("--clients=4", "--max-concurrent-streams=8"),
@@ -50,7 +50,7 @@ frontend task
   bind :80
   http-request return status 200 content-type text/plain string "$TASK"
 """
-HAND_CONFIG = """global
+MANUAL_CONFIG = """global
   maxconn 1000
   log stdout format raw local0
 defaults
@@ -74,7 +74,7 @@ backend task
 
 
 @dataclass(frozen=True)
-class Contender:
+class Proxy:
     port: int
     pid: int
 
@@ -120,26 +120,26 @@ def _get(lab: LabCluster, host: str) -> tuple[int, str]:
 
 
 @contextlib.contextmanager
-def _started(lab: LabCluster, name: str, port: int, command: Sequence[str]) -> Iterator[Contender]:
+def _run_proxy(lab: LabCluster, name: str, port: int, command: Sequence[str]) -> Iterator[Proxy]:
     with (lab.directory / f"{name}.log").open("ab") as log:
         with subprocess.Popen(lab.first.argv(command), stdout=log) as process:
             try:
-                contender = Contender(port, process.pid)
-                until(lambda: _load(lab, contender, LOADS["HTTP/1.1"], 16), f"{name} serves")
-                yield contender
+                proxy_process = Proxy(port, process.pid)
+                until(lambda: _load(lab, proxy_process, LOADS["HTTP/1.1"], 16), f"{name} serves")
+                yield proxy_process
             finally:
                 process.kill()
 
 
-def _by_hand(lab: LabCluster, pem: Path) -> contextlib.AbstractContextManager[Contender]:
+def _manual_haproxy(lab: LabCluster, pem: Path) -> contextlib.AbstractContextManager[Proxy]:
     config = lab.directory / "manual.cfg"
     config.write_text(
-        HAND_CONFIG.format(port=BY_HAND, pem=pem, host=HOST, task=f"{lab.first.address}:{PUBLISHED}")
+        MANUAL_CONFIG.format(port=MANUAL, pem=pem, host=HOST, task=f"{lab.first.address}:{PUBLISHED}")
     )
-    return _started(lab, "haproxy", BY_HAND, ["haproxy", "-f", str(config)])
+    return _run_proxy(lab, "haproxy", MANUAL, ["haproxy", "-f", str(config)])
 
 
-def _traefik(lab: LabCluster, pem: Path, program: str) -> contextlib.AbstractContextManager[Contender]:
+def _traefik(lab: LabCluster, pem: Path, program: str) -> contextlib.AbstractContextManager[Proxy]:
     routes = {
         "http": {
             "routers": {"web": {"rule": f"Host(`{HOST}`)", "service": "task", "tls": {}}},
@@ -157,7 +157,7 @@ def _traefik(lab: LabCluster, pem: Path, program: str) -> contextlib.AbstractCon
         "--global.checkNewVersion=false",
         "--global.sendAnonymousUsage=false",
     )
-    return _started(lab, "traefik", TRAEFIK, [program, *flags])
+    return _run_proxy(lab, "traefik", TRAEFIK, [program, *flags])
 
 
 def _cpu_seconds(pid: int) -> float:
@@ -166,9 +166,7 @@ def _cpu_seconds(pid: int) -> float:
     )
 
 
-def _load(
-    lab: LabCluster, proxy: Contender, options: Sequence[str], requests: int
-) -> tuple[float, float] | None:
+def _load(lab: LabCluster, proxy: Proxy, options: Sequence[str], requests: int) -> tuple[float, float] | None:
     """Return the requests per second and the proxy's CPU microseconds per request; None if any request failed."""
     before = _cpu_seconds(proxy.pid)
     command = ["h2load", *options, f"--requests={requests}", f"--connect-to={lab.first.address}:{proxy.port}"]
@@ -193,8 +191,8 @@ def throughput(lab: LabCluster, traefik: str, rounds: int, requests: int) -> Non
     )
     with contextlib.ExitStack() as stack:
         proxies = {
-            "manual HAProxy": stack.enter_context(_by_hand(lab, pem)),
-            "pyswarm": Contender(443, _proxy_pid(lab)),
+            "manual HAProxy": stack.enter_context(_manual_haproxy(lab, pem)),
+            "pyswarm": Proxy(443, _proxy_pid(lab)),
         }
         if traefik:
             proxies["Traefik"] = stack.enter_context(_traefik(lab, pem, traefik))

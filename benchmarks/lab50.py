@@ -66,25 +66,25 @@ class Costs:
             for name, (manager, etcd) in self._pids.items()
         }
 
-    def report(self, what: str) -> None:
+    def report(self, label: str) -> None:
         now, at = self._now(), time.perf_counter()
         seconds = at - self._at
         columns = [
             f"{name} {manager - self._last[name][0]:.2f}+{etcd - self._last[name][1]:.2f}"
             for name, (manager, etcd) in now.items()
         ]
-        print(f"{what:34}{seconds:8.2f} s    CPU seconds of manager+etcd: {', '.join(columns)}", flush=True)
+        print(f"{label:34}{seconds:8.2f} s    CPU seconds of manager+etcd: {', '.join(columns)}", flush=True)
         self._last, self._at = now, at
 
     def memory(self) -> None:
-        told = [
+        usage = [
             f"{name} {resident([manager]):.0f}+{resident([etcd]):.0f}"
             for name, (manager, etcd) in self._pids.items()
         ]
-        print(f"{'resident memory':34}{'':12}MiB of manager+etcd: {', '.join(told)}", flush=True)
+        print(f"{'resident memory':34}{'':12}MiB of manager+etcd: {', '.join(usage)}", flush=True)
 
 
-async def agents(swarm: LabCluster) -> Fleet:
+async def start_agents(swarm: LabCluster) -> Fleet:
     """Start the process of simulated agents. None of them has joined yet."""
     ca = swarm.directory / "ca.pem"
     ca.write_bytes(swarm.config.cert("ca.pem"))
@@ -92,16 +92,16 @@ async def agents(swarm: LabCluster) -> Fleet:
     address = swarm.first.address
     script = Path(__file__).with_name("simulated_agents.py")
     pipe = asyncio.subprocess.PIPE
-    where = (str(ca), f"{address}:2377", f"{address}:2378", token)
+    arguments = (str(ca), f"{address}:2377", f"{address}:2378", token)
     return Fleet(
-        await asyncio.create_subprocess_exec(sys.executable, str(script), *where, stdin=pipe, stdout=pipe)
+        await asyncio.create_subprocess_exec(sys.executable, str(script), *arguments, stdin=pipe, stdout=pipe)
     )
 
 
 async def run(swarm: LabCluster, nodes: int, tasks: int) -> None:
     for machine in swarm.lab.machines:
         swarm.cli("node", "update", "--availability", "drain", machine.name)
-    fleet = await agents(swarm)
+    fleet = await start_agents(swarm)
     try:
         costs = Costs(swarm.lab.machines)
         await fleet.do("join", count=nodes)
@@ -128,19 +128,19 @@ async def run(swarm: LabCluster, nodes: int, tasks: int) -> None:
         broken = (await fleet.do("received"))["broken"]
         assert not broken, f"{broken} sessions were interrupted"
     finally:
-        await fleet.end()
+        await fleet.stop()
 
 
 def main() -> None:
     options = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     options.add_argument("--nodes", type=int, default=50)
     options.add_argument("--tasks", type=int, default=500)
-    given = options.parse_args()
+    args = options.parse_args()
     swarm = LabCluster("l", 3, 0)
     try:
         swarm.init()
         swarm.lab.join_all()
-        asyncio.run(run(swarm, given.nodes, given.tasks))
+        asyncio.run(run(swarm, args.nodes, args.tasks))
     finally:
         swarm.leave()
     print(

@@ -44,7 +44,7 @@ REPORT_EVERY = 300.0
 """Seconds between two lines of output."""
 BUSY = "import os\nparent = os.getppid()\nwhile os.getppid() == parent:\n    sum(range(1_000_000))\n"
 """A program that keeps one core busy for as long as its parent lives."""
-DOWN, UNREACHABLE, ENDED, LEADER_CHANGE, BROKEN, REFUSED = (
+DOWN, UNREACHABLE, TASK_EXIT, LEADER_CHANGE, STREAM_INTERRUPTED, REFUSED = (
     "nodes marked down",
     "managers marked unreachable",
     "unexpected task exits",
@@ -59,52 +59,52 @@ class Alarms:
 
     def __init__(self) -> None:
         self.counts: dict[str, int] = dict.fromkeys(
-            (DOWN, UNREACHABLE, ENDED, LEADER_CHANGE, BROKEN, REFUSED), 0
+            (DOWN, UNREACHABLE, TASK_EXIT, LEADER_CHANGE, STREAM_INTERRUPTED, REFUSED), 0
         )
         self._nodes: dict[str, Node] = {}
         self._tasks: dict[str, Task] = {}
         self._leader = ""
 
-    def raised(self, what: str, why: str) -> None:
-        self.counts[what] += 1
-        print(f"{time.strftime('%H:%M:%S')}  {what}: {why}", flush=True)
+    def record(self, kind: str, detail: str) -> None:
+        self.counts[kind] += 1
+        print(f"{time.strftime('%H:%M:%S')}  {kind}: {detail}", flush=True)
 
-    def see(self, event: EventMessage) -> None:
+    def observe(self, event: EventMessage) -> None:
         """Process an event, or one object of a snapshot. The object is compared with its last known state, which also
         reveals changes whose events were missed."""
         if event.action == "synced":
             return
         obj = unbox(event.object)
         if isinstance(obj, Node):
-            self._see_node(obj)
+            self._observe_node(obj)
         elif isinstance(obj, Task):
-            self._see_task(obj)
+            self._observe_task(obj)
 
-    def _see_node(self, node: Node) -> None:
+    def _observe_node(self, node: Node) -> None:
         before = self._nodes.get(node.id, node)
         self._nodes[node.id] = node
         name = node.description.hostname
         left = node.status.state != NodeState.READY or node.status.since != before.status.since
         if left and before.status.state == NodeState.READY:
-            self.raised(DOWN, f"{name} is {node.status.state.name}: {node.status.message}")
+            self.record(DOWN, f"{name} is {node.status.state.name}: {node.status.message}")
         now, then = node.manager_status, before.manager_status
         if now is None:
             return
         if now.reachability != "reachable" and (then is None or then.reachability == "reachable"):
-            self.raised(UNREACHABLE, name)
+            self.record(UNREACHABLE, name)
         if now.leader and self._leader != node.id:
             if self._leader:
-                self.raised(LEADER_CHANGE, f"{name} is the leader")
+                self.record(LEADER_CHANGE, f"{name} is the leader")
             self._leader = node.id
 
-    def _see_task(self, task: Task) -> None:
+    def _observe_task(self, task: Task) -> None:
         before = self._tasks.get(task.id, task)
         self._tasks[task.id] = task
         if (
             before.desired_state <= TaskState.RUNNING
             and before.status.state <= TaskState.RUNNING < task.status.state
         ):
-            self.raised(ENDED, f"{task.name or task.id}: {task.status.state.name} {task.status.err}")
+            self.record(TASK_EXIT, f"{task.name or task.id}: {task.status.state.name} {task.status.err}")
 
 
 async def watch(swarm: LabCluster, alarms: Alarms) -> None:
@@ -113,9 +113,9 @@ async def watch(swarm: LabCluster, alarms: Alarms) -> None:
         try:
             async with Client.local(swarm.run / "pyswarm.sock") as client:
                 async for event in client.events([("type", "node"), ("type", "task")], snapshot=True):
-                    alarms.see(event)
+                    alarms.observe(event)
         except PyswarmError as error:
-            alarms.raised(BROKEN, str(error))
+            alarms.record(STREAM_INTERRUPTED, str(error))
             await asyncio.sleep(1.0)
 
 
@@ -128,11 +128,11 @@ async def scale(swarm: LabCluster, alarms: Alarms) -> None:
                 spec = replace(service.spec, mode=ServiceMode(replicas=size))
                 await client.update(service, spec, resolve_image="never")
             except PyswarmError as error:
-                alarms.raised(REFUSED, str(error))
+                alarms.record(REFUSED, str(error))
             await asyncio.sleep(SCALE_EVERY)
 
 
-async def watched(swarm: LabCluster, alarms: Alarms, seconds: float) -> None:
+async def run_under_load(swarm: LabCluster, alarms: Alarms, seconds: float) -> None:
     """Run the cluster under load, and watch it for false alarms."""
     begin = time.monotonic()
     work = [asyncio.create_task(watch(swarm, alarms)), asyncio.create_task(scale(swarm, alarms))]
@@ -142,7 +142,7 @@ async def watched(swarm: LabCluster, alarms: Alarms, seconds: float) -> None:
             for task in work:
                 if task.done():
                     task.result()
-            summary = ", ".join(f"{count} {what}" for what, count in alarms.counts.items())
+            summary = ", ".join(f"{count} {kind}" for kind, count in alarms.counts.items())
             minutes = (time.monotonic() - begin) / 60
             print(f"{minutes:5.1f} min, load {os.getloadavg()[0]:.1f}: {summary}", flush=True)
     finally:
@@ -151,7 +151,7 @@ async def watched(swarm: LabCluster, alarms: Alarms, seconds: float) -> None:
         await asyncio.gather(*work, return_exceptions=True)
 
 
-def services(swarm: LabCluster) -> None:
+def create_services(swarm: LabCluster) -> None:
     """Create the services: a global one, a few stable tasks, and some tasks that are scaled up and down."""
     swarm.build(IMAGE, busybox_context(swarm.directory))
     swarm.cli("network", "create", "-d", "overlay", NETWORK)
@@ -169,19 +169,19 @@ def main() -> int:
     options.add_argument(
         "--logs", type=Path, default=Path("/tmp/pyswarm-load"), help="directory for the logs after an alarm"
     )
-    given = options.parse_args()
+    args = options.parse_args()
     alarms = Alarms()
     swarm = LabCluster("h", 3, 2)
     busy: list[subprocess.Popen[bytes]] = []
     try:
         swarm.init()
         swarm.lab.join_all()
-        services(swarm)
+        create_services(swarm)
         busy = [subprocess.Popen([sys.executable, "-c", BUSY]) for _ in range(os.cpu_count() or 1)]
         print(f"{len(busy)} busy processes on {len(busy)} cores", flush=True)
-        asyncio.run(watched(swarm, alarms, given.seconds))
+        asyncio.run(run_under_load(swarm, alarms, args.seconds))
         if any(alarms.counts.values()):
-            print(f"the machines' logs are in {swarm.keep_logs(given.logs)}")
+            print(f"the machines' logs are in {swarm.keep_logs(args.logs)}")
     finally:
         for process in busy:
             process.kill()

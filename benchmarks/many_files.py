@@ -36,19 +36,22 @@ def fill(data: Path, files: int) -> None:
 async def step(name: str, work: Awaitable[object]) -> None:
     began = time.monotonic()
     await work
-    most = max(resource.getrusage(who).ru_maxrss for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
-    print(f"{name}: {time.monotonic() - began:.0f} s, largest process {most // 1024} MB", flush=True)
+    peak = max(resource.getrusage(who).ru_maxrss for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
+    print(f"{name}: {time.monotonic() - began:.0f} s, largest process {peak // 1024} MB", flush=True)
 
 
-async def copied(data: Path, room: Path) -> None:
+async def measure_copies(data: Path, workdir: Path) -> None:
     """Measure a full copy, a copy without changes, and a copy after every file has changed."""
-    sender, receiver = VolumeSender(data, room / "sent"), VolumeReceiver(room / "replica", room / "receiving")
+    sender, receiver = (
+        VolumeSender(data, workdir / "sent"),
+        VolumeReceiver(workdir / "replica", workdir / "receiving"),
+    )
     await step("full copy", receiver.receive(sender.send("1"), whole=True))
     await step("no file changed", receiver.receive(sender.send("2", "1"), whole=False))
     for path in data.glob("*/*"):
         path.chmod(0o600)
     await step("every file changed", receiver.receive(sender.send("3", "2"), whole=False))
-    assert await digest(data) == await digest(room / "replica"), "the copy differs from the volume"
+    assert await digest(data) == await digest(workdir / "replica"), "the copy differs from the volume"
 
 
 @asynccontextmanager
@@ -57,13 +60,13 @@ async def no_freeze() -> AsyncGenerator[None]:
     yield
 
 
-async def backed_up(data: Path, room: Path) -> None:
-    backups = VolumeBackups(room / "volumes")
-    repository = Repository(to=str(room / "backups"), secret="RESTIC_PASSWORD=benchmark", volume="data")
+async def measure_backups(data: Path, workdir: Path) -> None:
+    backups = VolumeBackups(workdir / "volumes")
+    repository = Repository(to=str(workdir / "backups"), secret="RESTIC_PASSWORD=benchmark", volume="data")
     jobs = [BackupJob(repository=repository, data=data)]
     await step("first backup", backups.save(jobs, no_freeze))
     await step("second backup", backups.save(jobs, no_freeze))
-    await step("restore", backups.load(repository, "latest", room / "restored"))
+    await step("restore", backups.load(repository, "latest", workdir / "restored"))
 
 
 def main() -> None:
@@ -73,14 +76,14 @@ def main() -> None:
     options.add_argument(
         "--directory", default="/var/tmp", help="a directory with space for several copies of the files"
     )
-    given = options.parse_args()
-    room = Path(tempfile.mkdtemp(prefix="psfiles-", dir=given.directory))
+    args = options.parse_args()
+    workdir = Path(tempfile.mkdtemp(prefix="psfiles-", dir=args.directory))
     try:
-        data = room / "data"
-        fill(data, given.files)
-        asyncio.run((backed_up if given.backup else copied)(data, room))
+        data = workdir / "data"
+        fill(data, args.files)
+        asyncio.run((measure_backups if args.backup else measure_copies)(data, workdir))
     finally:
-        shutil.rmtree(room)
+        shutil.rmtree(workdir)
 
 
 if __name__ == "__main__":

@@ -21,20 +21,20 @@ import dnslib
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from benchmarks.recovery import SERVICE, Cluster, DockerSwarm, Pyswarm, waited
+from benchmarks.recovery import SERVICE, Cluster, DockerSwarm, Pyswarm, wait_until
 from node_agent.network import namespaces, netlink
 
 _TRAFFIC = Path(__file__).parent / "network_traffic.py"
 
 
-def _inside(pid: int, *arguments: str) -> Sequence[str]:
+def _in_namespace(pid: int, *arguments: str) -> Sequence[str]:
     return ("nsenter", f"--net=/proc/{pid}/ns/net", sys.executable, str(_TRAFFIC), *arguments)
 
 
 def _address(pid: int) -> str:
     """Return the container's own address, out of those that its service's name resolves to."""
 
-    def look() -> str:
+    def resolve() -> str:
         with contextlib.closing(netlink.Socket()) as route:
             own = {cidr.partition("/")[0] for _, cidr in route.addresses()}
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as item:
@@ -44,7 +44,7 @@ def _address(pid: int) -> str:
             answer = dnslib.DNSRecord.parse(item.recv(4096))
         return next(str(record.rdata) for record in answer.rr if str(record.rdata) in own)
 
-    return namespaces.run_in(Path(f"/proc/{pid}/ns/net"), look)
+    return namespaces.run_in(Path(f"/proc/{pid}/ns/net"), resolve)
 
 
 @contextlib.contextmanager
@@ -52,15 +52,17 @@ def _pair(cluster: Cluster) -> Iterator[Callable[[float], dict[str, float]]]:
     """Start two containers on different machines. Returns a function that measures each kind of traffic between them
     for a given time."""
     cluster.create(2)
-    waited(lambda: cluster.running() == 2 == cluster.containers(), f"two containers of {cluster.title}")
+    wait_until(lambda: cluster.running() == 2 == cluster.containers(), f"two containers of {cluster.title}")
     client, server = cluster.pids()
     address = _address(server)
-    with subprocess.Popen(_inside(server, "serve"), stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+    with subprocess.Popen(
+        _in_namespace(server, "serve"), stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    ) as process:
         assert process.stdout is not None
         process.stdout.readline()
 
         def measure(seconds: float) -> dict[str, float]:
-            command = _inside(client, "call", address, str(seconds), SERVICE)
+            command = _in_namespace(client, "call", address, str(seconds), SERVICE)
             return json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE, timeout=300).stdout)
 
         try:
@@ -93,16 +95,16 @@ def main() -> None:
     options.add_argument(
         "--seconds", type=float, default=0.15, help="duration of each measurement in a round"
     )
-    given = options.parse_args()
+    args = options.parse_args()
     results: dict[str, list[dict[str, float]]] = {}
     with contextlib.ExitStack() as stack:
         pairs: dict[str, Callable[[float], dict[str, float]]] = {}
-        for make in (Pyswarm, DockerSwarm) if given.peer else (Pyswarm,):
+        for make in (Pyswarm, DockerSwarm) if args.peer else (Pyswarm,):
             cluster = stack.enter_context(contextlib.closing(make()))
             pairs[make.title] = stack.enter_context(_pair(cluster))
-        for _ in range(given.rounds):
+        for _ in range(args.rounds):
             for title, measure in pairs.items():
-                results.setdefault(title, []).append(measure(given.seconds))
+                results.setdefault(title, []).append(measure(args.seconds))
     _report(results)
 
 

@@ -17,51 +17,51 @@ import time
 from collections.abc import Callable
 
 _STREAM, _HTTP = 7001, 7002
-_PIECE = 1 << 18
+_CHUNK = 1 << 18
 _RESET = struct.pack("@ii", 1, 0)
 _REQUEST = b"GET / HTTP/1.1\r\nHost: web\r\n\r\n"
-_ANSWER = b"HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n" + b"x" * 100
+_RESPONSE = b"HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n" + b"x" * 100
 
 
 def serve() -> None:
     """Discard the data that arrives on one port and answer requests on the other, until standard input ends."""
-    for port, talk in ((_STREAM, _swallow), (_HTTP, _answer)):
+    for port, handle in ((_STREAM, _discard), (_HTTP, _respond)):
         server = socket.create_server(("", port), backlog=1024)
-        threading.Thread(target=_accept, args=(server, talk), daemon=True).start()
+        threading.Thread(target=_accept, args=(server, handle), daemon=True).start()
     print("ready", flush=True)
     sys.stdin.read()
 
 
-def _accept(server: socket.socket, talk: Callable[[socket.socket], None]) -> None:
+def _accept(server: socket.socket, handle: Callable[[socket.socket], None]) -> None:
     """Serve connections one at a time, because there is only one client."""
     while True:
         with server.accept()[0] as connection, contextlib.suppress(OSError):
-            talk(connection)
+            handle(connection)
 
 
-def _swallow(connection: socket.socket) -> None:
-    room, total = bytearray(_PIECE), 0
-    while size := connection.recv_into(room):
+def _discard(connection: socket.socket) -> None:
+    buffer, total = bytearray(_CHUNK), 0
+    while size := connection.recv_into(buffer):
         total += size
     connection.sendall(total.to_bytes(8, "big"))
 
 
-def _answer(connection: socket.socket) -> None:
+def _respond(connection: socket.socket) -> None:
     while connection.recv(4096):
-        connection.sendall(_ANSWER)
+        connection.sendall(_RESPONSE)
 
 
 def call(address: str, seconds: float, name: str) -> None:
     """Run each kind of measurement in turn, and print the results."""
     results: dict[str, float] = {}
-    for work in (_stream, _new_connections, _kept_connection):
+    for work in (_stream, _new_connections, _keep_alive):
         results |= work(address, seconds)
     print(json.dumps(results | _lookups(name, seconds)))
 
 
 def _stream(address: str, seconds: float) -> dict[str, float]:
     with socket.create_connection((address, _STREAM), timeout=30) as connection:
-        data, start = bytes(_PIECE), time.perf_counter()
+        data, start = bytes(_CHUNK), time.perf_counter()
         while time.perf_counter() < start + seconds:
             connection.sendall(data)
         connection.shutdown(socket.SHUT_WR)
@@ -69,7 +69,7 @@ def _stream(address: str, seconds: float) -> dict[str, float]:
         return {"stream, Gbit/s": total * 8 / (time.perf_counter() - start) / 1e9}
 
 
-def _each(once: Callable[[], object], seconds: float) -> list[float]:
+def _time_repeatedly(once: Callable[[], object], seconds: float) -> list[float]:
     """Run the operation repeatedly, and measure the seconds that it takes."""
     took: list[float] = []
     now = start = time.perf_counter()
@@ -87,17 +87,17 @@ def _new_connections(address: str, seconds: float) -> dict[str, float]:
             # Close with a reset. Normally closed connections would hold their ports for a minute, until none is left.
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
 
-    return {"new connections per second": len(_each(once, seconds)) / seconds}
+    return {"new connections per second": len(_time_repeatedly(once, seconds)) / seconds}
 
 
-def _kept_connection(address: str, seconds: float) -> dict[str, float]:
+def _keep_alive(address: str, seconds: float) -> dict[str, float]:
     with socket.create_connection((address, _HTTP), timeout=10) as connection:
 
         def once() -> None:
             connection.sendall(_REQUEST)
             connection.recv(4096)
 
-        return {"keep-alive requests/s": len(_each(once, seconds)) / seconds}
+        return {"keep-alive requests/s": len(_time_repeatedly(once, seconds)) / seconds}
 
 
 def _lookups(name: str, seconds: float) -> dict[str, float]:
@@ -110,7 +110,7 @@ def _lookups(name: str, seconds: float) -> dict[str, float]:
             item.send(query)
             item.recv(4096)
 
-        took = _each(once, seconds)
+        took = _time_repeatedly(once, seconds)
     return {
         "lookups per second": len(took) / seconds,
         "lookup, 99th percentile, ms": statistics.quantiles(took, n=100)[98] * 1e3,

@@ -133,7 +133,7 @@ class Cluster(Protocol):
     def close(self) -> None: ...
 
 
-def waited(condition: Callable[[], bool], what: str) -> None:
+def wait_until(condition: Callable[[], bool], description: str) -> None:
     """Poll until the condition holds, pausing so that the polls take about a tenth of the elapsed time.
 
     Faster polling would distort the results: listing sixty tasks costs a manager as much as starting a container, and
@@ -145,18 +145,18 @@ def waited(condition: Callable[[], bool], what: str) -> None:
         if condition():
             return
         if polled_at > end:
-            raise TimeoutError(f"timed out after {DEADLINE:.0f} s waiting until: {what}")
+            raise TimeoutError(f"timed out after {DEADLINE:.0f} s waiting until: {description}")
         time.sleep(min(max(0.01, 9 * (time.monotonic() - polled_at)), 0.1))
 
 
-def timed(act: Callable[[], object], done: Callable[[], bool], what: str) -> float:
+def timed(act: Callable[[], object], done: Callable[[], bool], description: str) -> float:
     start = time.perf_counter()
     act()
-    waited(done, what)
+    wait_until(done, description)
     return time.perf_counter() - start
 
 
-def measured(cluster: Cluster) -> dict[str, float]:
+def measure_steps(cluster: Cluster) -> dict[str, float]:
     """Run the steps in order on a cluster of one manager and two workers, and return the seconds of each."""
     results: dict[str, float] = {}
 
@@ -169,22 +169,22 @@ def measured(cluster: Cluster) -> dict[str, float]:
     step("scale 60 to 3", lambda: cluster.scale(3), lambda: cluster.containers() == 3)
     step("rolling update of 3", cluster.update, cluster.updated)
     results["  minus the monitor period"] = results["rolling update of 3"] - MONITOR
-    waited(lambda: cluster.running() == 3 == cluster.containers(), "tasks before the kill")
+    wait_until(lambda: cluster.running() == 3 == cluster.containers(), "tasks before the kill")
     start = time.perf_counter()
     cluster.kill_container()
-    waited(lambda: cluster.running() == 2, "the container's exit is noticed")
-    waited(lambda: cluster.running() == 3, "container dies")
+    wait_until(lambda: cluster.running() == 2, "the container's exit is noticed")
+    wait_until(lambda: cluster.running() == 3, "container dies")
     results["container dies"] = time.perf_counter() - start
     results["  minus the restart delay"] = results["container dies"] - RESTART_DELAY
     cluster.scale(KILLED_WITH)
-    waited(lambda: cluster.running() == KILLED_WITH == cluster.containers(), "tasks before the kill")
+    wait_until(lambda: cluster.running() == KILLED_WITH == cluster.containers(), "tasks before the kill")
     step("worker dies", cluster.kill, lambda: cluster.running() == KILLED_WITH)
     return results
 
 
-def leader_dies(cluster: Cluster) -> dict[str, float]:
+def measure_failover(cluster: Cluster) -> dict[str, float]:
     """Return the seconds from the death of the leader's machine to the next accepted write, on three managers."""
-    waited(cluster.write, "a write before the kill")
+    wait_until(cluster.write, "a write before the kill")
     return {"leader dies": timed(cluster.kill_leader, cluster.write, "leader dies")}
 
 
@@ -206,13 +206,13 @@ class Pyswarm:
             self._swarm.lab.join_all()
             self._swarm.build(IMAGE, web_context(self._swarm.directory))
             self._spread_image()
-            self._client = self._do(self._connected())
-            self._do(self._client.create(NetworkSpec(name=NETWORK)))
+            self._client = self._run(self._connect())
+            self._run(self._client.create(NetworkSpec(name=NETWORK)))
         except BaseException:
             self.close()
             raise
 
-    async def _connected(self) -> Client:
+    async def _connect(self) -> Client:
         return Client.local(self._swarm.run / "pyswarm.sock")
 
     def _spread_image(self) -> None:
@@ -220,9 +220,9 @@ class Pyswarm:
         self._swarm.cli("service", "create", "-d", "--name", "seed", "--mode", "global", IMAGE, *SLEEP)
         self._swarm.wait_running("seed", len(self._swarm.lab.machines))
         self._swarm.cli("service", "rm", "seed")
-        waited(lambda: self.containers() == 0, "the seed's containers exit")
+        wait_until(lambda: self.containers() == 0, "the seed's containers exit")
 
-    def _do(self, work: Any) -> Any:  # Any: whatever the client's coroutine returns
+    def _run(self, work: Any) -> Any:  # Any: whatever the client's coroutine returns
         return self._loop.run_until_complete(work)
 
     def create(self, replicas: int) -> None:
@@ -238,11 +238,11 @@ class Pyswarm:
             endpoint=EndpointSpec(mode="dnsrr"),
             update=UpdateConfig(parallelism=1, monitor=MONITOR),
         )
-        self._do(self._client.create(spec))
+        self._run(self._client.create(spec))
 
     def _change(self, change: Callable[[ServiceSpec], ServiceSpec]) -> None:
-        service = self._do(self._client.get(Service, SERVICE))
-        self._do(self._client.update(service, change(service.spec)))
+        service = self._run(self._client.get(Service, SERVICE))
+        self._run(self._client.update(service, change(service.spec)))
 
     def scale(self, replicas: int) -> None:
         self._change(lambda spec: replace(spec, mode=ServiceMode(replicas=replicas)))
@@ -255,11 +255,11 @@ class Pyswarm:
         self._change(changed)
 
     def updated(self) -> bool:
-        service = self._do(self._client.get(Service, SERVICE))
+        service = self._run(self._client.get(Service, SERVICE))
         return service.update_status is not None and service.update_status.state == "completed"
 
     def running(self) -> int:
-        tasks: tuple[Task, ...] = self._do(self._client.tasks([("service", SERVICE)]))
+        tasks: tuple[Task, ...] = self._run(self._client.tasks([("service", SERVICE)]))
         return sum(
             t.status.state == TaskState.RUNNING == t.desired_state and t.node_id != self._dead for t in tasks
         )
@@ -287,7 +287,7 @@ class Pyswarm:
                 await client.create(ConfigSpec(name=f"write-{next(self._writes)}", data=b"x"))
 
         try:
-            self._do(create())
+            self._run(create())
         except (PyswarmError, TimeoutError):
             return False
         return True
@@ -306,7 +306,7 @@ class Pyswarm:
         swarm.cli("service", "update", "-d", "--constraint-rm", at, "web")
         client = ("--network", NETWORK, "--constraint", "node.role==manager", IMAGE, "sh", "-c", CALLS)
         swarm.cli("service", "create", "-d", "--name", "client", *client)
-        waited(lambda: self._calls()[0] > 20, "the client's calls are answered")
+        wait_until(lambda: self._calls()[0] > 20, "the client's calls are answered")
         took = timed(
             lambda: swarm.cli("node", "update", "--availability", "drain", name),
             lambda: not containers_of(swarm.lab.machines[-1]),
@@ -314,7 +314,7 @@ class Pyswarm:
         )
         swarm.wait_running("web", DRAINED)
         counts: list[tuple[int, int]] = []
-        waited(lambda: counts.append(self._calls()) or counts[-1][0] > 0, "the client prints its counts")
+        wait_until(lambda: counts.append(self._calls()) or counts[-1][0] > 0, "the client prints its counts")
         return took, *counts[-1]
 
     def _calls(self) -> tuple[int, int]:
@@ -324,12 +324,12 @@ class Pyswarm:
     @property
     def _dead_node(self) -> str:
         name = self._swarm.lab.machines[-1].name
-        nodes = self._do(self._client.nodes())
+        nodes = self._run(self._client.nodes())
         return next(node.id for node in nodes if node.description.hostname == name)
 
     def close(self) -> None:
         if hasattr(self, "_client"):
-            self._do(self._client.close())
+            self._run(self._client.close())
         self._loop.close()
         self._swarm.leave()
 
@@ -348,7 +348,7 @@ class _UnixConnection(http.client.HTTPConnection):
         self.sock.connect(str(self._path))
 
 
-def engine(
+def engine_request(
     path: Path, method: str, url: str, body: Any = None, kind: str = "application/json", timeout: float = 60
 ) -> Any:
     """Send one request to a Docker engine, and return its JSON response. `body` is JSON, or the path of a file to
@@ -357,10 +357,10 @@ def engine(
     try:
         data = body.read_bytes() if isinstance(body, Path) else json.dumps(body) if body is not None else None
         connection.request(method, f"/v1.41{url}", data, {"Content-Type": kind} if data is not None else {})
-        answer = connection.getresponse()
-        text = answer.read()
-        if answer.status >= 300:
-            raise RuntimeError(f"{method} {url}: {answer.status} {text.decode(errors='replace')}")
+        response = connection.getresponse()
+        text = response.read()
+        if response.status >= 300:
+            raise RuntimeError(f"{method} {url}: {response.status} {text.decode(errors='replace')}")
         return json.loads(text) if text.startswith((b"{", b"[", b'"')) and b"\r\n{" not in text else None
     finally:
         connection.close()
@@ -409,8 +409,8 @@ class DockerSwarm:
     def _socket(machine: Machine) -> Path:
         return machine.directory / "docker.sock"
 
-    def _ask(self, method: str, url: str, body: Any = None) -> Any:
-        return engine(self._socket(self._lab.machines[0]), method, url, body)
+    def _request(self, method: str, url: str, body: Any = None) -> Any:
+        return engine_request(self._socket(self._lab.machines[0]), method, url, body)
 
     def _start(self) -> None:
         for machine in self._lab.machines:
@@ -427,11 +427,11 @@ class DockerSwarm:
                     subprocess.Popen(machine.argv(argv), stdout=log, stderr=log, start_new_session=True)
                 )
         for machine in self._lab.machines:
-            waited(lambda machine=machine: self._answers(machine), f"dockerd of {machine.name} answers")
+            wait_until(lambda machine=machine: self._is_ready(machine), f"dockerd of {machine.name} answers")
 
-    def _answers(self, machine: Machine) -> bool:
+    def _is_ready(self, machine: Machine) -> bool:
         try:
-            engine(self._socket(machine), "GET", "/info")
+            engine_request(self._socket(machine), "GET", "/info")
         except (OSError, RuntimeError):
             return False
         return True
@@ -443,12 +443,12 @@ class DockerSwarm:
             tar.add(root, arcname=".")
         for machine in self._lab.machines:
             url = f"/images/create?fromSrc=-&repo={IMAGE}&tag=latest"
-            engine(self._socket(machine), "POST", url, archive, "application/x-tar")
+            engine_request(self._socket(machine), "POST", url, archive, "application/x-tar")
 
     def _join(self) -> None:
         first = self._lab.machines[0]
-        self._ask("POST", "/swarm/init", {"ListenAddr": "0.0.0.0:2377", "AdvertiseAddr": first.address})
-        tokens = self._ask("GET", "/swarm")["JoinTokens"]
+        self._request("POST", "/swarm/init", {"ListenAddr": "0.0.0.0:2377", "AdvertiseAddr": first.address})
+        tokens = self._request("GET", "/swarm")["JoinTokens"]
         for machine in self._lab.machines[1:]:
             token = tokens[machine.role.capitalize()]
             body = {
@@ -457,16 +457,16 @@ class DockerSwarm:
                 "RemoteAddrs": [f"{first.address}:2377"],
                 "JoinToken": token,
             }
-            engine(self._socket(machine), "POST", "/swarm/join", body)
-        waited(
-            lambda: [n["Status"]["State"] for n in self._ask("GET", "/nodes")] == ["ready"] * NODES,
+            engine_request(self._socket(machine), "POST", "/swarm/join", body)
+        wait_until(
+            lambda: [n["Status"]["State"] for n in self._request("GET", "/nodes")] == ["ready"] * NODES,
             "all nodes are ready",
         )
-        self._ask("POST", "/networks/create", {"Name": NETWORK, "Driver": "overlay"})
+        self._request("POST", "/networks/create", {"Name": NETWORK, "Driver": "overlay"})
 
     def create(self, replicas: int) -> None:
         container = {"Image": f"{IMAGE}:latest", "Args": list(SLEEP), "Init": True}
-        self._ask(
+        self._request(
             "POST",
             "/services/create",
             {
@@ -483,10 +483,10 @@ class DockerSwarm:
         )
 
     def _change(self, change: Callable[[dict[str, Any]], None]) -> None:
-        service = self._ask("GET", f"/services/{SERVICE}")
+        service = self._request("GET", f"/services/{SERVICE}")
         change(service["Spec"])
         version = service["Version"]["Index"]
-        self._ask("POST", f"/services/{service['ID']}/update?version={version}", service["Spec"])
+        self._request("POST", f"/services/{service['ID']}/update?version={version}", service["Spec"])
 
     def scale(self, replicas: int) -> None:
         self._change(lambda spec: spec["Mode"]["Replicated"].update(Replicas=replicas))
@@ -495,10 +495,12 @@ class DockerSwarm:
         self._change(lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(Env=["CHANGED=1"]))
 
     def updated(self) -> bool:
-        return self._ask("GET", f"/services/{SERVICE}").get("UpdateStatus", {}).get("State") == "completed"
+        return (
+            self._request("GET", f"/services/{SERVICE}").get("UpdateStatus", {}).get("State") == "completed"
+        )
 
     def running(self) -> int:
-        tasks = self._ask("GET", f"/tasks?{_filters(service=SERVICE)}")
+        tasks = self._request("GET", f"/tasks?{_filters(service=SERVICE)}")
         return sum(
             t["Status"]["State"] == "running" == t["DesiredState"] and t.get("NodeID") != self._dead
             for t in tasks
@@ -506,16 +508,19 @@ class DockerSwarm:
 
     def containers(self) -> int:
         return sum(
-            len(engine(self._socket(machine), "GET", "/containers/json")) for machine in self._living()
+            len(engine_request(self._socket(machine), "GET", "/containers/json"))
+            for machine in self._live_machines()
         )
 
-    def _living(self) -> Iterator[Machine]:
+    def _live_machines(self) -> Iterator[Machine]:
         return (machine for machine in self._lab.machines if machine.connected)
 
     def pids(self) -> list[int]:
         paths = [self._socket(machine) for machine in self._lab.machines]
-        found = [(path, each["Id"]) for path in paths for each in engine(path, "GET", "/containers/json")]
-        return [engine(path, "GET", f"/containers/{id}/json")["State"]["Pid"] for path, id in found]
+        found = [
+            (path, each["Id"]) for path in paths for each in engine_request(path, "GET", "/containers/json")
+        ]
+        return [engine_request(path, "GET", f"/containers/{id}/json")["State"]["Pid"] for path, id in found]
 
     def kill_container(self) -> None:
         os.kill(self.pids()[0], signal.SIGKILL)
@@ -526,7 +531,7 @@ class DockerSwarm:
     def write(self) -> bool:
         spec = {"Name": f"write-{next(self._writes)}", "Data": "eA=="}
         try:
-            engine(
+            engine_request(
                 self._socket(self._lab.machines[1]), "POST", "/configs/create", spec, timeout=WRITE_TIMEOUT
             )
         except (OSError, RuntimeError, http.client.HTTPException):
@@ -535,7 +540,7 @@ class DockerSwarm:
 
     def kill(self) -> None:
         machine = self._lab.machines[-1]
-        nodes = self._ask("GET", "/nodes")
+        nodes = self._request("GET", "/nodes")
         self._dead = next(n["ID"] for n in nodes if n["Status"]["Addr"] == machine.address)
         machine.kill()
 
@@ -554,14 +559,14 @@ def run(make: Callable[[int, int], Cluster], runs: int) -> dict[str, float]:
     rounds: list[dict[str, float]] = []
     for _ in range(runs):
         results: dict[str, float] = {}
-        for managers, workers, work in ((1, NODES - 1, measured), (NODES, 0, leader_dies)):
+        for managers, workers, work in ((1, NODES - 1, measure_steps), (NODES, 0, measure_failover)):
             with contextlib.closing(make(managers, workers)) as cluster:
                 results |= work(cluster)
         rounds.append(results)
     return {name: statistics.median(each[name] for each in rounds) for name in rounds[0]}
 
 
-def drained() -> None:
+def measure_drain() -> None:
     """Drain one of five nodes, and print the result."""
     with contextlib.closing(Pyswarm(1, 4)) as cluster:
         took, requests, failed = cluster.drain()
@@ -570,7 +575,7 @@ def drained() -> None:
     )
 
 
-def floors() -> dict[str, float]:
+def measure_baselines() -> dict[str, float]:
     """Return the seconds that bare runc takes for a step's containers, with the same parallelism as the nodes'
     agents."""
     parallel = NODES * 2 * (os.cpu_count() or 1)
@@ -604,15 +609,15 @@ def main() -> None:
     options.add_argument("--peer", action="store_true", help="compare with a real Docker Swarm")
     options.add_argument("--only-peer", action="store_true")
     options.add_argument("--runs", type=int, default=1, help="report the median of this many fresh clusters")
-    given = options.parse_args()
+    args = options.parse_args()
     results: dict[str, dict[str, float]] = {}
-    floor = floors()
-    if not given.only_peer:
-        results[Pyswarm.title] = run(Pyswarm, given.runs)
+    floor = measure_baselines()
+    if not args.only_peer:
+        results[Pyswarm.title] = run(Pyswarm, args.runs)
         report(results, floor)
-        drained()
-    if given.peer or given.only_peer:
-        results[DockerSwarm.title] = run(DockerSwarm, given.runs)
+        measure_drain()
+    if args.peer or args.only_peer:
+        results[DockerSwarm.title] = run(DockerSwarm, args.runs)
         report(results, floor)
 
 

@@ -106,10 +106,10 @@ class Fleet:
         return json.loads(line)
 
     async def until_running(self, count: int) -> None:
-        answer = await self.do("running", count=count, seconds=PHASE_TIMEOUT)
-        assert answer["ok"], f"{answer['running']} of {count} tasks run after {PHASE_TIMEOUT:.0f} s"
+        response = await self.do("running", count=count, seconds=PHASE_TIMEOUT)
+        assert response["ok"], f"{response['running']} of {count} tasks run after {PHASE_TIMEOUT:.0f} s"
 
-    async def end(self) -> None:
+    async def stop(self) -> None:
         if self._process.returncode is None:
             self._process.kill()
         await self._process.wait()
@@ -168,13 +168,13 @@ class Bench:
         """Make tasks fail one at a time. Return the time until each replacement reaches its node, and the manager's CPU
         time per failure, all in milliseconds."""
         cpu, start = self._cpu(), time.perf_counter()
-        answer = await self._fleet.do("react", count=REACTIONS)
+        response = await self._fleet.do("react", count=REACTIONS)
         used = self._cpu() - cpu - self._idle_cpu * (time.perf_counter() - start)
-        return [float(ms) for ms in answer["milliseconds"]], used / REACTIONS * 1000  # type: ignore[attr-defined]
+        return [float(ms) for ms in response["milliseconds"]], used / REACTIONS * 1000  # type: ignore[attr-defined]
 
     async def received(self) -> dict[str, int]:
-        answer = await self._fleet.do("received")
-        return {name: int(number) for name, number in answer.items()}  # type: ignore[call-overload]
+        response = await self._fleet.do("received")
+        return {name: int(number) for name, number in response.items()}  # type: ignore[call-overload]
 
     async def lose(self, nodes: int, total: int) -> tuple[int, float]:
         """Kill nodes, and return how many tasks they ran and the seconds until all of those run elsewhere."""
@@ -227,8 +227,8 @@ async def _drain_own_node(client: Client) -> None:
     await client.update(node, replace(node.spec, availability="drain"))
 
 
-def _print_row(what: str, value: str) -> None:
-    print(f"{what:<46} {value}", flush=True)
+def _print_row(label: str, value: str) -> None:
+    print(f"{label:<46} {value}", flush=True)
 
 
 async def run(cluster: Cluster, spans: Path, arguments: argparse.Namespace) -> None:
@@ -247,7 +247,7 @@ async def run(cluster: Cluster, spans: Path, arguments: argparse.Namespace) -> N
             )
             await _phases(bench, arguments)
         finally:
-            await fleet.end()
+            await fleet.stop()
 
 
 async def _phases(bench: Bench, arguments: argparse.Namespace) -> None:
@@ -265,10 +265,10 @@ async def _phases(bench: Bench, arguments: argparse.Namespace) -> None:
     _print_row(f"{total:,} tasks from creation to RUNNING", f"{time.perf_counter() - start:.1f} s")
     _summary(waves, bench.memory())
     reactions, cpu = await bench.reactions()
-    ninth = sorted(reactions)[len(reactions) * 9 // 10]
+    p90 = sorted(reactions)[len(reactions) * 9 // 10]
     _print_row(
         "task failure to its replacement's arrival",
-        f"median {statistics.median(reactions):.1f} ms (goal 20 ms), 90% within {ninth:.1f} ms",
+        f"median {statistics.median(reactions):.1f} ms (goal 20 ms), 90% within {p90:.1f} ms",
     )
     _print_row("  manager CPU per failure", f"{cpu:.1f} ms, with the replacement's start")
     lost, seconds = await bench.lose(max(1, arguments.nodes // 100), total)

@@ -50,7 +50,7 @@ from pyswarm.transport import pki
 from pyswarm.transport.rpc import OPTIONS, TLS, Stub, channel
 from pyswarm.v1 import api_pb2, objects_pb2
 
-AT_A_TIME = 50
+CONCURRENT_JOINS = 50
 BATCH = 0.005
 """Seconds that a status report is delayed so that it can be batched with others, as in a real agent."""
 MEMORY = 256 << 30
@@ -59,7 +59,7 @@ DEADLINE = 60.0
 
 
 @dataclass(slots=True)
-class Tally:
+class FleetState:
     """The combined state and counters of all agents."""
 
     running: dict[str, int] = field(default_factory=dict[str, int])
@@ -78,14 +78,14 @@ class Tally:
 class Agent:
     """The agent of one simulated node."""
 
-    def __init__(self, number: int, tally: Tally) -> None:
+    def __init__(self, number: int, fleet_state: FleetState) -> None:
         self.number = number
-        self._tally = tally
+        self._fleet = fleet_state
         self._states: dict[str, int] = {}
         self._outbox: dict[str, int] = {}
         self._filled = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
-        self._silent = False
+        self._dead = False
         self._session = ""
         self._connection: grpc.aio.Channel | None = None
         self._report: Any = None  # Any: grpc's multi-callable
@@ -97,26 +97,26 @@ class Agent:
         csr = pki.create_request(key).decode()
         request = IssueRequest(csr=csr, token=token, addr=self._address)
         async with _own_connection(entry, ca) as connection:
-            answer: IssueResponse = await Stub(connection, DEADLINE).unary("CA.Issue", request)
-        self._connection = channel(f"ipv4:{api}", tls=TLS(ca, answer.cert.encode(), key))
+            response: IssueResponse = await Stub(connection, DEADLINE).unary("CA.Issue", request)
+        self._connection = channel(f"ipv4:{api}", tls=TLS(ca, response.cert.encode(), key))
         self._report = self._connection.unary_unary(
             "/pyswarm.v1.Dispatcher/UpdateStatus",
             request_serializer=api_pb2.UpdateStatusRequest.SerializeToString,
             response_deserializer=api_pb2.Empty.FromString,
         )
         registered = asyncio.Event()
-        self._task = asyncio.create_task(self._live(self._connection, registered))
+        self._task = asyncio.create_task(self._run_sessions(self._connection, registered))
         await registered.wait()
 
-    async def _live(self, connection: grpc.aio.Channel, registered: asyncio.Event) -> None:
+    async def _run_sessions(self, connection: grpc.aio.Channel, registered: asyncio.Event) -> None:
         """Run one session after another. The first must succeed; each session that ends later is counted and
         reported."""
-        while not self._silent:
+        while not self._dead:
             try:
                 await self._serve(connection, registered)
             except* (PyswarmError, grpc.aio.AioRpcError, StopAsyncIteration) as group:
-                self._tally.broken += not self._silent
-                if not self._silent and self._tally.broken <= 3:
+                self._fleet.broken += not self._dead
+                if not self._dead and self._fleet.broken <= 3:
                     traceback.print_exception(group)
             await asyncio.sleep(0.2)
 
@@ -133,7 +133,7 @@ class Agent:
             self._put(id, state)
         async with asyncio.TaskGroup() as group:
             group.create_task(self._follow(messages))
-            group.create_task(self._beat(stub, first.heartbeat_period))
+            group.create_task(self._send_heartbeats(stub, first.heartbeat_period))
             group.create_task(self._listen(stub))
             group.create_task(self._assignments(connection))
             group.create_task(self._send_reports())
@@ -154,24 +154,24 @@ class Agent:
             pass
         raise Unavailable("the manager ended the session")
 
-    async def _beat(self, stub: Stub, period: float) -> None:
+    async def _send_heartbeats(self, stub: Stub, period: float) -> None:
         await asyncio.sleep(period * (self.number % 100) / 100)
-        while not self._silent:
-            answer: HeartbeatResponse = await stub.unary(
+        while not self._dead:
+            response: HeartbeatResponse = await stub.unary(
                 "Dispatcher.Heartbeat", HeartbeatRequest(session_id=self._session)
             )
-            await asyncio.sleep(answer.period * 0.95)
+            await asyncio.sleep(response.period * 0.95)
 
     async def _listen(self, stub: Stub) -> None:
         async for _ in stub.stream("Dispatcher.Listen", ListenRequest(session_id=self._session)):
             pass
 
-    def silence(self) -> int:
+    def kill(self) -> int:
         """Simulate the machine's death: the agent stops sending without notice. Returns how many tasks it ran."""
-        self._silent = True
-        lost = [id for id in self._states if self._tally.running.get(id) == self.number]
+        self._dead = True
+        lost = [id for id in self._states if self._fleet.running.get(id) == self.number]
         for id in lost:
-            del self._tally.running[id]
+            del self._fleet.running[id]
         return len(lost)
 
     async def close(self) -> None:
@@ -191,8 +191,8 @@ class Agent:
         )(AssignmentsRequest(session_id=self._session))
         async for data in call:
             now = time.perf_counter()
-            self._tally.received += len(data)
-            if not self._silent:
+            self._fleet.received += len(data)
+            if not self._dead:
                 self._apply(objects_pb2.Assignments.FromString(data), now)
 
     def _apply(self, message: Any, now: float) -> None:  # Any: a generated protobuf class
@@ -209,14 +209,14 @@ class Agent:
                     self._put(task.id, wanted)
         for id in message.removed_tasks:
             self._states.pop(id, None)
-            self._tally.running.pop(id, None)
-            self._tally.slots.pop(id, None)
+            self._fleet.running.pop(id, None)
+            self._fleet.slots.pop(id, None)
 
     def _arrived(self, task: Any, now: float) -> None:  # Any: a generated protobuf class
         self._states[task.id] = int(TaskState.ASSIGNED)
         slot = (task.service_id, task.slot)
-        self._tally.slots[task.id] = slot
-        waiting = self._tally.arrivals.pop(slot, None)
+        self._fleet.slots[task.id] = slot
+        waiting = self._fleet.arrivals.pop(slot, None)
         if waiting is not None:
             waiting.set_result(now)
 
@@ -226,7 +226,7 @@ class Agent:
         self._filled.set()
 
     def fail(self, task_id: str) -> None:
-        self._tally.running.pop(task_id, None)
+        self._fleet.running.pop(task_id, None)
         self._put(task_id, int(TaskState.FAILED))
 
     async def _send_reports(self) -> None:
@@ -238,11 +238,11 @@ class Agent:
             self._filled.clear()
             await self._report(self._message(batch), timeout=DEADLINE)
             for id, state in batch.items():
-                if state == TaskState.RUNNING and not self._silent:
-                    self._tally.running[id] = self.number
+                if state == TaskState.RUNNING and not self._dead:
+                    self._fleet.running[id] = self.number
                 elif state > TaskState.RUNNING:
-                    self._tally.running.pop(id, None)
-            self._tally.changed.set()
+                    self._fleet.running.pop(id, None)
+            self._fleet.changed.set()
 
     def _message(self, batch: Mapping[str, int]) -> Any:  # Any: a generated protobuf class
         message: Any = api_pb2.UpdateStatusRequest(session_id=self._session)
@@ -282,47 +282,47 @@ class Fleet:
 
     def __init__(self, ca: bytes, entry: str, api: str, token: str) -> None:
         self._ca, self._entry, self._api, self._token = ca, entry, api, token
-        self._tally = Tally()
+        self._fleet = FleetState()
         self._agents: list[Agent] = []
         self._lost = 0
 
     async def join(self, count: int) -> dict[str, object]:
-        room = asyncio.Semaphore(AT_A_TIME)
+        slots = asyncio.Semaphore(CONCURRENT_JOINS)
 
-        async def come(agent: Agent) -> None:
-            async with room:
+        async def join_one(agent: Agent) -> None:
+            async with slots:
                 await agent.join(self._ca, self._entry, self._api, self._token)
 
-        new = [Agent(number, self._tally) for number in range(len(self._agents), len(self._agents) + count)]
+        new = [Agent(number, self._fleet) for number in range(len(self._agents), len(self._agents) + count)]
         self._agents += new
-        await asyncio.gather(*map(come, new))
+        await asyncio.gather(*map(join_one, new))
         return {"agents": len(self._agents)}
 
     async def running(self, count: int, seconds: float) -> dict[str, object]:
         end = time.monotonic() + seconds
-        while len(self._tally.running) != count:
-            self._tally.changed.clear()
+        while len(self._fleet.running) != count:
+            self._fleet.changed.clear()
             try:
                 async with asyncio.timeout_at(end):
-                    await self._tally.changed.wait()
+                    await self._fleet.changed.wait()
             except TimeoutError:
                 break
-        return {"running": len(self._tally.running), "ok": len(self._tally.running) == count}
+        return {"running": len(self._fleet.running), "ok": len(self._fleet.running) == count}
 
     async def lose(self, count: int) -> dict[str, object]:
         victims = self._agents[self._lost : self._lost + count]
         self._lost += len(victims)
-        return {"tasks": sum(agent.silence() for agent in victims)}
+        return {"tasks": sum(agent.kill() for agent in victims)}
 
     async def react(self, count: int) -> dict[str, object]:
         milliseconds: list[float] = []
         gc.collect()
         gc.freeze()  # this program's garbage collection pauses must not count as the manager's
-        step = max(1, len(self._tally.running) // count)
-        for task_id in list(self._tally.running)[::step][:count]:
-            slot = self._tally.slots[task_id]
-            arrival = self._tally.arrivals[slot] = asyncio.get_running_loop().create_future()
-            agent = self._agents[self._tally.running[task_id]]
+        step = max(1, len(self._fleet.running) // count)
+        for task_id in list(self._fleet.running)[::step][:count]:
+            slot = self._fleet.slots[task_id]
+            arrival = self._fleet.arrivals[slot] = asyncio.get_running_loop().create_future()
+            agent = self._agents[self._fleet.running[task_id]]
             start = time.perf_counter()
             agent.fail(task_id)
             async with asyncio.timeout(DEADLINE):
@@ -331,8 +331,8 @@ class Fleet:
         return {"milliseconds": milliseconds}
 
     async def received(self) -> dict[str, object]:
-        received, self._tally.received = self._tally.received, 0
-        return {"bytes": received, "broken": self._tally.broken}
+        received, self._fleet.received = self._fleet.received, 0
+        return {"bytes": received, "broken": self._fleet.broken}
 
     async def execute(self, line: str) -> dict[str, object]:
         command = json.loads(line)

@@ -121,8 +121,8 @@ def main() -> None:
         print(f"{'':18}" + "".join(f"{title:>15}" for title in titles))
         for name, (size, document) in chosen.items():
             for count in (size, 10 * size):
-                figures = measure(cluster, document(count))
-                print(f"{count:>6} {name:11}" + "".join(f"{each:15.2f}" for each in figures), flush=True)
+                results = measure(cluster, document(count))
+                print(f"{count:>6} {name:11}" + "".join(f"{each:15.2f}" for each in results), flush=True)
     print(f"load {os.getloadavg()[0]:.1f}")
 
 

@@ -33,50 +33,50 @@ BATCH = 100
 BATCHES = 50
 
 
-def a_task(id: str) -> Task:
+def make_task(id: str) -> Task:
     """Return a task that is about as large as a real one."""
     status = TaskStatus(state=TaskState.RUNNING, message="started", container_id=id * 2)
     return Task(id=id, service_id="s" * 25, node_id="n" * 25, service_name="shop_web", status=status)
 
 
-def row(what: str, value: str) -> None:
-    print(f"  {what:<34}{value:>26}")
+def print_row(label: str, value: str) -> None:
+    print(f"  {label:<34}{value:>26}")
 
 
 async def measure(store: Store) -> None:
     times: list[float] = []
     for n in range(SERIAL):
         start = time.perf_counter()
-        await store.commit([Put(a_task(f"serial{n:019}"))])
+        await store.commit([Put(make_task(f"serial{n:019}"))])
         times.append((time.perf_counter() - start) * 1000)
     times.sort()
-    row("serial commit, p50 / p99", f"{times[SERIAL // 2]:.2f} / {times[SERIAL * 99 // 100]:.2f} ms")
+    print_row("serial commit, p50 / p99", f"{times[SERIAL // 2]:.2f} / {times[SERIAL * 99 // 100]:.2f} ms")
 
     start = time.perf_counter()
     for wave in range(WAVES):
         await asyncio.gather(
-            *(store.commit([Put(a_task(f"wave{wave:03}x{n:017}"))]) for n in range(PARALLEL))
+            *(store.commit([Put(make_task(f"wave{wave:03}x{n:017}"))]) for n in range(PARALLEL))
         )
-    row(f"{PARALLEL} at a time", f"{WAVES * PARALLEL / (time.perf_counter() - start):.0f} per second")
+    print_row(f"{PARALLEL} at a time", f"{WAVES * PARALLEL / (time.perf_counter() - start):.0f} per second")
 
     start = time.perf_counter()
     for part in range(BATCHES):
-        await store.commit([Put(a_task(f"batch{part:03}x{n:016}")) for n in range(BATCH)])
+        await store.commit([Put(make_task(f"batch{part:03}x{n:016}")) for n in range(BATCH)])
     taken = time.perf_counter() - start
-    row(
+    print_row(
         f"commit of {BATCH}", f"{taken / BATCHES * 1000:.2f} ms ({taken / BATCHES / BATCH * 1e6:.0f} us each)"
     )
 
     start = time.perf_counter()
     listing = await store.list()
-    row(f"list of {len(listing.objects)}", f"{(time.perf_counter() - start) * 1000:.0f} ms")
+    print_row(f"list of {len(listing.objects)}", f"{(time.perf_counter() - start) * 1000:.0f} ms")
 
     start = time.perf_counter()
     seen = 0
     async with store.watch(0) as batches:
         while seen < len(listing.objects):
             seen += len((await anext(batches)).events)
-    row(f"watch of {seen} events", f"{seen / (time.perf_counter() - start):.0f} per second")
+    print_row(f"watch of {seen} events", f"{seen / (time.perf_counter() - start):.0f} per second")
 
 
 async def one_member(directory: Path) -> None:
@@ -116,8 +116,8 @@ async def three_members(directory: Path) -> None:
 async def failover(members: list[Member], store: Store) -> None:
     """Stop etcd's leader and write through the others."""
     states = await Membership(members[0].client()).status()
-    leading = next(state.name for state in states if state.leader)
-    leader = next(member for member in members if member.config.name == leading)
+    leader_name = next(state.name for state in states if state.leader)
+    leader = next(member for member in members if member.config.name == leader_name)
     rest = [member for member in members if member is not leader]
     other = rest[0].store(rest[1])
     await other.list()
@@ -127,11 +127,11 @@ async def failover(members: list[Member], store: Store) -> None:
     start = time.perf_counter()
     while True:
         try:
-            await other.commit([Put(a_task(f"after{time.monotonic_ns():020}"))])
+            await other.commit([Put(make_task(f"after{time.monotonic_ns():020}"))])
             break
         except Unavailable:
             continue
-    row("leader paused, next commit", f"{time.perf_counter() - start:.2f} s")
+    print_row("leader paused, next commit", f"{time.perf_counter() - start:.2f} s")
     await other.close()
 
 
@@ -143,7 +143,7 @@ async def footprint(member: Member) -> None:
     share = (ticks(pid) - before) / os.sysconf("SC_CLK_TCK") / 5 * 100
     status = Path(f"/proc/{pid}/status").read_text()
     resident = int(status.split("VmRSS:")[1].split()[0]) // 1024
-    row("etcd: resident, idle CPU", f"{resident} MiB, {share:.1f}%")
+    print_row("etcd: resident, idle CPU", f"{resident} MiB, {share:.1f}%")
 
 
 def ticks(pid: int | None) -> int:

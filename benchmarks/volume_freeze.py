@@ -64,9 +64,9 @@ async def measure(data: Path, busy: Path, target: Path) -> tuple[float, float]:
     receiver = VolumeReceiver(target, target.with_suffix(".receiving"), blocks=True)
     workload, sent = Workload(busy), 0
 
-    async def counted(number: int, still: Freeze | None) -> AsyncGenerator[Piece]:
+    async def counted(number: int, freeze_hook: Freeze | None) -> AsyncGenerator[Piece]:
         nonlocal sent
-        async with aclosing(sender.send(str(number), str(number - 1), still)) as pieces:
+        async with aclosing(sender.send(str(number), str(number - 1), freeze_hook)) as pieces:
             async for piece in pieces:
                 sent += len(piece[1])
                 yield piece
@@ -103,20 +103,18 @@ def main() -> int:
     options.add_argument("kinds", nargs="*", default=["ext4", "xfs", "btrfs"], metavar="FILESYSTEM")
     options.add_argument("--size", type=int, default=1024, help="size of the large file in MiB")
     options.add_argument("--files", type=int, default=20_000)
-    given = options.parse_args()
+    args = options.parse_args()
     missed = False
-    for kind in given.kinds:
-        with filesystem(kind, (2 * given.size + 1024) << 20) as (point, outside):
+    for kind in args.kinds:
+        with filesystem(kind, (2 * args.size + 1024) << 20) as (point, outside):
             (point / "large").mkdir()
             with (point / "large/db").open("wb") as file:
-                file.writelines(os.urandom(1 << 20) for _ in range(given.size))
-            fill(point / "small", given.files)
+                file.writelines(os.urandom(1 << 20) for _ in range(args.size))
+            fill(point / "small", args.files)
             large, ratio = asyncio.run(measure(point / "large", point / "large/db", outside / "large"))
             small, _ = asyncio.run(measure(point / "small", point / "small/0/0", outside / "small"))
-        print(
-            f"{kind}: {given.size} MiB file: freeze {large:.2f} s, sent {ratio:.2f} times the changed bytes"
-        )
-        print(f"{kind}: {given.files} small files: freeze {small:.2f} s", flush=True)
+        print(f"{kind}: {args.size} MiB file: freeze {large:.2f} s, sent {ratio:.2f} times the changed bytes")
+        print(f"{kind}: {args.files} small files: freeze {small:.2f} s", flush=True)
         missed |= ratio > BYTES_GOAL or (kind != "ext4" and max(large, small) >= FREEZE_GOAL)
     return int(missed)
 

@@ -50,7 +50,7 @@ def fill(data: Path, files: int, gib: int) -> None:
             (directory / str(number)).write_bytes(b"x" * 100)
 
 
-def bare(source: Path, target: Path) -> float:
+def measure_tar(source: Path, target: Path) -> float:
     """Return the seconds that plain tar takes."""
     target.mkdir()
     began = time.monotonic()
@@ -66,11 +66,11 @@ def bare(source: Path, target: Path) -> float:
     return took
 
 
-def moved(swarm: LabCluster) -> tuple[float, float]:
+def measure_move(swarm: LabCluster) -> tuple[float, float]:
     """Return the seconds that a move takes, and the seconds during which the service did not write."""
-    home, other = places(swarm)
+    home, other = worker_names(swarm)
     file = "agent/volumes/shop_data/_data/alive"
-    here, there = (swarm.lab.machine(name).state / file for name in (home, other))
+    source_file, target_file = (swarm.lab.machine(name).state / file for name in (home, other))
     began = time.monotonic()
     command = swarm.first.argv(["pyswarm", "volume", "move", "shop_data", other])
     process = subprocess.Popen(command, env=swarm.first.environment)
@@ -78,7 +78,7 @@ def moved(swarm: LabCluster) -> tuple[float, float]:
     while not took or last < began + took:  # until the service has written after the move
         if not took and process.poll() is not None:
             took = time.monotonic() - began
-        for path in (here, there):
+        for path in (source_file, target_file):
             try:
                 now = float(path.read_text().split()[0])
             except (OSError, IndexError):  # the file is on the other node, or is being written
@@ -90,7 +90,7 @@ def moved(swarm: LabCluster) -> tuple[float, float]:
     return took, gap
 
 
-def places(swarm: LabCluster) -> tuple[str, str]:
+def worker_names(swarm: LabCluster) -> tuple[str, str]:
     """Return the names of the worker that runs the service and of the other worker."""
     (home,) = swarm.where(swarm.wait_running("shop_db", 1))
     return home, {"w1": "w2", "w2": "w1"}[home]
@@ -101,7 +101,7 @@ def main() -> None:
     options.add_argument("--files", type=int, default=0, help="small files (default 0)")
     options.add_argument("--gib", type=int, default=10, help="size of the large file (default 10)")
     options.add_argument("--rounds", type=int, default=3)
-    given = options.parse_args()
+    args = options.parse_args()
     directory = Path(tempfile.mkdtemp(prefix="psvol-", dir="/var/tmp"))
     swarm = LabCluster("o", 1, 2)
     try:
@@ -110,21 +110,21 @@ def main() -> None:
         swarm.build(WEB, web_context(directory))
         (directory / "compose.yml").write_text(STACK)
         swarm.cli("stack", "deploy", "-d", "-c", str(directory / "compose.yml"), "shop")
-        home, _ = places(swarm)
-        fill(swarm.lab.machine(home).state / "agent/volumes/shop_data/_data", given.files, given.gib)
+        home, _ = worker_names(swarm)
+        fill(swarm.lab.machine(home).state / "agent/volumes/shop_data/_data", args.files, args.gib)
         ratios: list[float] = []
         gaps: list[float] = []
-        for _ in range(given.rounds):
-            home, other = places(swarm)
+        for _ in range(args.rounds):
+            home, other = worker_names(swarm)
             data = swarm.lab.machine(home).state / "agent/volumes/shop_data/_data"
-            tool = bare(data, swarm.lab.machine(other).state / "bare")
-            took, gap = moved(swarm)
+            baseline = measure_tar(data, swarm.lab.machine(other).state / "bare")
+            took, gap = measure_move(swarm)
             until(
                 lambda home=home: not (swarm.lab.machine(home).state / "agent/volumes/shop_data").exists(),
                 "the volume is removed from its previous node",
             )
-            print(f"tar {tool:.1f} s, move {took:.1f} s, downtime {gap:.2f} s")
-            ratios.append(took / tool)
+            print(f"tar {baseline:.1f} s, move {took:.1f} s, downtime {gap:.2f} s")
+            ratios.append(took / baseline)
             gaps.append(gap)
         print(f"ratio {statistics.median(ratios):.2f}, downtime {statistics.median(gaps):.2f} s (medians)")
     finally:

@@ -133,7 +133,7 @@ async def _change(manager: CliManager, socket: aiohttp.ClientWebSocketResponse, 
 def measure_in_browser(manager: CliManager, tasks: Sequence[Task], changes: int, minutes: float) -> None:
     """Repeat the measurements in a browser, and measure its memory and the server's after an hour of changes."""
     with _browser_page(manager) as page:
-        server = _ui_of(manager)
+        server = _ui_pid(manager)
         first_view(page, "first view in Chromium", {"server": server, "manager": os.getpid()})
         tools = page.context.new_cdp_session(page)
         for done in range(0, changes + 1, STEP):
@@ -146,9 +146,9 @@ def measure_in_browser(manager: CliManager, tasks: Sequence[Task], changes: int,
                     f"server {resident([server]):.1f} MiB",
                     flush=True,
                 )
-            some = [tasks[(done + i) % len(tasks)] for i in range(STEP)]
+            batch = [tasks[(done + i) % len(tasks)] for i in range(STEP)]
             state = TaskState.FAILED if done // len(tasks) % 2 == 0 else TaskState.RUNNING
-            for task in some:
+            for task in batch:
                 manager.report(task, replace(task.status, state=state, err=f"change {done}"))
             page.wait_for_timeout(minutes * 60_000 * STEP / changes)
 
@@ -170,7 +170,7 @@ PAINTED = """new MutationObserver((_, seen) => {
 }).observe(document, {childList: true, subtree: true})"""
 
 
-def first_view(page: Page, what: str, processes: Mapping[str, int]) -> None:
+def first_view(page: Page, label: str, processes: Mapping[str, int]) -> None:
     """Time the first view, from opening the address until the nodes are drawn. The browser is running with an empty
     cache, and the server has loaded the cluster, as it has when `pyswarm ui` prints the address."""
     browser = page.context.browser
@@ -190,16 +190,16 @@ def first_view(page: Page, what: str, processes: Mapping[str, int]) -> None:
     spent = {"browser": found["TaskDuration"]}
     spent |= {name: cpu_seconds([pid]) - before[name] for name, pid in processes.items()}
     summary = ", ".join(f"{name} {seconds:.2f} s" for name, seconds in spent.items())
-    print(f"{what}: {painted[0] / 1000:.2f} s; CPU: {summary}", flush=True)
+    print(f"{label}: {painted[0] / 1000:.2f} s; CPU: {summary}", flush=True)
     context.close()
 
 
-def _ui_of(manager: CliManager) -> int:
+def _ui_pid(manager: CliManager) -> int:
     """Return the web UI process that is connected to this manager."""
-    mark = f"PYSWARM_RUN_DIR={manager.run_dir}".encode()
+    marker = f"PYSWARM_RUN_DIR={manager.run_dir}".encode()
     for path in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
-            if b"\0ui\0" in (path / "cmdline").read_bytes() and mark in (path / "environ").read_bytes():
+            if b"\0ui\0" in (path / "cmdline").read_bytes() and marker in (path / "environ").read_bytes():
                 return int(path.name)
     raise AssertionError("no web UI process is connected to this manager")
 
@@ -216,8 +216,8 @@ def main() -> None:
     one = cluster(1, REPLICAS)
     with tempfile.TemporaryDirectory() as directory, CliManager(Path(directory), objects=one) as manager:
         with _browser_page(manager) as page:
-            for_it = {"server": _ui_of(manager), "manager": os.getpid()}
-            first_view(page, "first view of one node in Chromium", for_it)
+            pids = {"server": _ui_pid(manager), "manager": os.getpid()}
+            first_view(page, "first view of one node in Chromium", pids)
     objects = cluster(options.nodes, options.tasks)
     with tempfile.TemporaryDirectory() as directory, CliManager(Path(directory), objects=objects) as manager:
         tasks = [each for each in objects if isinstance(each, Task)]
