@@ -2,7 +2,7 @@
 groups:
   - name: pyswarm
     rules:
-      - alert: ManagersDoNotAnswer
+      - alert: ManagerScrapeFailed
         expr: up{job="pyswarm"} == 0
         for: 1m
         labels: {severity: critical}
@@ -23,14 +23,14 @@ groups:
         annotations:
           summary: "{{ $value }} nodes are down"
           what_to_do: "pyswarm why; if the node is permanently lost, run pyswarm node rm --force"
-      - alert: NodeUnwell
+      - alert: NodeUnhealthy
         expr: pyswarm_node_findings > 0
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node_name }}: {{ $labels.check }}"
           what_to_do: "pyswarm doctor {{ $labels.node_name }}"
-      - alert: ServiceLacksTasks
+      - alert: ServiceReplicasMissing
         expr: swarm_service_replicas_running < swarm_service_replicas
         for: 5m
         labels: {severity: warning}
@@ -44,7 +44,7 @@ groups:
         annotations:
           summary: "{{ $labels.name }} uses more than 95% of its memory limit"
           what_to_do: "raise deploy.resources.limits.memory, or reduce the container's memory use"
-      - alert: VolumeNotSaved
+      - alert: VolumeCopyOrBackupFailed
         expr: pyswarm_volume_failing > 0
         for: 5m
         labels: {severity: warning}

@@ -79,17 +79,17 @@ def test_alerts_are_silent_on_a_healthy_cluster_and_fire_for_faults(shared: Clus
         shared.cli(
             "service", "create", "-d", "--name", "mon-no", "--constraint", "node.labels.x==1", "busybox"
         )
-        assert firing(measured(shared), tmp_path) == {"ServiceLacksTasks"}
+        assert firing(measured(shared), tmp_path) == {"ServiceReplicasMissing"}
     finally:
         shared.cli("service", "rm", "mon", "mon-once", "mon-no")
     limit = _one(healthy, "container_spec_memory_limit_bytes", 'swarm_service_name="mon"')
     finding = 'pyswarm_node_findings{node_name="a",check="disk",severe="true"}'
     for alert, changes in {
-        "ManagersDoNotAnswer": {'up{job="pyswarm"}': 0.0},
+        "ManagerScrapeFailed": {'up{job="pyswarm"}': 0.0},
         "ManagerUnreachable": {_one(healthy, "pyswarm_managers", '"unreachable"'): 1.0},
         "NodeDown": {_one(healthy, "swarm_manager_nodes", '"down"'): 1.0},
-        "VolumeNotSaved": {'pyswarm_volume_failing{volume="data",kind="backup"}': 1.0},
-        "NodeUnwell": {finding: 1.0},
+        "VolumeCopyOrBackupFailed": {'pyswarm_volume_failing{volume="data",kind="backup"}': 1.0},
+        "NodeUnhealthy": {finding: 1.0},
         "ContainerNearMemoryLimit": {
             limit.replace("spec_memory_limit", "memory_working_set"): healthy[limit]
         },
