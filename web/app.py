@@ -170,9 +170,11 @@ async def _session(call: Call) -> web.StreamResponse:
     user = call.user
     call.request.app[state.KEY].of(user).begin()
     info = await call.client.info()
+    identity = {"name": user.name, "role": user.role, "stacks": list(user.stacks)}
     return json_response(
         {
-            "person": {"name": user.name, "role": user.role, "stacks": list(user.stacks)},
+            "user": identity,
+            "person": identity,  # the field's name in 0.2.0
             "cluster": {
                 "id": info.cluster.id if info.cluster else "",
                 "name": info.cluster.spec.name if info.cluster else "",

@@ -58,7 +58,7 @@ class EventFormatter:
 
     _known: dict[str, Object] = field(default_factory=dict[str, Object])
 
-    def tell(self, event: EventMessage) -> dict[str, Any] | None:
+    def format(self, event: EventMessage) -> dict[str, Any] | None:
         """Return the entry for this event in the web UI's timeline, or None if the event is not worth showing."""
         if event.action in ("exists", "synced"):
             return None

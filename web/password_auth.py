@@ -1,7 +1,7 @@
 """Password authentication, for the web UI that managers serve.
 
 The managers store the sessions and authorize every request. A session therefore outlives this process, is valid on
-every manager, and ends on all of them at once.
+every manager, and ends on all of them at the same time.
 """
 
 from __future__ import annotations

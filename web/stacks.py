@@ -8,8 +8,8 @@ from web.request import Call, Route, json_response
 
 
 async def remove(call: Call) -> web.StreamResponse:
-    gone = await call.client.remove_stack(call.part("name"))
-    return json_response({"removed": len(gone.actions)})
+    removed = await call.client.remove_stack(call.part("name"))
+    return json_response({"removed": len(removed.actions)})
 
 
 ROUTES = (Route("DELETE", "/api/stacks/{name}", remove, needs="operator"),)

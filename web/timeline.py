@@ -33,7 +33,7 @@ async def follow(call: Call) -> web.StreamResponse:
 async def _lines(client: Client) -> AsyncGenerator[dict[str, Any]]:
     formatter = EventFormatter()
     async for event in client.events(after=1):
-        if (entry := formatter.tell(event)) is not None:
+        if (entry := formatter.format(event)) is not None:
             yield entry
 
 

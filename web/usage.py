@@ -54,4 +54,7 @@ def _serialize_usage(use: Use, with_past: bool) -> dict[str, object]:
     return found
 
 
-ROUTES = (Route("GET", "/api/figures", follow),)
+ROUTES = (
+    Route("GET", "/api/usage", follow),
+    Route("GET", "/api/figures", follow),  # the path in 0.2.0
+)

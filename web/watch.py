@@ -56,7 +56,7 @@ class Status:
     fixes: Sequence[Fix] = ()
     notice: str = ""
     """A notice about a healthy service, such as that its last update was rolled back."""
-    going: bool = False
+    minor: bool = False
     """Whether the problem is minor: a service that is still converging, or a node that has only a warning."""
 
 
@@ -69,7 +69,7 @@ class Viewer:
         self.refs: set[Ref] = set()
         self.statuses: set[Ref] = set()
         self.lost: str | None = None
-        """News about the web server's connection to the managers that this browser has not been sent yet: the error
+        """A change in the web server's connection to the managers that this browser has not been sent yet: the error
         text if the managers became unreachable, "" if they are reachable again, or None if nothing changed.
         """
         self.wakeup = asyncio.Event()
@@ -153,18 +153,18 @@ class Watch:
             message["snapshot"] = True
             viewer.needs_snapshot = False
         put: dict[str, list[Any]] = {}
-        gone: dict[str, list[str]] = {}
+        removed: dict[str, list[str]] = {}
         for kind, id in sorted(viewer.refs):
             obj = self._objects.get(kind, {}).get(id)
             if obj is None:
-                gone.setdefault(kind, []).append(id)
+                removed.setdefault(kind, []).append(id)
             else:
                 put.setdefault(kind, []).append(brief(obj))
         status = {
             f"{kind}/{id}": _serialize_status(self._statuses.get((kind, id)))
             for kind, id in sorted(viewer.statuses)
         }
-        for name, value in (("put", put), ("gone", gone), ("status", status)):
+        for name, value in (("put", put), ("gone", removed), ("status", status)):
             if value:
                 message[name] = value
         if viewer.lost is not None:
@@ -334,7 +334,7 @@ class Watch:
             None,
             None if answer.well else answer,
             fixes.for_node(node),
-            going=answer.health.level == "warning",
+            minor=answer.health.level == "warning",
         )
 
     def _cluster(self, tasks: Sequence[Task]) -> diagnosis.Cluster:
@@ -368,7 +368,7 @@ class Watch:
             None if answer.well else answer,
             fixes.for_service(service, answer.health),
             str(answer.health.notice or ""),
-            going=answer.health.level == "converging",
+            minor=answer.health.level == "converging",
         )
 
 
@@ -391,7 +391,7 @@ def _serialize_status(status: Status | None) -> dict[str, Any] | None:
             "lines": list(status.answer.said),
             "summary": status.answer.summary,
             "todo": list(status.answer.todo),
-            "going": status.going,
+            "going": status.minor,
             "log_of": status.answer.log_of,
             "fixes": status.fixes,
         }

@@ -59,7 +59,7 @@ def deploy(page: Page, cluster: Cluster) -> None:
     text = COMPOSE.format(command=json.dumps(LOG_SCRIPT.replace("$", "$$")))
     page.get_by_label("compose.yml").fill(text)
     page.get_by_label("Stack", exact=True).fill("talks")
-    expect(page.locator("code-editor .wrong")).to_contain_text('did you mean "environment"')
+    expect(page.locator("code-editor .invalid")).to_contain_text('did you mean "environment"')
     expect(page.get_by_role("button", name="Preview changes")).to_be_disabled()
     page.get_by_label("compose.yml").fill(text.replace("enviroment", "environment"))
     page.get_by_role("button", name="Preview changes").click()

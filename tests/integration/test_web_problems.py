@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import time
+from urllib.parse import urljoin
 
 import pytest
 from playwright.sync_api import expect
@@ -105,7 +106,7 @@ def page(manager, tmp_path_factory):
 def test_a_crash_loop_shows_its_duration_and_last_log_lines(page):
     visit(page, "/services/app")
     expect(page.locator("last-lines pre")).to_have_text("no <b>config</b>")
-    expect(page.locator(".trouble strong")).to_contain_text(
+    expect(page.locator(".problem strong")).to_contain_text(
         re.compile(r"0 of 1 running, for [345]\d minutes")
     )
     expect(page.get_by_role("region", name="Tasks")).to_contain_text("failed, restarting in")
@@ -210,9 +211,21 @@ def test_a_log_search_ignores_the_answer_to_the_previous_search(page):
         page.unroute("**/api/logs?*")
 
 
+def test_event_filters_accept_the_parameter_names_of_0_2_0(page):
+    page.goto(urljoin(page.url, "/events?trouble=1&people=1"))
+    problems, by_users = (page.get_by_role("button", name=name) for name in ("Problems", "By users"))
+    expect(problems).to_have_attribute("aria-pressed", "true")
+    expect(by_users).to_have_attribute("aria-pressed", "true")
+    problems.click()
+    expect(page).to_have_url(re.compile(r"/events\?users=1$"))
+    expect(problems).to_have_attribute("aria-pressed", "false")
+    problems.click()
+    expect(page).to_have_url(re.compile(r"/events\?users=1&problems=1$"))
+
+
 def test_a_viewer_gets_no_forms_or_buttons(page):
     viewer = {
-        "person": {"name": "vic", "role": "viewer"},
+        "user": {"name": "vic", "role": "viewer"},
         "cluster": {"id": "c", "name": "prod"},
         "auth": "token",
     }

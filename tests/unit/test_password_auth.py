@@ -77,7 +77,8 @@ async def test_users_sign_in_and_their_roles_are_enforced(tmp_path):
         assert (await sign_in(ask, "eve", "guess"))[0] == 403
         sessions = {name: (await sign_in(ask, name))[1] for name in ("eve", "ann", "boss")}
         status, found = await ask("GET", "/api/session", session=sessions["ann"])
-        assert (status, found["person"]) == (200, {"name": "ann", "role": "operator", "stacks": ["shop"]})
+        assert (status, found["user"]) == (200, {"name": "ann", "role": "operator", "stacks": ["shop"]})
+        assert found["person"] == found["user"], "the field's name in 0.2.0"
 
         async def scale(name, service):
             answer = await ask("POST", f"/api/services/{service}/scale", {"replicas": 2}, sessions[name])
@@ -125,17 +126,18 @@ async def test_the_state_stream_follows_each_users_current_permissions(tmp_path)
             assert await seen(again) == {"shop_web"}
 
 
-async def test_administrators_manage_users_and_each_user_can_change_their_own_password(tmp_path):
+@pytest.mark.parametrize("users", ["/api/users", "/api/people"], ids=["current", "path of 0.2.0"])
+async def test_administrators_manage_users_and_each_user_can_change_their_own_password(tmp_path, users):
     async with page(tmp_path) as ask:
         boss, ann = [(await sign_in(ask, name))[1] for name in ("boss", "ann")]
-        assert (await ask("GET", "/api/people", session=ann))[0] == 403
+        assert (await ask("GET", users, session=ann))[0] == 403
         new = {"name": "tom", "roles": "viewer operator=blog", "password": PASSWORD, "create": True}
-        assert (await ask("POST", "/api/people", new, ann))[0] == 403
-        assert (await ask("POST", "/api/people", {**new, "roles": "boss"}, boss))[0] == 400
-        assert await ask("POST", "/api/people", new, boss) == (200, {"name": "tom"})
-        _, found = await ask("GET", "/api/people", session=boss)
+        assert (await ask("POST", users, new, ann))[0] == 403
+        assert (await ask("POST", users, {**new, "roles": "boss"}, boss))[0] == 400
+        assert await ask("POST", users, new, boss) == (200, {"name": "tom"})
+        _, found = await ask("GET", users, session=boss)
         assert [each["roles"] for each in found if each["name"] == "tom"] == ["operator=blog viewer"]
-        assert (await ask("DELETE", "/api/people/tom", session=boss))[0] == 200
+        assert (await ask("DELETE", f"{users}/tom", session=boss))[0] == 200
         assert (await sign_in(ask, "tom"))[0] == 403
         other = "battery staple horse"
         assert (await ask("POST", "/api/password", {"name": "boss", "password": other}, ann))[0] == 403

@@ -27,7 +27,7 @@ def test_metrics():
 def test_events():
     steps = (DATA, FAILED, replace(DATA, move=VolumeMove(to="n2", group="v")), replace(DATA, node_id="n2"))
     events = [EventMessage(action="update", kind="volume", object=ObjectBox(volume=each)) for each in steps]
-    texts = [each["said"] for each in map(EventFormatter().tell, events)]
+    texts = [each["said"] for each in map(EventFormatter().format, events)]
     assert texts[1:] == ["backup failed: full", "is moving", "was moved"]
     assert (event_attributes(events[1])["error"], event_attributes(events[2])["moving"]) == (
         "full",

@@ -154,6 +154,15 @@ async def test_a_browser_that_connects_later_sees_the_same_state(tmp_path):
             assert one["objects"] == two["objects"]
 
 
+@pytest.mark.parametrize("path", ["/api/usage", "/api/figures"], ids=["current", "path of 0.2.0"])
+async def test_usage_is_streamed(tmp_path, path):
+    async with (
+        web_client_over(tmp_path, NODE) as ui,
+        ui.http.ws_connect(path, headers={"Origin": ui.origin}) as socket,
+    ):
+        assert "machine" in await socket.receive_json(timeout=10)
+
+
 async def test_secret_values_are_never_sent(tmp_path):
     secret = Secret(id="x1", spec=SecretSpec(name="key", data=b"hunter2"))
     config = Config(id="c1", spec=ConfigSpec(name="site", data=b"listen 80;"))
@@ -186,7 +195,7 @@ async def test_services_are_changed(tmp_path, path, body, changed):
 
 
 @pytest.mark.parametrize(
-    ("method", "path", "body", "status", "said"),
+    ("method", "path", "body", "status", "error"),
     [
         ("POST", "/api/services/s1/scale", {"replicas": -1}, 400, "0 to"),
         ("POST", "/api/services/s1/scale", {"replicas": True}, 400, "whole number"),
@@ -204,11 +213,11 @@ async def test_services_are_changed(tmp_path, path, body, changed):
         ("GET", "/api/nothing", None, 404, "/api/nothing"),
     ],
 )
-async def test_invalid_actions_are_refused_with_the_reason(tmp_path, method, path, body, status, said):
+async def test_invalid_actions_are_refused_with_the_reason(tmp_path, method, path, body, status, error):
     volume = Volume(id="v1", spec=VolumeSpec(name="data"), node_id="n1")
     async with web_client_over(tmp_path, NODE, WEB, volume) as ui:
         before = ui.manager.objects(lambda view: (list(view.services()), list(view.nodes())))
-        assert said in (await ui(method, path, body, status=status))["error"]
+        assert error in (await ui(method, path, body, status=status))["error"]
         assert ui.manager.objects(lambda view: (list(view.services()), list(view.nodes()))) == before
 
 
@@ -238,7 +247,7 @@ async def test_networks_secrets_and_configs_are_created_and_removed(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("tasks", "going"),
+    ("tasks", "converging"),
     [
         ([slot_task(1, TaskState.STARTING)], True),
         ([slot_task(1, TaskState.READY, waiting_for="waiting for db (healthy)")], True),
@@ -254,7 +263,7 @@ async def test_networks_secrets_and_configs_are_created_and_removed(tmp_path):
         ),
     ],
 )
-def test_a_service_is_converging_unless_it_has_failed_regardless_of_names(tasks, going):
+def test_a_service_is_converging_unless_it_has_failed_regardless_of_names(tasks, converging):
     service = slot_service(ServiceMode(replicas=1))
     found = health.of_service(service, tasks, assess(service, tasks, 160.0), Known())
-    assert found.level == ("converging" if going else "unhealthy")
+    assert found.level == ("converging" if converging else "unhealthy")

@@ -21,7 +21,7 @@ async def test_a_token_signs_in_one_browser(tmp_path):
         ) as entered:
             cookie = entered.headers["Set-Cookie"]
         assert "HttpOnly" in cookie and "SameSite=Strict" in cookie
-        assert (await ui("GET", "/api/session"))["person"]["name"] == "ann"
+        assert (await ui("GET", "/api/session"))["user"]["name"] == "ann"
         ui.http.session.cookie_jar.clear()
         assert "already used" in (await ui("POST", "/api/session", {"token": token}, status=403))["error"]
         await ui("GET", "/api/session", status=401)

@@ -91,7 +91,7 @@ def states(*found: TaskStatus) -> list[Task]:
 def test_changes_are_described_in_text(objects: list, expected: list[str | None]) -> None:
     formatter = EventFormatter()
     events = [event("update" if number else "create", obj) for number, obj in enumerate(objects)]
-    assert [entry and entry["said"] for entry in map(formatter.tell, events)] == expected
+    assert [entry and entry["said"] for entry in map(formatter.format, events)] == expected
 
 
 async def test_past_events_come_first_and_then_live_ones(tmp_path: Path) -> None:
@@ -113,7 +113,7 @@ FILE = "services: {a: {image: 'x:1'}}"
 
 def test_a_new_user_and_changed_settings_are_named() -> None:
     formatter, cluster = EventFormatter(), Cluster(id="c")
-    assert formatter.tell(replace(event("create", cluster), kind="user"))["said"] == "was created"
-    formatter.tell(event("create", cluster))
+    assert formatter.format(replace(event("create", cluster), kind="user"))["said"] == "was created"
+    formatter.format(event("create", cluster))
     changed = replace(cluster, spec=ClusterSpec(task_history_limit=1))
-    assert formatter.tell(event("update", changed))["said"] == "settings changed: task history limit"
+    assert formatter.format(event("update", changed))["said"] == "settings changed: task history limit"

@@ -5,7 +5,7 @@ import { h } from "./dom.js";
 const SIGNS = { create: ["+", "good"], update: ["~", "busy"], replace: ["±", "bad"], remove: ["−", "bad"], keep: ["!", "idle"] };
 const LINES = { "+": "added", "-": "removed", "@": "muted" };
 
-/** Returns a plan's changes in words, such as `1 to create, 2 to update`; "" if it has none. */
+/** Returns a summary of a plan's changes, such as `1 to create, 2 to update`; "" if it has none. */
 export function summary(plan) {
   return Object.entries(plan.counts).filter(([action, count]) => count && action !== "unchanged").map(([action, count]) => `${count} to ${action}`).join(", ");
 }

@@ -16,9 +16,9 @@ export function channelsCard(channels) {
 }
 
 function condition({ error, waiting, delivered_at: delivered }) {
-  if (error) return { tone: "bad", word: "failing" };
-  if (waiting) return { tone: "busy", word: "sending" };
-  return delivered ? { tone: "good", word: "delivered" } : { tone: "idle", word: "nothing sent yet" };
+  if (error) return { tone: "bad", label: "failing" };
+  if (waiting) return { tone: "busy", label: "sending" };
+  return delivered ? { tone: "good", label: "delivered" } : { tone: "idle", label: "nothing sent yet" };
 }
 
 function row(channel) {

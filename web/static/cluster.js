@@ -48,18 +48,18 @@ class State extends EventTarget {
     return [...(this.#tasks.node_id.get(node)?.values() ?? [])];
   }
 
-  /** Returns `{progress, trouble, notice}` of a service, node or volume; see web/watch.py. */
+  /** Returns `{progress, problem, notice}` of a service, node or volume; see web/watch.py. */
   status(kind, id) {
     return this.#statuses.get(`${kind}/${id}`) ?? {};
   }
 
-  /** Returns all problems as `{kind, id, lines, todo, fixes, log_of}`, nodes first. */
-  troubles() {
+  /** Returns all problems as `{kind, id, ...problem}`, nodes first. */
+  problems() {
     const found = [];
     for (const [ref, status] of this.#statuses) {
-      if (!status.trouble) continue;
+      if (!status.problem) continue;
       const [kind, id] = ref.split("/");
-      if (this.get(kind, id)) found.push({ kind, id, ...status.trouble });
+      if (this.get(kind, id)) found.push({ kind, id, ...status.problem });
     }
     return found.sort((a, b) => byName(a.kind, b.kind) || byName(nameOf(this.get(a.kind, a.id)), nameOf(this.get(b.kind, b.id))));
   }
@@ -121,7 +121,7 @@ class State extends EventTarget {
       for (const id of ids) this.#drop(kind, id);
     }
     for (const [ref, status] of Object.entries(message.status ?? {})) {
-      if (status) this.#statuses.set(ref, status);
+      if (status) this.#statuses.set(ref, parseStatus(status));
       else this.#statuses.delete(ref);
       kinds.add("status");
       this.#touch(ref);
@@ -177,6 +177,13 @@ class State extends EventTarget {
     for (const kind of kinds) this.#touch(kind);
     this.dispatchEvent(new CustomEvent("change", { detail: { kinds } }));
   }
+}
+
+/** Converts a status from its wire format (see web/watch.py). */
+function parseStatus({ trouble, ...status }) {
+  if (!trouble) return status;
+  const { todo: advice, going: minor, log_of: logTask, ...rest } = trouble;
+  return { ...status, problem: { ...rest, advice, minor, logTask } };
 }
 
 /** Compares names in natural order: node2 before node10. */

@@ -202,7 +202,7 @@ customElements.define(
           h("p", { class: "muted", hidden: !this.#description }, withCode(this.#description)),
           h(
             "div",
-            { class: "sheet-of-file" },
+            { class: "editor-pane" },
             h(
               "div",
               { class: "files", role: "group", "aria-label": "Files" },
@@ -211,7 +211,7 @@ customElements.define(
                   "span",
                   { key: name, class: name === this.#open ? "tab open" : "tab" },
                   h("button", { type: "button", "aria-pressed": String(name === this.#open), onclick: () => this.#openFile(name) }, name),
-                  name !== draft.main && h("button", { type: "button", class: "away", "aria-label": `Remove ${name}`, onclick: () => this.#removeFile(name) }, "×"),
+                  name !== draft.main && h("button", { type: "button", class: "close", "aria-label": `Remove ${name}`, onclick: () => this.#removeFile(name) }, "×"),
                 ),
               ),
             ),
@@ -278,7 +278,7 @@ customElements.define(
         "div",
         { class: "stack file-status", role: "status" },
         this.#checking && !problems.length ? h("p", {}, h("span", { class: "badge" }, "Checking …")) : problems.length ? h("p", {}, h("span", { class: "badge bad" }, problems.length === 1 ? "1 error" : `${problems.length} errors`)) : h("p", {}, h("span", { class: "badge good" }, "The file is valid"), ` ${services.length === 1 ? "1 service" : `${services.length} services`}`),
-        (problems.length > 0 || warnings.length > 0) && h("ul", { class: "mistakes" }, problems.map((each) => row(each, "bad")), warnings.map((each) => row(each, "busy"))),
+        (problems.length > 0 || warnings.length > 0) && h("ul", { class: "diagnostics" }, problems.map((each) => row(each, "bad")), warnings.map((each) => row(each, "busy"))),
         missing.length > 0 && h("p", {}, "Referenced files are missing: ", missing.map((name) => [h("button", { type: "button", class: "link", onclick: () => (this.#write(name, ""), this.#openFile(name)) }, `create ${name}`), " "]), "or drop them here."),
       );
     }
@@ -295,7 +295,7 @@ customElements.define(
       return [
         h("h2", {}, changes ? `Changes: ${changes}` : `${plan.stack} is up to date`),
         plan.refused && h("p", { class: "refused" }, `This deploy would be rejected: ${plan.refused}`),
-        plan.notes.map((each) => h("p", { class: "warned" }, each)),
+        plan.notes.map((each) => h("p", { class: "plan-warning" }, each)),
         waves(plan),
         h("div", { class: "row" }, h("button", { class: "button primary", disabled: this.#busy !== "" || plan.refused !== "", onclick: this.#deploy }, this.#busy === "deploy" ? "Deploying …" : changes ? `Deploy ${plan.stack}` : "Deploy anyway")),
       ];
@@ -306,7 +306,7 @@ customElements.define(
       const { services = [], waiting = 0, done, failed } = this.#progress ?? {};
       return [
         h("h2", {}, failed ? `${draft.stack} did not converge` : done ? `${draft.stack} is running` : this.#finished ? `${draft.stack} is deployed` : `Deploying ${draft.stack}`),
-        warnings.map((each) => h("p", { class: "warned" }, each)),
+        warnings.map((each) => h("p", { class: "plan-warning" }, each)),
         h(
           "ul",
           { class: "stack services" },

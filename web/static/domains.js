@@ -11,11 +11,11 @@ import { may } from "./session.js";
 import { View } from "./view.js";
 
 const STATES = {
-  ready: { tone: "good", word: "Ready" },
-  pending: { tone: "busy", word: "Pending" },
-  idle: { tone: "", word: "Idle" },
-  warning: { tone: "busy", word: "Warning" },
-  failed: { tone: "bad", word: "Failed" },
+  ready: { tone: "good", label: "Ready" },
+  pending: { tone: "busy", label: "Pending" },
+  idle: { tone: "", label: "Idle" },
+  warning: { tone: "busy", label: "Warning" },
+  failed: { tone: "bad", label: "Failed" },
 };
 const COLUMNS = ["Domain", "State", "Service", "Certificate", "Traffic"];
 
@@ -40,8 +40,8 @@ customElements.define(
 );
 
 function problem(domain) {
-  const text = [h("p", { class: "break" }, h("strong", {}, domain.address), `: ${domain.problem}`), domain.remedy && h("p", { class: "todo" }, withCode(domain.remedy))];
-  return h("div", { class: "trouble", key: domain.address }, icon("warn"), h("div", { class: "grow" }, text));
+  const text = [h("p", { class: "break" }, h("strong", {}, domain.address), `: ${domain.problem}`), domain.remedy && h("p", { class: "advice" }, withCode(domain.remedy))];
+  return h("div", { class: "problem", key: domain.address }, icon("warn"), h("div", { class: "grow" }, text));
 }
 
 function list(found) {

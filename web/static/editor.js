@@ -83,7 +83,7 @@ class CodeEditor extends HTMLElement {
         const errors = this.#problems.get(number) ?? [];
         return h(
           "div",
-          { key: number, class: errors.length ? "wrong" : undefined, style: { top: `${(number - 1) * ROW}px` } },
+          { key: number, class: errors.length ? "invalid" : undefined, style: { top: `${(number - 1) * ROW}px` } },
           h("span", { class: "number" }, String(number)),
           text.length < 2_000 ? highlight(text) : text,
           errors.length > 0 && h("span", { class: "inline-error" }, errors.map((each) => each.text).join(" · ")),

@@ -11,6 +11,7 @@ const MAX_EVENTS = 20_000; // events that are kept
 const STEP = 200; // rows shown initially, and added by each click
 const RETRY_DELAY = 1000; // milliseconds until a lost connection is retried
 const KINDS = { service: "Services", task: "Tasks", node: "Nodes", network: "Networks", volume: "Volumes", secret: "Secrets", config: "Configs", user: "Users" };
+const RENAMED = new Map([["trouble", "problems"], ["people", "users"]]);
 const TIME = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit", second: "2-digit", hourCycle: "h23" });
 const DAY = new Intl.DateTimeFormat(undefined, { weekday: "long", day: "numeric", month: "long" });
 
@@ -55,8 +56,13 @@ customElements.define(
       });
     }
 
+    /** A copy of the URL's query, with the parameter names of 0.2.0 replaced by the current ones. */
+    get #query() {
+      return new URLSearchParams([...this.route.query].map(([name, value]) => [RENAMED.get(name) ?? name, value]));
+    }
+
     #setQuery(changes) {
-      const query = new URLSearchParams(this.route.query);
+      const query = this.#query;
       for (const [name, value] of Object.entries(changes)) {
         query.delete(name);
         if (value) query.set(name, value);
@@ -66,9 +72,9 @@ customElements.define(
     }
 
     #filtered() {
-      const { query } = this.route;
+      const query = this.#query;
       const [kind, find, of] = [query.get("kind"), (query.get("find") ?? "").toLowerCase(), query.get("of")];
-      const [problemsOnly, byUsers] = [query.has("trouble"), query.has("people")];
+      const [problemsOnly, byUsers] = [query.has("problems"), query.has("users")];
       const named = of && (cluster.named("service", of) ?? cluster.named("node", of))?.id;
       const found = [];
       let more = false;
@@ -89,7 +95,7 @@ customElements.define(
     }
 
     render() {
-      const { query } = this.route;
+      const query = this.#query;
       const { found, more } = this.#filtered();
       const days = new Map();
       for (const event of found) {
@@ -106,15 +112,15 @@ customElements.define(
           "div",
           { class: "row" },
           h("h1", {}, "Events"),
-          h("label", { class: "grow seek" }, h("span", { class: "visually-hidden" }, "Search the events"), h("input", { type: "search", placeholder: "Search", value: query.get("find") ?? "", oninput: this.#onSearchInput })),
+          h("label", { class: "grow search-field" }, h("span", { class: "visually-hidden" }, "Search the events"), h("input", { type: "search", placeholder: "Search", value: query.get("find") ?? "", oninput: this.#onSearchInput })),
           h(
             "label",
             {},
             h("span", { class: "visually-hidden" }, "Type"),
             h("select", { value: query.get("kind") ?? "", onchange: (event) => this.#setQuery({ kind: event.target.value }) }, h("option", { value: "" }, "All types"), Object.entries(KINDS).map(([value, text]) => h("option", { value }, text))),
           ),
-          choice("trouble", "Problems"),
-          choice("people", "By users"),
+          choice("problems", "Problems"),
+          choice("users", "By users"),
         ),
         query.get("of") && h("p", {}, "Events of ", h("strong", {}, query.get("of")), " ", h("button", { class: "button quiet", onclick: () => this.#setQuery({ of: "" }) }, "Show all")),
         this.#connectionError && h("p", { class: "muted", role: "status" }, `${this.#connectionError} Retrying …`),
@@ -142,7 +148,7 @@ function row(event) {
       "li",
       { class: event.tone },
       h("time", { datetime: new Date(event.time * 1000).toISOString() }, TIME.format(event.time * 1000)),
-      h("span", { class: "what" }, h("span", { class: "muted" }, `${event.kind} `), link(event), ` ${event.said}`, event.by && h("span", { class: "by" }, ` by ${event.by}`)),
+      h("span", { class: "description" }, h("span", { class: "muted" }, `${event.kind} `), link(event), ` ${event.said}`, event.by && h("span", { class: "by" }, ` by ${event.by}`)),
     ),
   );
 }

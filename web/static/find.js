@@ -20,10 +20,10 @@ const KINDS = [
 function* candidates() {
   for (const view of views) if (view.menu && may(view.needs ?? "viewer")) yield { kind: "Go to", name: view.title, href: view.path };
   for (const stack of stackNames()) yield { kind: "Stack", name: stack, href: `/stacks/${encodeURIComponent(stack)}` };
-  for (const [kind, word, href] of KINDS) {
+  for (const [kind, label, href] of KINDS) {
     for (const object of cluster.all(kind)) {
       if (kind === "task" && object.desired_state !== undefined && object.desired_state !== "running") continue;
-      yield { kind: word, name: nameOf(object), more: kind === "task" ? hostOf(object.node_id) : "", href: href(object) };
+      yield { kind: label, name: nameOf(object), more: kind === "task" ? hostOf(object.node_id) : "", href: href(object) };
     }
   }
 }

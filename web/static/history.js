@@ -11,13 +11,13 @@ import { may } from "./session.js";
 import { View } from "./view.js";
 
 const STATES = {
-  pre_deploy: { tone: "busy", word: "running pre_deploy" },
-  deploying: { tone: "busy", word: "deploying" },
-  succeeded: { tone: "good", word: "succeeded" },
-  failed: { tone: "bad", word: "failed" },
-  superseded: { tone: "idle", word: "superseded" },
+  pre_deploy: { tone: "busy", label: "running pre_deploy" },
+  deploying: { tone: "busy", label: "deploying" },
+  succeeded: { tone: "good", label: "succeeded" },
+  failed: { tone: "bad", label: "failed" },
+  superseded: { tone: "idle", label: "superseded" },
 };
-const NOT_DEPLOYED = { tone: "bad", word: "not deployed" };
+const NOT_DEPLOYED = { tone: "bad", label: "not deployed" };
 const POLL_DURING_ROLLOUT = 1000; // milliseconds between reloads of the list
 const POLL_WHEN_IDLE = 5000;
 
@@ -140,7 +140,7 @@ customElements.define(
           h(
             "a",
             { href: this.#link(idOf(each)), "aria-current": each === this.#chosen ? "true" : undefined },
-            h("span", { class: "row" }, h("strong", {}, nameOf(each)), each.number === current && h("span", { class: "muted small" }, "current"), h("span", { class: "grow" }), badge(each.number ? (STATES[each.state] ?? { tone: "idle", word: each.state }) : NOT_DEPLOYED)),
+            h("span", { class: "row" }, h("strong", {}, nameOf(each)), each.number === current && h("span", { class: "muted small" }, "current"), h("span", { class: "grow" }), badge(each.number ? (STATES[each.state] ?? { tone: "idle", label: each.state }) : NOT_DEPLOYED)),
             h("span", { class: "break" }, each.description),
             h("span", { class: "muted small break" }, since(each.started_at), " ago", each.author && ` by ${each.author}`, each.number > 0 && each.commit && [" · ", h("code", {}, each.commit)]),
           ),
@@ -186,7 +186,7 @@ customElements.define(
         ),
         chosen.error && h("p", { class: "refused" }, chosen.error, !chosen.applied && ". No service was changed."),
         chosen.rolled_back_by > 0 && h("p", {}, `It was rolled back automatically by revision ${chosen.rolled_back_by}.`),
-        chosen.rollback_refusal && h("p", { class: "warned" }, "It was not rolled back: ", withCode(chosen.rollback_refusal)),
+        chosen.rollback_refusal && h("p", { class: "plan-warning" }, "It was not rolled back: ", withCode(chosen.rollback_refusal)),
         chosen.output && h("figure", { class: "file-diff", key: "output" }, h("figcaption", {}, "Last log lines"), h("pre", {}, chosen.output)),
         others.length > 0 &&
           from !== undefined &&

@@ -30,10 +30,10 @@ export class LogLines extends HTMLElement {
   };
   #size = new ResizeObserver(this.#scheduleDraw);
 
-  /** `{stream, find, one}`. With `one`, all lines are from one task, so its name is hidden. */
-  set data({ stream, find, one }) {
+  /** `{stream, find, singleTask}`. With `singleTask`, all lines are from one task, so its name is hidden. */
+  set data({ stream, find, singleTask }) {
     this.#find = matcher(find);
-    this.classList.toggle("one", one);
+    this.classList.toggle("single-task", singleTask);
     if (stream !== this.#stream) {
       this.#stream?.removeEventListener("change", this.#onNewLines);
       this.#stream = stream;
@@ -190,7 +190,7 @@ export class LogLines extends HTMLElement {
     this.#scheduleDraw();
     const text = line.json ? JSON.stringify(line.json, null, 2) : line.plain;
     const around = await dialog(`${nameOf(line.task)}, ${new Date(line.time / 1000).toLocaleString()}`, (close) => [
-      h("pre", { class: "whole" }, text),
+      h("pre", { class: "full-line" }, text),
       h(
         "div",
         { class: "row end" },

@@ -81,16 +81,16 @@ customElements.define(
       const stream = this.#stream;
       const { find, level } = this.#filter;
       const of = this.#sources;
-      const one = of.length === 1 && new Set(stream.shown.slice(-50).map((line) => line.task.id)).size === 1 && cluster.get("task", of[0]) !== undefined;
+      const singleTask = of.length === 1 && new Set(stream.shown.slice(-50).map((line) => line.task.id)).size === 1 && cluster.get("task", of[0]) !== undefined;
       return [
         h(
           "div",
           { class: "row bar" },
           h("h1", {}, "Logs"),
-          h("label", { class: "of" }, h("span", { class: "visually-hidden" }, "Source"), this.#sourceSelect(of)),
+          h("label", { class: "source" }, h("span", { class: "visually-hidden" }, "Source"), this.#sourceSelect(of)),
           h(
             "label",
-            { class: "grow seek" },
+            { class: "grow search-field" },
             h("span", { class: "visually-hidden" }, "Search the logs"),
             h("input", { type: "search", placeholder: "Search: text or /regex/", value: find, spellcheck: "false", oninput: this.#onSearchInput }),
           ),
@@ -118,7 +118,7 @@ customElements.define(
         h(
           "div",
           { class: "pane" },
-          h("log-lines", { own: true, data: { stream, find, one }, onfollowed: this.#changed, onaround: this.#showSurrounding }),
+          h("log-lines", { own: true, data: { stream, find, singleTask }, onfollowed: this.#changed, onaround: this.#showSurrounding }),
           !stream.shown.length && h("p", { class: "none muted" }, this.#emptyText()),
           this.#lines && (!this.#lines.following || stream.state === "past") && stream.shown.length > 0 && h("button", { class: "button primary newest", onclick: this.#showNewest }, "Jump to the newest lines"),
         ),

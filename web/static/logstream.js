@@ -207,9 +207,9 @@ export class LogStream extends EventTarget {
   #dropNewest() {
     let left = this.lines.length;
     for (let text = this.#characters; left > MAX_LINES - DROPPED_LINES || text > KEPT_TEXT; text -= this.lines[left].text.length) left--;
-    const gone = this.lines.splice(left);
-    for (const line of gone) this.#characters -= line.text.length;
-    while (this.shown.length && gone.length && this.shown.at(-1).time >= gone[0].time) this.shown.pop();
+    const dropped = this.lines.splice(left);
+    for (const line of dropped) this.#characters -= line.text.length;
+    while (this.shown.length && dropped.length && this.shown.at(-1).time >= dropped[0].time) this.shown.pop();
     this.#socket?.close();
     this.#setState("past");
   }
@@ -263,14 +263,14 @@ export class LogStream extends EventTarget {
     let dropCount = 0;
     for (let text = this.#characters; this.lines.length - dropCount > MAX_LINES - DROPPED_LINES || text > KEPT_TEXT; dropCount++) text -= this.lines[dropCount].text.length;
     while (dropCount < this.lines.length && this.lines[dropCount].time === this.lines[dropCount - 1].time) dropCount++;
-    const gone = this.lines.splice(0, dropCount);
-    for (const line of gone) this.#characters -= line.text.length;
+    const dropped = this.lines.splice(0, dropCount);
+    for (const line of dropped) this.#characters -= line.text.length;
     const left = this.lines[0]?.time ?? Infinity;
     let shown = 0;
     while (shown < this.shown.length && this.shown[shown].time < left) shown++;
     this.shown.splice(0, shown);
     this.lost += shown;
-    this.#before = (gone.at(-1).time + 0.8) / SECOND; // the server's times are finer than microseconds
+    this.#before = (dropped.at(-1).time + 0.8) / SECOND; // the server's times are finer than microseconds
     this.#sparse = null;
   }
 

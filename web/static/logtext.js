@@ -37,8 +37,8 @@ function toAttributes({ on, color, ground }) {
   return { class: names.join(" "), color: color.startsWith("#") ? color : "", ground: ground.startsWith("#") ? ground : "" };
 }
 
-const STYLES = { 1: "bold", 2: "faint", 3: "italic", 4: "underline", 7: "turned", 9: "struck" };
-const RESETS = { 22: ["bold", "faint"], 23: ["italic"], 24: ["underline"], 27: ["turned"], 29: ["struck"] };
+const STYLES = { 1: "bold", 2: "faint", 3: "italic", 4: "underline", 7: "inverse", 9: "strikethrough" };
+const RESETS = { 22: ["bold", "faint"], 23: ["italic"], 24: ["underline"], 27: ["inverse"], 29: ["strikethrough"] };
 
 /** Applies an SGR escape sequence (ECMA-48) to a style. */
 function applySgr(before, codes) {

@@ -55,7 +55,7 @@ function showSignIn(reason, auth = "token") {
   render(main, [
     h(
       "div",
-      { class: "outside card" },
+      { class: "sign-in card" },
       h("h1", {}, "You need a sign-in link"),
       reason && h("p", { class: "bad-text" }, reason),
       h("p", {}, "This command prints a link that signs in one browser, once:"),
@@ -65,8 +65,8 @@ function showSignIn(reason, auth = "token") {
 }
 
 addEventListener("signedout", (event) => {
-  if (session.person) {
-    session.person = null;
+  if (session.user) {
+    session.user = null;
     showSignIn("Your session has ended.", event.detail.auth);
   }
 });
@@ -76,15 +76,15 @@ addEventListener("signedout", (event) => {
 function drawFrame() {
   render(document.getElementById("top"), [
     h("a", { class: "brand", href: "/", "aria-label": "pyswarm overview" }, h("span", { class: "mark", "aria-hidden": "true" }), h("span", {}, "pyswarm")),
-    h("span", { class: "who cluster cut", title: `Cluster ${session.cluster.id}` }, clusterName()),
+    h("span", { class: "identity cluster cut", title: `Cluster ${session.cluster.id}` }, clusterName()),
     h("span", { class: "grow" }),
     h("button", { class: "search", "aria-label": "Find", onclick: find, "aria-keyshortcuts": "/" }, icon("find"), h("span", {}, "Find"), h("kbd", { "aria-hidden": "true" }, "/")),
     h("button", { class: "round", onclick: toggleTheme, "aria-label": isDark() ? "Light theme" : "Dark theme", title: isDark() ? "Light theme" : "Dark theme" }, icon(isDark() ? "sun" : "moon")),
-    h("span", { class: "who cut", title: `Signed in as ${session.person.name} (${session.person.role})` }, session.person.name),
+    h("span", { class: "identity cut", title: `Signed in as ${session.user.name} (${session.user.role})` }, session.user.name),
     session.auth === "password" &&
       h("button", { class: "round", onclick: changePassword, "aria-label": "Change your password", title: "Change your password" }, icon("secrets")),
     session.auth === "password" &&
-      h("button", { class: "round", onclick: signOut, "aria-label": `Sign out ${session.person.name}`, title: `Sign out ${session.person.name}` }, icon("leave")),
+      h("button", { class: "round", onclick: signOut, "aria-label": `Sign out ${session.user.name}`, title: `Sign out ${session.user.name}` }, icon("leave")),
   ]);
   const shown = views.filter((view) => view.menu && (!view.needs || may(view.needs)));
   const isCurrent = (view) => path === view.path || (view.path === "/stacks" && /^\/(services|tasks)$/.test(path));
@@ -123,13 +123,13 @@ function showMore(shown) {
 async function changePassword() {
   const { ownPassword } = await import("./users.js");
   if (!(await ownPassword())) return;
-  session.person = null;
+  session.user = null;
   showSignIn("Your password was changed. Sign in again.", "password");
 }
 
 async function signOut() {
   await fetchJson("DELETE", "/api/session").catch(() => {});
-  session.person = null;
+  session.user = null;
   showSignIn("", "password");
 }
 
@@ -151,7 +151,7 @@ addEventListener("route", (event) => {
   drawFrame();
 });
 
-matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => session.person && drawFrame());
+matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => session.user && drawFrame());
 
 let lostSince = 0;
 cluster.addEventListener("change", (event) => {
@@ -173,7 +173,7 @@ function drawConnectionWarning() {
 // Only the user's own input keeps a session alive. The terminal's frame reports its keys as "activity".
 let renewed = 0;
 function renewSession() {
-  if (session.auth !== "password" || !session.person || Date.now() - renewed < RENEW_INTERVAL) return;
+  if (session.auth !== "password" || !session.user || Date.now() - renewed < RENEW_INTERVAL) return;
   renewed = Date.now();
   fetchJson("PUT", "/api/session").catch(() => {});
 }
@@ -182,7 +182,7 @@ for (const name of ["pointerdown", "keydown", "wheel", "activity"]) addEventList
 let previousKey = "";
 addEventListener("keydown", (event) => {
   const typing = event.target.closest?.("input, textarea, select, [contenteditable], .terminal, dialog");
-  if (typing || document.querySelector("view-shell.connecting") || event.ctrlKey || event.metaKey || event.altKey || !session.person) return;
+  if (typing || document.querySelector("view-shell.connecting") || event.ctrlKey || event.metaKey || event.altKey || !session.user) return;
   if (event.key === "/") {
     event.preventDefault();
     find();

@@ -181,7 +181,7 @@ customElements.define(
               h("button", { key: "pause", class: "button", onclick: () => act("POST", `${path}/availability`, { availability: "pause" }, `Paused ${name}.`), title: "Keep its tasks, but assign no new ones" }, icon("stop"), "Pause"),
               h("button", { key: "drain", class: "button", onclick: () => drain(node) }, icon("leave"), "Drain"),
             ],
-        h("button", { key: "role", class: "button", onclick: () => changeRole(node) }, icon("people"), roleOf(node) === "manager" ? "Demote" : "Promote"),
+        h("button", { key: "role", class: "button", onclick: () => changeRole(node) }, icon("users"), roleOf(node) === "manager" ? "Demote" : "Promote"),
         stateOfNode(node) !== "ready" && h("button", { key: "remove", class: "button", onclick: () => removeNode(node) }, icon("remove"), "Remove"),
       ];
     }

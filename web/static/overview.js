@@ -24,7 +24,7 @@ function visibleNodeCount(width, tiles) {
 }
 
 customElements.define(
-  "view-now",
+  "view-overview",
   class extends View {
     watches = ["node", "service", "task", "status", "connection", "usage", "domain"];
     #marked = "";
@@ -72,13 +72,13 @@ customElements.define(
       return [
         h("h1", { class: "visually-hidden" }, "Overview"),
         this.#problems(),
-        h("div", { class: "row over" }, h("p", { class: "muted grow" }, this.#summary(nodes, tasks)), this.#stackSelect(stack)),
+        h("div", { class: "row summary" }, h("p", { class: "muted grow" }, this.#summary(nodes, tasks)), this.#stackSelect(stack)),
         h(
           "div",
-          { class: small ? "machines small" : "machines" },
+          { class: small ? "node-cards small" : "node-cards" },
           unassigned.length > 0 &&
-            h("section", { class: "card machine nowhere", key: "nowhere", "aria-label": "Unassigned tasks" }, h("div", { class: "row head" }, h("h2", { class: "grow" }, "Not assigned to a node")), this.#tiles(unassigned, small, "not assigned to a node")),
-          nodes.map((node, i) => cached(node.id, [cluster.version(`tasks on ${node.id}`), node, small, stack, cluster.version("usage"), i < drawn], () => this.#machine(node, small, stack, i < drawn))),
+            h("section", { class: "card node-card unassigned", key: "unassigned", "aria-label": "Unassigned tasks" }, h("div", { class: "row head" }, h("h2", { class: "grow" }, "Not assigned to a node")), this.#tiles(unassigned, small, "not assigned to a node")),
+          nodes.map((node, i) => cached(node.id, [cluster.version(`tasks on ${node.id}`), node, small, stack, cluster.version("usage"), i < drawn], () => this.#nodeCard(node, small, stack, i < drawn))),
         ),
       ];
     }
@@ -101,13 +101,13 @@ customElements.define(
     }
 
     #problems() {
-      const found = cluster.troubles();
-      const failing = [...found.filter((each) => !each.going), ...domains().filter((each) => each.needs_attention)];
-      const going = found.filter((each) => each.going);
+      const found = cluster.problems();
+      const failing = [...found.filter((each) => !each.minor), ...domains().filter((each) => each.needs_attention)];
+      const minor = found.filter((each) => each.minor);
       return [
-        failing.length === 0 && h("p", { class: "well", key: "well" }, icon("good"), cluster.all("service").length ? "Everything is healthy." : "The cluster is healthy. Nothing is deployed yet."),
-        this.#list("wrong", "Problems", failing),
-        this.#list("going", "Warnings and changes in progress", going),
+        failing.length === 0 && h("p", { class: "healthy", key: "healthy" }, icon("good"), cluster.all("service").length ? "Everything is healthy." : "The cluster is healthy. Nothing is deployed yet."),
+        this.#list("major", "Problems", failing),
+        this.#list("minor", "Warnings and changes in progress", minor),
       ];
     }
 
@@ -115,28 +115,28 @@ customElements.define(
       if (found.length === 0) return null;
       return h(
         "section",
-        { class: `troubles ${tone}`, key: tone, "aria-label": label },
+        { class: `problems ${tone}`, key: tone, "aria-label": label },
         h("ul", {}, found.slice(0, 12).map((each) => (each.url ? this.#domainProblem(each) : this.#problem(each)))),
         found.length > 12 && h("p", { class: "muted" }, `and ${found.length - 12} more`),
       );
     }
 
     #domainProblem({ address, problem, remedy }) {
-      const details = withRemedies(h("p", { class: "break" }, problem), { todo: remedy ? [remedy] : [] });
-      return h("li", { key: `domain/${address}` }, icon("warn"), h("a", { class: "name", href: "/domains" }, address), h("div", { class: "what" }, details));
+      const details = withRemedies(h("p", { class: "break" }, problem), { advice: remedy ? [remedy] : [] });
+      return h("li", { key: `domain/${address}` }, icon("warn"), h("a", { class: "name", href: "/domains" }, address), h("div", { class: "description" }, details));
     }
 
-    #problem(trouble) {
-      const { kind, id, summary, todo, going } = trouble;
+    #problem(problem) {
+      const { kind, id, summary, advice, minor } = problem;
       const object = cluster.get(kind, id);
       const update = kind === "service" ? updateOf(object) : null;
-      const text = going && update ? `${update.word}: ${update.done} of ${update.total} tasks replaced.` : summary;
+      const text = minor && update ? `${update.label}: ${update.done} of ${update.total} tasks replaced.` : summary;
       return h(
         "li",
         { key: `${kind}/${id}` },
-        icon(going && kind === "service" ? "restart" : "warn"),
+        icon(minor && kind === "service" ? "restart" : "warn"),
         h("a", { class: "name", href: linkTo[kind](object) }, nameOf(object)),
-        h("div", { class: "what" }, withRemedies(h("p", {}, withCode(text)), going && kind === "service" ? { todo: [] } : { ...trouble, todo: todo.slice(0, 2) })),
+        h("div", { class: "description" }, withRemedies(h("p", {}, withCode(text)), minor && kind === "service" ? { advice: [] } : { ...problem, advice: advice.slice(0, 2) })),
       );
     }
 
@@ -159,12 +159,12 @@ customElements.define(
       );
     }
 
-    #machine(node, small, stack, drawn) {
+    #nodeCard(node, small, stack, drawn) {
       const condition = conditionOfNode(node);
       const tasks = cluster.tasksOn(node.id).filter((task) => alive(task) && this.#isInStack(task, stack));
       return h(
         "section",
-        { class: `card machine ${condition.tone}`, key: node.id, "aria-label": `Node ${nameOf(node)}` },
+        { class: `card node-card ${condition.tone}`, key: node.id, "aria-label": `Node ${nameOf(node)}` },
         h(
           "div",
           { class: "row head" },
@@ -190,16 +190,16 @@ customElements.define(
     }
 
     #tile(task, small, first) {
-      const { tone, word, why } = conditionOf(task);
+      const { tone, label, reason } = conditionOf(task);
       const name = `${task.service_name ?? ""}.${task.slot ?? "·"}`;
-      const text = `${name}: ${word}${why ? `, ${why}` : ""}`;
+      const text = `${name}: ${label}${reason ? `, ${reason}` : ""}`;
       const service = cluster.get("service", task.service_id);
       const stack = service ? stackOf(service) : "";
       const rest = stack && name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name;
       return h(
         "a",
-        { key: task.id, class: `tile ${tone}${shouldRun(task) ? "" : " going"}`, href: linkTo.task(task), "data-service": task.service_id, "aria-label": small ? undefined : text, title: text, tabindex: first ? "0" : "-1" },
-        !small && [stack && h("span", { class: "of" }, stack), h("span", { class: "cut" }, rest.replace(/\.·$/, ""))],
+        { key: task.id, class: `tile ${tone}${shouldRun(task) ? "" : " stopping"}`, href: linkTo.task(task), "data-service": task.service_id, "aria-label": small ? undefined : text, title: text, tabindex: first ? "0" : "-1" },
+        !small && [stack && h("span", { class: "stack-name" }, stack), h("span", { class: "cut" }, rest.replace(/\.·$/, ""))],
       );
     }
   },

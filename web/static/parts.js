@@ -16,34 +16,34 @@ export const stateOf = (task) => task.status?.state ?? "new";
 export const desiredStateOf = (task) => task.desired_state ?? "running";
 /** Whether the task is running or may still start. */
 export const alive = (task) => !ENDED.has(stateOf(task));
-/** Whether the task has not been told to stop. */
+/** Whether the task is not meant to stop. */
 export const shouldRun = (task) => ["running", "ready", "complete"].includes(desiredStateOf(task));
 
-/** Returns a task's `{tone, word, why}`: its colour, its label, and the reason if there is one. */
+/** Returns a task's `{tone, label, reason}`: its colour, its label, and the reason if there is one. */
 export function conditionOf(task) {
   const state = stateOf(task);
   const status = task.status ?? {};
-  const why = task.waiting_for || status.err || "";
+  const reason = task.waiting_for || status.err || "";
   const node = cluster.get("node", task.node_id);
-  if (alive(task) && node && stateOfNode(node) === "down") return { tone: "idle", word: "unreachable", why: "its node is down" };
+  if (alive(task) && node && stateOfNode(node) === "down") return { tone: "idle", label: "unreachable", reason: "its node is down" };
   if (state === "running") {
-    if (!shouldRun(task)) return { tone: "idle", word: "stopping", why };
-    if (status.paused) return { tone: "idle", word: "paused", why };
-    if (status.health === "unhealthy") return { tone: "bad", word: "unhealthy", why };
-    if (status.health === "starting") return { tone: "busy", word: "starting", why: "waiting for the first health check" };
-    return { tone: "good", word: "running", why };
+    if (!shouldRun(task)) return { tone: "idle", label: "stopping", reason };
+    if (status.paused) return { tone: "idle", label: "paused", reason };
+    if (status.health === "unhealthy") return { tone: "bad", label: "unhealthy", reason };
+    if (status.health === "starting") return { tone: "busy", label: "starting", reason: "waiting for the first health check" };
+    return { tone: "good", label: "running", reason };
   }
-  if (["failed", "rejected", "orphaned"].includes(state)) return { tone: "bad", word: state, why: why || (status.exit_code !== undefined ? `exit code ${status.exit_code}` : "") };
-  if (state === "complete") return { tone: "idle", word: "completed", why };
-  if (!alive(task)) return { tone: "idle", word: state === "shutdown" ? "stopped" : state, why };
-  if (["new", "pending"].includes(state) && status.err && !task.waiting_for) return { tone: "bad", word: "pending", why };
+  if (["failed", "rejected", "orphaned"].includes(state)) return { tone: "bad", label: state, reason: reason || (status.exit_code !== undefined ? `exit code ${status.exit_code}` : "") };
+  if (state === "complete") return { tone: "idle", label: "completed", reason };
+  if (!alive(task)) return { tone: "idle", label: state === "shutdown" ? "stopped" : state, reason };
+  if (["new", "pending"].includes(state) && status.err && !task.waiting_for) return { tone: "bad", label: "pending", reason };
   const delay = (task.not_before ?? 0) - cluster.now();
   if (delay > 0 && shouldRun(task)) {
     const failures = task.backoff > 1 ? `, after ${task.backoff} failures in a row` : "";
-    return { tone: task.backoff ? "bad" : "busy", word: "restarting", why: `${task.backoff ? "failed, restarting" : "restarting"} in ${formatDuration(delay)}${failures}` };
+    return { tone: task.backoff ? "bad" : "busy", label: "restarting", reason: `${task.backoff ? "failed, restarting" : "restarting"} in ${formatDuration(delay)}${failures}` };
   }
   const busy = status.message && status.message !== state ? status.message : "";
-  return { tone: "busy", word: state === "pending" || state === "new" ? "pending" : state, why: why || busy };
+  return { tone: "busy", label: state === "pending" || state === "new" ? "pending" : state, reason: reason || busy };
 }
 
 // ------------------------------------------------------------------------------------ nodes, services, stacks
@@ -52,11 +52,11 @@ export const stateOfNode = (node) => node.status?.state ?? "unknown";
 
 export function conditionOfNode(node) {
   const state = stateOfNode(node);
-  if (state !== "ready") return { tone: "bad", word: state };
+  if (state !== "ready") return { tone: "bad", label: state };
   const availability = node.spec.availability ?? "active";
-  if (availability !== "active") return { tone: "idle", word: availability === "drain" ? "drained" : "paused" };
-  if (node.description?.findings?.length) return { tone: "busy", word: "warning" };
-  return { tone: "good", word: "ready" };
+  if (availability !== "active") return { tone: "idle", label: availability === "drain" ? "drained" : "paused" };
+  if (node.description?.findings?.length) return { tone: "busy", label: "warning" };
+  return { tone: "good", label: "ready" };
 }
 
 export const stackOf = (object) => object.spec?.labels?.[STACK] ?? "";
@@ -67,17 +67,17 @@ export function shortName(service) {
 }
 
 export function conditionOfService(service) {
-  const { progress, trouble } = cluster.status("service", service.id);
-  if (service.pending_delete) return { tone: "idle", word: "being removed" };
-  if (service.spec.stopped) return { tone: "idle", word: "stopped" };
-  if (!progress) return { tone: "idle", word: "" };
+  const { progress, problem } = cluster.status("service", service.id);
+  if (service.pending_delete) return { tone: "idle", label: "being removed" };
+  if (service.spec.stopped) return { tone: "idle", label: "stopped" };
+  if (!progress) return { tone: "idle", label: "" };
   const { running = 0, desired = 0, verb = "running" } = progress;
   const count = `${running} of ${desired} ${verb}`;
-  if (trouble && service.spec.cron) return { tone: "bad", word: "failing" };
-  if (progress.verdict === "failed") return { tone: "bad", word: count };
-  if (service.update_status && ["updating", "rollback_started"].includes(service.update_status.state)) return { tone: "busy", word: count };
-  if (trouble) return { tone: trouble.going ? "busy" : "bad", word: count };
-  return desired === 0 && running === 0 ? { tone: "idle", word: service.spec.cron ? "scheduled" : "no tasks" } : { tone: "good", word: count };
+  if (problem && service.spec.cron) return { tone: "bad", label: "failing" };
+  if (progress.verdict === "failed") return { tone: "bad", label: count };
+  if (service.update_status && ["updating", "rollback_started"].includes(service.update_status.state)) return { tone: "busy", label: count };
+  if (problem) return { tone: problem.minor ? "busy" : "bad", label: count };
+  return desired === 0 && running === 0 ? { tone: "idle", label: service.spec.cron ? "scheduled" : "no tasks" } : { tone: "good", label: count };
 }
 
 const UPDATES = {
@@ -86,14 +86,14 @@ const UPDATES = {
   rollback_started: "Rolling back",
   rollback_paused: "Rollback paused",
 };
-/** Returns `{word, message, done, total, tone}` for a running or paused update; otherwise null. */
+/** Returns `{label, message, done, total, tone}` for a running or paused update; otherwise null. */
 export function updateOf(service) {
   const status = service.update_status;
   if (!status || !(status.state in UPDATES)) return null;
   const tasks = cluster.tasksOf(service.id).filter((task) => shouldRun(task) && alive(task));
   const done = tasks.filter((task) => task.spec_version === (service.spec_version ?? 1) && stateOf(task) === "running").length;
   const total = cluster.status("service", service.id).progress?.desired ?? tasks.length;
-  return { word: UPDATES[status.state], message: status.message ?? "", done, total, tone: status.state.includes("paused") ? "bad" : "busy" };
+  return { label: UPDATES[status.state], message: status.message ?? "", done, total, tone: status.state.includes("paused") ? "bad" : "busy" };
 }
 
 /** `{name, services}` of each stack; "" holds those without one. */
@@ -114,14 +114,14 @@ export function imageOf(service) {
 
 // ------------------------------------------------------------------------------------ formatting and components
 
-export function badge({ tone, word }, more = "") {
-  return h("span", { class: `badge ${tone} ${more}` }, word);
+export function badge({ tone, label }, more = "") {
+  return h("span", { class: `badge ${tone} ${more}` }, label);
 }
 
 const SPANS = [[60, 1, "s"], [3600, 60, "min"], [172800, 3600, "h"], [Infinity, 86400, "days"]];
 export function formatDuration(seconds) {
-  const [, unit, word] = SPANS.find(([limit]) => seconds < limit);
-  return `${Math.max(0, Math.floor(seconds / unit))} ${word}`;
+  const [, unit, suffix] = SPANS.find(([limit]) => seconds < limit);
+  return `${Math.max(0, Math.floor(seconds / unit))} ${suffix}`;
 }
 
 export function since(timestamp) {
@@ -201,22 +201,22 @@ export function lastLines(task) {
 }
 
 /** A problem: its `description`, the failed task's last log lines and advice, then the buttons that fix it. */
-export function withRemedies(description, { todo, fixes, log_of: task }) {
+export function withRemedies(description, { advice, fixes, logTask: task }) {
   return [
-    h("div", { class: "grow", key: "text" }, description, task && lastLines(task), todo.map((text) => h("p", { class: "todo" }, withCode(text)))),
+    h("div", { class: "grow", key: "text" }, description, task && lastLines(task), advice.map((text) => h("p", { class: "advice" }, withCode(text)))),
     h("div", { class: "row fixes", key: "fixes" }, fixButtons(fixes), task && h("a", { class: "button", key: "logs", href: `/logs?of=${task}` }, icon("logs"), "Full log")),
   ];
 }
 
 /** The problem of a service or node with its remedies, or else a notice about it. */
 export function problemCard(kind, id) {
-  const { trouble, notice } = cluster.status(kind, id);
-  if (!trouble) return notice ? h("div", { class: "trouble going", key: "notice" }, icon("back"), h("p", { class: "grow break" }, h("strong", {}, "The last update failed and was undone: "), notice)) : null;
+  const { problem, notice } = cluster.status(kind, id);
+  if (!problem) return notice ? h("div", { class: "problem minor", key: "notice" }, icon("back"), h("p", { class: "grow break" }, h("strong", {}, "The last update failed and was undone: "), notice)) : null;
   return h(
     "div",
-    { class: `trouble${trouble.going ? " going" : ""}`, key: "trouble" },
-    icon(trouble.going ? "restart" : "warn"),
-    withRemedies([h("p", {}, h("strong", {}, trouble.lines[0])), trouble.lines.slice(1).map((text) => h("p", { class: "break" }, withCode(text)))], trouble),
+    { class: `problem${problem.minor ? " minor" : ""}`, key: "problem" },
+    icon(problem.minor ? "restart" : "warn"),
+    withRemedies([h("p", {}, h("strong", {}, problem.lines[0])), problem.lines.slice(1).map((text) => h("p", { class: "break" }, withCode(text)))], problem),
   );
 }
 

@@ -11,11 +11,11 @@ const OUTCOMES = { succeeded: "good", failed: "bad", "rolled back": "bad", repla
 
 export const pollRepositories = (view) => new Poll(view, "/api/repositories", (found) => (found.some((each) => each.state === "preparing") ? 1000 : 3000));
 
-export const repositoryBadge = ({ state, preparing }) => badge({ tone: TONES[state], word: `${state} ${preparing}`.trim() });
+export const repositoryBadge = ({ state, preparing }) => badge({ tone: TONES[state], label: `${state} ${preparing}`.trim() });
 
 /** `changed` is called after the user has pressed one of the buttons. */
 export function repositoryCard(repository, changed) {
-  const { stack, commit, revision, failure, trouble, follow, paused, poll } = repository;
+  const { stack, commit, revision, failure, trouble: checkError, follow, paused, poll } = repository;
   const button = (label, action, done) => h("button", { class: "button", key: action, onclick: () => act("POST", `/api/stacks/${encodeURIComponent(stack)}/repository/${action}`, {}, done).then(changed) }, label);
   return h(
     "section",
@@ -31,7 +31,7 @@ export function repositoryCard(repository, changed) {
         button("Deploy latest commit", "deploy", `Deploying the latest commit to ${stack}.`),
       ],
     ),
-    trouble && h("p", { class: "bad-text break", key: "trouble" }, "The last check failed: ", withCode(trouble)),
+    checkError && h("p", { class: "bad-text break", key: "error" }, "The last check failed: ", withCode(checkError)),
     failure && h("div", { key: "failure" }, h("p", { class: "bad-text" }, `Commit ${commit} cannot be deployed. The stack was not changed.`), h("pre", { class: "error-text" }, failure)),
     repository.warnings.map((text) => h("p", { class: "muted break" }, "Warning: ", withCode(text))),
     facts([
@@ -39,7 +39,7 @@ export function repositoryCard(repository, changed) {
       ["Branch or tag", repository.ref || "The default branch"],
       ["Directory", repository.path],
       ["Checked", follow && !paused && (poll ? `Every ${formatDuration(poll)}, and at each webhook` : "At each webhook")],
-      ["Last commit", commit && [h("code", {}, commit), revision > 0 && [" became ", h("a", { href: `${linkTo.history(stack)}/${revision}` }, `revision ${revision}`), " ", repository.outcome && badge({ tone: OUTCOMES[repository.outcome] ?? "busy", word: repository.outcome })]]],
+      ["Last commit", commit && [h("code", {}, commit), revision > 0 && [" became ", h("a", { href: `${linkTo.history(stack)}/${revision}` }, `revision ${revision}`), " ", repository.outcome && badge({ tone: OUTCOMES[repository.outcome] ?? "busy", label: repository.outcome })]]],
       ["Connected by", `${repository.author}${repository.privileged ? ", with access to the nodes (--privileged)" : ""}`],
     ]),
   );

@@ -33,7 +33,7 @@ export async function show() {
   if (current?.view !== next.view) dismissErrors();
   dispatchEvent(new CustomEvent("route", { detail: next }));
   const { needs = "viewer", title: name } = next.view;
-  if (!may(needs)) return showErrorPage(name, `You need the ${needs} role for this page. Your role is ${session.person?.role}.`);
+  if (!may(needs)) return showErrorPage(name, `You need the ${needs} role for this page. Your role is ${session.user?.role}.`);
   if (current?.view === next.view && current.element.isConnected) {
     current.element.routeChanged?.(next.route);
     return;

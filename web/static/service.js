@@ -47,7 +47,7 @@ customElements.define(
           h("div", { class: "grow" }, stack && h("p", { class: "small" }, h("a", { href: linkTo.stack(stack) }, stack)), h("div", { class: "row" }, h("h1", {}, shortName(service)), badge(conditionOfService(service)))),
           this.#actions(service),
         ),
-        h("div", { class: "stack" }, !(updateOf(service) && cluster.status("service", service.id).trouble?.going) && problemCard("service", service.id), this.#update(service), this.#tasks(service), h("div", { class: "pair" }, this.#usage(service), this.#facts(service)), this.#configuration(service)),
+        h("div", { class: "stack" }, !(updateOf(service) && cluster.status("service", service.id).problem?.minor) && problemCard("service", service.id), this.#update(service), this.#tasks(service), h("div", { class: "pair" }, this.#usage(service), this.#facts(service)), this.#configuration(service)),
       ];
     }
 
@@ -79,13 +79,13 @@ customElements.define(
       for (const task of cluster.tasksOf(service.id).filter((each) => alive(each) && shouldRun(each))) slots.set(task.slot ?? task.node_id, [...(slots.get(task.slot ?? task.node_id) ?? []), task]);
       const steps = [...slots.values()].map((tasks) => {
         const updated = tasks.find((task) => task.spec_version === now);
-        return updated ? (stateOf(updated) === "running" ? "done" : "going") : "left";
+        return updated ? (stateOf(updated) === "running" ? "done" : "starting") : "left";
       });
       return h(
         "section",
-        { class: "card", key: "update", "aria-label": update.word },
-        h("div", { class: "row" }, h("h2", { class: "grow" }, update.word), h("span", { class: "muted" }, `${update.done} of ${update.total} tasks replaced`), update.tone === "busy" && service.update_status.started_at && elapsed(service.update_status.started_at)),
-        h("div", { class: "steps", "aria-hidden": "true" }, ["done", "going", "left"].flatMap((kind) => steps.filter((step) => step === kind).map((step) => h("span", { class: step })))),
+        { class: "card", key: "update", "aria-label": update.label },
+        h("div", { class: "row" }, h("h2", { class: "grow" }, update.label), h("span", { class: "muted" }, `${update.done} of ${update.total} tasks replaced`), update.tone === "busy" && service.update_status.started_at && elapsed(service.update_status.started_at)),
+        h("div", { class: "steps", "aria-hidden": "true" }, ["done", "starting", "left"].flatMap((kind) => steps.filter((step) => step === kind).map((step) => h("span", { class: step })))),
         update.message && h("p", { class: "muted" }, update.message),
       );
     }
@@ -119,7 +119,7 @@ customElements.define(
         "tr",
         { key: task.id },
         h("td", {}, h("a", { class: "strong", href: linkTo.task(task) }, task.slot ? `${task.service_name}.${task.slot}` : nameOf(task))),
-        h("td", { "data-label": "State" }, h("div", {}, badge(condition), condition.why && h("p", { class: "small muted break" }, condition.why, stateOf(task) === "preparing" && [" (", elapsed(task.status.timestamp), ")"]))),
+        h("td", { "data-label": "State" }, h("div", {}, badge(condition), condition.reason && h("p", { class: "small muted break" }, condition.reason, stateOf(task) === "preparing" && [" (", elapsed(task.status.timestamp), ")"]))),
         h("td", { "data-label": "Node" }, nodeLink(task.node_id)),
         h("td", { "data-label": "Age", class: "muted nowrap" }, since(task.status?.timestamp)),
         h("td", { "data-label": "Usage", class: "muted nowrap" }, used && `${used.cpu.toFixed(2)} CPU, ${size(used.memory)}`),

@@ -2,9 +2,9 @@
 
 const RANK = { viewer: 0, operator: 1, admin: 2 };
 
-export const session = { person: null, cluster: {}, node: "", version: "", auth: "token" };
+export const session = { user: null, cluster: {}, node: "", version: "", auth: "token" };
 
 /** Returns whether the user has at least this role. It only hides controls: the managers enforce permissions. */
 export function may(role) {
-  return session.person !== null && RANK[session.person.role] >= RANK[role];
+  return session.user !== null && RANK[session.user.role] >= RANK[role];
 }

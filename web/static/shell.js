@@ -68,7 +68,7 @@ customElements.define(
           h("h1", {}, "Shell"),
           h(
             "label",
-            { class: "which" },
+            { class: "container-select" },
             h("span", { class: "visually-hidden" }, "Container"),
             h(
               "select",

@@ -3,8 +3,8 @@
 import { fetchJson } from "./api.js";
 import { h } from "./dom.js";
 
-/** Returns the form. `reason` explains why it is shown; `entered` is called after a successful sign-in. */
-export function signIn(reason, entered) {
+/** Returns the form. `reason` explains why it is shown; `onSignIn` is called after a successful sign-in. */
+export function signIn(reason, onSignIn) {
   async function submit(event) {
     event.preventDefault();
     const form = event.target;
@@ -21,13 +21,13 @@ export function signIn(reason, entered) {
       form.elements.password.focus();
       return;
     }
-    await entered();
+    await onSignIn();
   }
-  queueMicrotask(() => document.querySelector("form.outside input")?.focus());
+  queueMicrotask(() => document.querySelector("form.sign-in input")?.focus());
   return [
     h(
       "form",
-      { class: "outside card", onsubmit: submit },
+      { class: "sign-in card", onsubmit: submit },
       h("h1", {}, "Sign in"),
       h("p", { class: "bad-text", role: "alert" }, reason || ""),
       h("label", { class: "field" }, h("span", {}, "User name"), h("input", { name: "name", autocomplete: "username", autocapitalize: "none", spellcheck: "false", required: true })),

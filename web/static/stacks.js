@@ -65,20 +65,20 @@ customElements.define(
           { class: "row" },
           h("h2", { class: "grow" }, name ? h("a", { href: linkTo.stack(name) }, name) : "Without a stack"),
           repository && h("span", { class: "row", key: "git" }, h("span", { class: "muted" }, "git"), repositoryBadge(repository)),
-          unhealthy > 0 ? badge({ tone: "bad", word: `${unhealthy} of ${services.length} unhealthy` }) : h("span", { class: "muted" }, plural(services.length, "service")),
+          unhealthy > 0 ? badge({ tone: "bad", label: `${unhealthy} of ${services.length} unhealthy` }) : h("span", { class: "muted" }, plural(services.length, "service")),
         ),
         this.#table(services),
       );
     }
 
     #detail({ name, services, repository }) {
-      const unhealthy = services.filter((service) => cluster.status("service", service.id).trouble || cluster.status("service", service.id).notice);
+      const unhealthy = services.filter((service) => cluster.status("service", service.id).problem || cluster.status("service", service.id).notice);
       return [
         h(
           "div",
           { class: "row title" },
           h("h1", { class: "grow" }, name || "Without a stack"),
-          name && h("a", { class: "button", href: `/?stack=${encodeURIComponent(name)}` }, icon("now"), "Show on nodes"),
+          name && h("a", { class: "button", href: `/?stack=${encodeURIComponent(name)}` }, icon("overview"), "Show on nodes"),
           h("a", { class: "button", href: `/logs?of=${encodeURIComponent(name)}` }, icon("logs"), "Logs"),
           name && h("a", { class: "button", href: linkTo.history(name) }, icon("back"), "History"),
           may("operator") && name && h("a", { class: "button", href: `/deploy?stack=${encodeURIComponent(name)}` }, icon("deploy"), "Edit"),
@@ -87,7 +87,7 @@ customElements.define(
         h(
           "div",
           { class: "stack" },
-          unhealthy.map((service) => h("div", { key: service.id }, h("h2", { class: "over-trouble" }, h("a", { href: linkTo.service(service) }, shortName(service))), problemCard("service", service.id))),
+          unhealthy.map((service) => h("div", { key: service.id }, h("h2", { class: "problem-heading" }, h("a", { href: linkTo.service(service) }, shortName(service))), problemCard("service", service.id))),
           this.#builds.value.filter((build) => build.stack === name).map(buildCard),
           services.some((each) => each.spec.depends_on?.length) && h("section", { class: "card", key: "graph" }, h("h2", {}, "Dependencies"), graph(services)),
           h("section", { class: "card", key: "services" }, h("h2", {}, "Services"), this.#table(services)),
@@ -134,6 +134,6 @@ customElements.define(
   },
 );
 
-function tool(word, iconName, service, onclick) {
-  return h("button", { class: "round", "aria-label": `${word} ${service.spec.name}`, title: word, onclick }, icon(iconName));
+function tool(label, iconName, service, onclick) {
+  return h("button", { class: "round", "aria-label": `${label} ${service.spec.name}`, title: label, onclick }, icon(iconName));
 }

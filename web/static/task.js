@@ -51,12 +51,12 @@ customElements.define(
           h("a", { class: "button", href: `/logs?of=${task.id}` }, icon("logs"), "Logs"),
           stateOf(task) === "running" && may("operator") && h("a", { class: "button", href: `/shell/${task.id}` }, icon("shell"), "Shell"),
         ),
-        h("div", { class: "stack" }, condition.why && this.#reason(task, condition), this.#facts(this.#fullTask?.id === task.id ? this.#fullTask : task), this.#otherTasks(task)),
+        h("div", { class: "stack" }, condition.reason && this.#reason(task, condition), this.#facts(this.#fullTask?.id === task.id ? this.#fullTask : task), this.#otherTasks(task)),
       ];
     }
 
-    #reason(task, { tone, why }) {
-      return h("div", { class: `trouble${tone === "bad" ? "" : " going"}`, key: "why" }, icon("warn"), h("div", { class: "grow" }, h("p", { class: "break" }, why), stateOf(task) === "failed" && lastLines(task.id)));
+    #reason(task, { tone, reason }) {
+      return h("div", { class: `problem${tone === "bad" ? "" : " minor"}`, key: "reason" }, icon("warn"), h("div", { class: "grow" }, h("p", { class: "break" }, reason), stateOf(task) === "failed" && lastLines(task.id)));
     }
 
     #facts(task) {
@@ -105,7 +105,7 @@ customElements.define(
                 h("td", {}, h("a", { href: linkTo.task(each) }, since(each.meta?.created_at), " ago")),
                 h("td", { "data-label": "State" }, badge(conditionOf(each))),
                 h("td", { "data-label": "Node" }, nodeLink(each.node_id)),
-                h("td", { "data-label": "Reason", class: "muted break" }, conditionOf(each).why || (alive(each) ? "" : each.status?.message)),
+                h("td", { "data-label": "Reason", class: "muted break" }, conditionOf(each).reason || (alive(each) ? "" : each.status?.message)),
               ),
             ),
           ),

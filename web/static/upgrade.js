@@ -30,6 +30,6 @@ customElements.define(
 );
 
 function view({ phase, text, since }) {
-  if (phase in RUNNING) return h("div", { class: "trouble going" }, icon("restart"), h("strong", { class: "grow" }, RUNNING[phase]), since && elapsed(since));
-  return phase in FAILED && h("div", { class: "trouble going" }, icon("warn"), h("p", { class: "grow break" }, h("strong", {}, `${FAILED[phase]}. `), text));
+  if (phase in RUNNING) return h("div", { class: "problem minor" }, icon("restart"), h("strong", { class: "grow" }, RUNNING[phase]), since && elapsed(since));
+  return phase in FAILED && h("div", { class: "problem minor" }, icon("warn"), h("p", { class: "grow break" }, h("strong", {}, `${FAILED[phase]}. `), text));
 }

@@ -28,7 +28,7 @@ export function follow(services = [], hours = services) {
   const connect = () => {
     known = {};
     minute = Date.now();
-    stream = socket(`/api/figures?${new URLSearchParams([...services.map((id) => ["service", id]), ...hours.map((id) => ["hour", id])])}`, {
+    stream = socket(`/api/usage?${new URLSearchParams([...services.map((id) => ["service", id]), ...hours.map((id) => ["hour", id])])}`, {
       message(found) {
         const nextMinute = Date.now() - minute >= 60000;
         if (nextMinute) minute = Date.now();

@@ -22,7 +22,7 @@ customElements.define(
 
     async #load() {
       try {
-        this.#users = await fetchJson("GET", "/api/people");
+        this.#users = await fetchJson("GET", "/api/users");
       } catch (error) {
         this.#error = error.message;
       }
@@ -47,7 +47,7 @@ customElements.define(
         "table",
         { class: "list folds" },
         h("thead", {}, h("tr", {}, ["Name", "Roles", "Created"].map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
-        h("tbody", {}, this.#users.map((person) => this.#row(person))),
+        h("tbody", {}, this.#users.map((user) => this.#row(user))),
       );
       return h("section", { class: "card", "aria-label": "Users" }, table);
     }
@@ -60,19 +60,19 @@ customElements.define(
         h("td", { class: "break" }, h("strong", {}, name)),
         h("td", { "data-label": "Roles", class: "break" }, roles),
         h("td", { "data-label": "Created", class: "muted nowrap" }, since(created_at), " ago"),
-        h("td", { class: "end" }, h("span", { class: "tools" }, tool("Change roles", "people", () => change(name, roles)), tool("Set password", "secrets", () => reset(name)), tool("Remove", "remove", () => remove(name)))),
+        h("td", { class: "end" }, h("span", { class: "tools" }, tool("Change roles", "users", () => change(name, roles)), tool("Set password", "secrets", () => reset(name)), tool("Remove", "remove", () => remove(name)))),
       );
     }
 
     async #create() {
       const fields = [{ name: "name", label: "Name", required: true }, { name: "roles", label: "Roles", value: "viewer", required: true, hint: HINT }, { ...PASSWORD, hint: "At least 15 characters. Without a password, the user can use only the command line." }];
-      await this.#reloadAfter(form("New user", fields, { yes: "Create", submit: posting("/api/people", ({ name }) => `Created ${name}.`, { create: true }) }));
+      await this.#reloadAfter(form("New user", fields, { yes: "Create", submit: posting("/api/users", ({ name }) => `Created ${name}.`, { create: true }) }));
     }
   },
 );
 
 function change(name, roles) {
-  const submit = posting("/api/people", () => `Saved the roles of ${name}.`, { name });
+  const submit = posting("/api/users", () => `Saved the roles of ${name}.`, { name });
   return form(`Roles of ${name}`, [{ name: "roles", label: "Roles", value: roles, required: true, hint: HINT }], { text: "Changes apply immediately, including to open sessions.", submit });
 }
 
@@ -83,7 +83,7 @@ function reset(name) {
 
 async function remove(name) {
   const yes = await confirm(`Remove ${name}?`, { text: "Their contexts and sessions stop working immediately.", yes: "Remove", danger: true });
-  return yes && act("DELETE", `/api/people/${encodeURIComponent(name)}`, undefined, `Removed ${name}.`);
+  return yes && act("DELETE", `/api/users/${encodeURIComponent(name)}`, undefined, `Removed ${name}.`);
 }
 
 /** Changes the user's own password, which ends all of their sessions. Returns whether it was changed. */

@@ -3,7 +3,7 @@
 // `css`: it has a style sheet of its own. `shares`: the name of one that it has in common with other views.
 
 export const views = [
-  { path: "/", title: "Overview", icon: "now", tag: "view-now", module: "./overview.js", css: true, menu: true, main: true, key: "n" },
+  { path: "/", title: "Overview", icon: "overview", tag: "view-overview", module: "./overview.js", css: true, menu: true, main: true, key: "n" },
   { path: "/stacks", title: "Stacks", icon: "stacks", tag: "view-stacks", module: "./stacks.js", menu: true, main: true, key: "s" },
   { path: "/history", title: "History", icon: "stacks", tag: "view-history", module: "./history.js", css: true, shares: "changes" },
   { path: "/services", title: "Service", icon: "stacks", tag: "view-service", module: "./service.js" },
@@ -18,5 +18,5 @@ export const views = [
   { path: "/volumes", title: "Volumes", icon: "volumes", tag: "view-volumes", module: "./volumes.js", menu: true, key: "v" },
   { path: "/images", title: "Images", icon: "image", tag: "view-images", module: "./images.js", menu: true, key: "i" },
   { path: "/secrets", title: "Secrets and configs", icon: "secrets", tag: "view-secrets", module: "./secrets.js", menu: true, key: "c" },
-  { path: "/users", alias: "/people", title: "Users", icon: "people", tag: "view-users", module: "./users.js", menu: true, needs: "admin", key: "p" },
+  { path: "/users", alias: "/people", title: "Users", icon: "users", tag: "view-users", module: "./users.js", menu: true, needs: "admin", key: "p" },
 ];

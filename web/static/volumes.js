@@ -95,17 +95,17 @@ customElements.define(
     #location(volume, copies) {
       const rows = copies.map((copy) => h("p", { key: copy.node }, nodeLink(copy.node), " ", h("span", { class: "muted" }, describeCopy(copy))));
       if (rows.length === 0) rows.push(volume.node_id ? h("p", {}, nodeLink(volume.node_id), this.#copies === null ? h("span", { class: "muted" }, " …") : "") : h("p", { class: "muted" }, "not on any node yet"));
-      const { progress, trouble } = cluster.status("volume", volume.id);
+      const { progress, problem } = cluster.status("volume", volume.id);
       if (volume.move) {
-        const word = `${volume.move.snapshot ? "restoring on" : "moving to"} ${nameOf(cluster.get("node", volume.move.to))}`;
-        rows.push(h("p", { key: "move" }, badge({ tone: volume.move.error ? "bad" : "busy", word }), ` ${progress?.step ?? ""} `, elapsed(volume.move.since)));
+        const label = `${volume.move.snapshot ? "restoring on" : "moving to"} ${nameOf(cluster.get("node", volume.move.to))}`;
+        rows.push(h("p", { key: "move" }, badge({ tone: volume.move.error ? "bad" : "busy", label }), ` ${progress?.step ?? ""} `, elapsed(volume.move.since)));
       }
-      if (volume.trouble) rows.push(h("p", { key: "trouble", class: "bad-text small" }, volume.trouble));
+      if (volume.trouble) rows.push(h("p", { key: "error", class: "bad-text small" }, volume.trouble));
       if (volume.backups?.at) rows.push(h("p", { key: "backup", class: "muted" }, "backed up ", since(volume.backups.at), " ago"));
       if (volume.started_from) rows.push(h("p", { key: "failover", class: "muted" }, `failed over to a copy from ${new Date(volume.started_from * 1000).toLocaleString()}`));
-      if (trouble) rows.push(h("p", { key: "failing", class: "bad-text small" }, trouble.lines[0]));
+      if (problem) rows.push(h("p", { key: "failing", class: "bad-text small" }, problem.lines[0]));
       const lost = homeIsLost(volume) && !volume.move;
-      rows.push(h("div", { key: "fixes", class: "row fixes" }, fixButtons(lost ? [["fail_over", volume.id], ["restore_volume", volume.id]] : trouble?.fixes)));
+      rows.push(h("div", { key: "fixes", class: "row fixes" }, fixButtons(lost ? [["fail_over", volume.id], ["restore_volume", volume.id]] : problem?.fixes)));
       return rows;
     }
   },
