@@ -140,7 +140,7 @@ def update(new: Stored) -> None:
 
 def write_private(path: Path, data: bytes) -> None:
     """Replace a file atomically, because other commands may be reading it. Only its owner can read it."""
-    path = path.resolve()  # keeps a symbolic link, as dotfile managers create them
+    path = path.resolve()  # write through a symlink, which a dotfile manager may have created
     temporary = path.with_name(f".{path.name}.{os.getpid()}")
     with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
         file.write(data)

@@ -38,8 +38,8 @@ class GoCommand(click.Command):
     """A command that accepts Go-style boolean flags: `--detach=false`, `--init=true`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        own = len(args) if ctx.allow_interspersed_args else self._first_argument(args)
-        return super().parse_args(ctx, [*self._rewritten(args[:own]), *args[own:]])
+        options_end = len(args) if ctx.allow_interspersed_args else self._first_argument(args)
+        return super().parse_args(ctx, [*self._rewritten(args[:options_end]), *args[options_end:]])
 
     def _first_argument(self, args: list[str]) -> int:
         """Return the index of the first positional argument. Flags after it belong to the container's command."""
@@ -210,6 +210,6 @@ def unsupported_option(*names: str, why: str, flag: bool = False) -> Callable[[C
     )
 
 
-def needless_option(*names: str) -> Callable[[Command], Command]:
+def ignored_option(*names: str) -> Callable[[Command], Command]:
     """Return a hidden Docker flag that is accepted and ignored, because it asks for what pyswarm always does."""
     return click.option(*names, is_flag=True, hidden=True, expose_value=False)

@@ -120,8 +120,10 @@ class Part:
         found: dict[str, Attribute] = {}
         for part in reversed(cls.__mro__):
             if issubclass(part, Part) and part is not Part:
-                own = {name: each for name, each in vars(part).items() if name[0] != "_" and name != "shape"}
-                found |= {name: _attribute(each) for name, each in own.items()}
+                declared = {
+                    name: each for name, each in vars(part).items() if name[0] != "_" and name != "shape"
+                }
+                found |= {name: _attribute(each) for name, each in declared.items()}
         return found
 
     def __new__(cls, **values: Any) -> Self:

@@ -271,7 +271,7 @@ class _Checker:
                     f'action {action.text()} needs "target"', f"{path}.develop.watch[{index}]", action.pos
                 )
 
-    # ------------------------------------------------------------------------------------ the rest
+    # -------------------------------------------------------------------- other top-level elements
 
     def _sources(self, kind: str, entries: Mapping[str, Node]) -> None:
         keys = ("file", "environment", "content")

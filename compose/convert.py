@@ -385,8 +385,8 @@ class _Converter:
 
     def _network_mode(self, name: str, service: model.Service) -> str:
         mode = service.network_mode
-        if own := self._own_network(service):
-            return own
+        if builtin_network := self._own_network(service):
+            return builtin_network
         if mode.startswith(JOINING):
             return self._namespace(name, "network_mode", mode)
         if mode not in ("", "bridge", "default"):
@@ -454,8 +454,8 @@ class _Converter:
             )
             return tuple(found)
         first = max(found, key=lambda each: each.priority)
-        own = replace(first, mac_address=first.mac_address or service.mac_address)
-        return tuple(own if each is first else each for each in found)
+        first_with_mac = replace(first, mac_address=first.mac_address or service.mac_address)
+        return tuple(first_with_mac if each is first else each for each in found)
 
     def _ports(self, name: str, service: model.Service, deploy: model.Deploy) -> tuple[PortConfig, ...]:
         ports: list[PortConfig] = []
@@ -608,7 +608,7 @@ class _Converter:
             )
         return tuple(sorted(found, key=lambda reference: (reference.source_name, reference.target)))
 
-    # ----------------------------------------------------------------------------- other nouns
+    # ---------------------------------------------------------------- other top-level elements
 
     def _networks(self) -> tuple[tuple[NetworkSpec, ...], tuple[str, ...]]:
         """Return the specs of the networks that services use, and the names of external networks."""

@@ -45,7 +45,7 @@ from compose.tree import Node, mapping
 A = TypeVar("A")
 
 NAME = r"[a-zA-Z0-9._-]+"
-NAME_WHAT = "a name (letters, digits, dots, dashes, underscores)"
+NAME_DESCRIPTION = "a name (letters, digits, dots, dashes, underscores)"
 TEXT = Text()
 BOOL = Bool()
 STRINGS = ListOf(TEXT, "refused")
@@ -86,7 +86,7 @@ def named_list(item: Shape[A], default: Mapping[str, object] | None, what: str) 
     The result is always the mapping. A name from the list form gets the settings in `default` (None for
     null).
     """
-    long = MapOf(item, NAME, NAME_WHAT)
+    long = MapOf(item, NAME, NAME_DESCRIPTION)
 
     def read(node: Node, path: str, report: Report) -> Node:
         value = node.value

@@ -152,21 +152,21 @@ def _with_fallbacks(service: Node, key: str, entries: Mapping[str, Node]) -> Nod
 
     The service's own entries take precedence.
     """
-    own = service.get(key) or Node({}, service.pos)
-    return service.having({key: Node({**entries, **mapping(own)}, own.pos, own.keys)})
+    declared = service.get(key) or Node({}, service.pos)
+    return service.having({key: Node({**entries, **mapping(declared)}, declared.pos, declared.keys)})
 
 
 class _Layer:
     """The context in which a file's values are resolved: its directory and its variables."""
 
-    __slots__ = ("directory", "environment", "own")
+    __slots__ = ("directory", "environment", "is_main_file")
 
-    def __init__(self, directory: str, environment: Mapping[str, str], own: bool = False) -> None:
-        """`directory` is the base for the file's relative paths, and `environment` holds its variables. `own` is true
-        for the project's own Compose files, and false for included or extended files."""
+    def __init__(self, directory: str, environment: Mapping[str, str], is_main_file: bool = False) -> None:
+        """`directory` is the base for the file's relative paths, and `environment` holds its variables.
+        `is_main_file` is true for the project's own Compose files, and false for included or extended files."""
         self.directory = directory
         self.environment = environment
-        self.own = own
+        self.is_main_file = is_main_file
 
 
 class _Loader:
@@ -240,7 +240,7 @@ class _Loader:
         sources = [(path, self._documents(path)) for path in self._files]
         name = self._name(name, [document for _, found in sources for document in found])
         self._environment["COMPOSE_PROJECT_NAME"] = name
-        layer = _Layer(self._directory, self._environment, own=True)
+        layer = _Layer(self._directory, self._environment, is_main_file=True)
         root = self._merge_all(self._file(each, layer, [path]) for path, found in sources for each in found)
         if root is None:
             position = Position(Source(shown_path(str(Path(self._files[0]).absolute()))))
@@ -322,7 +322,7 @@ class _Loader:
 
     def _resolver(self, layer: _Layer) -> Resolver:
         project = None if self._passes.paths else self._directory
-        return Resolver(layer.directory, self._home, project, layer.own)
+        return Resolver(layer.directory, self._home, project, layer.is_main_file)
 
     # --------------------------------------------------------------------------------------- extends
 
@@ -506,9 +506,9 @@ class _Loader:
         for kind, node in mapping(included).items():
             if kind == "name" or kind.startswith("x-"):
                 continue
-            own = value.get(kind)
-            entries = dict(mapping(own))
-            keys = dict((own.keys if own is not None else None) or {})
+            declared = value.get(kind)
+            entries = dict(mapping(declared))
+            keys = dict((declared.keys if declared is not None else None) or {})
             for name, child in mapping(node).items():
                 known = entries.get(name)
                 if known is not None and plain(settle(known)) != plain(settle(child)):
@@ -521,7 +521,7 @@ class _Loader:
                     continue
                 entries[name] = child
                 keys[name] = node.key_position(name)
-            value[kind] = Node(entries, (own or node).pos, keys)
+            value[kind] = Node(entries, (declared or node).pos, keys)
         return root.replaced(value)
 
     # ---------------------------------------------------------------- environment files, profiles
@@ -544,8 +544,8 @@ class _Loader:
         def lookup(name: str) -> str | None:
             if name in self._environment:
                 return self._environment[name]
-            own = below(service, "environment", name)
-            return own.value if own is not None and isinstance(own.value, str) else None
+            declared = below(service, "environment", name)
+            return declared.value if declared is not None and isinstance(declared.value, str) else None
 
         found: dict[str, Node] = {}
         values: dict[str, str] = {}

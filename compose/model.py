@@ -638,7 +638,7 @@ class Service(Part, deprecated=_REMOVED):
     pyswarm = called("x-pyswarm", maybe(of(Pyswarm)))
 
 
-# -------------------------------------------------------------------------------------------- other nouns
+# ------------------------------------------------------------------------------- other top-level elements
 
 
 class Pool(Part):

@@ -40,13 +40,13 @@ class Resolver:
         self._base = base
         self._home = home
         self._project = project
-        self._own = own
+        self._is_main_file = own
 
     def place(self, path: str) -> str:
         """Resolve one path from the Compose file against the file's directory."""
         if self._project is None:
             return absolute(path, self._base, self._home)
-        if self._own:
+        if self._is_main_file:
             return path
         found = absolute(path, self._base, self._home)
         return (

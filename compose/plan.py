@@ -386,8 +386,8 @@ def _change(kind: Kind, spec: Spec, existing: Object | None, names: Mapping[str,
             base, action="update", reason=("the change applies only to containers started from now on")
         )
     if all(change.path.startswith("labels") for change in fields):
-        own = old.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
-        return replace(base, action="update" if own or kind != "network" else "keep")
+        same_stack = old.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
+        return replace(base, action="update" if same_stack or kind != "network" else "keep")
     reason = f"a {kind} is immutable, so a new one is created"
     if kind == "network":
         reason = (

@@ -7,7 +7,7 @@ from typing import Any
 from compose import model
 from compose.attributes import of
 from compose.errors import Report
-from compose.forms import NAME, NAME_WHAT, STRING_OR_LIST, TEXT, maybe_external
+from compose.forms import NAME, NAME_DESCRIPTION, STRING_OR_LIST, TEXT, maybe_external
 from compose.shapes import Custom, ListOf, MapOf, Obj, Shape, ShortOrObj
 from compose.tree import Node, child_path, mapping
 
@@ -21,7 +21,7 @@ def _short_include(node: Node, _text: str, _path: str, _report: Report) -> Node:
     return Node({"path": Node([node], node.pos)}, node.pos, {"path": node.pos})
 
 
-_SERVICES = MapOf(of(model.Service), NAME, NAME_WHAT)
+_SERVICES = MapOf(of(model.Service), NAME, NAME_DESCRIPTION)
 _SECTIONS = ("networks", "volumes", "secrets", "configs")
 
 
@@ -42,7 +42,7 @@ def _read_services(node: Node, path: str, report: Report) -> Node:
 
 
 def _named(part: type[model.Part], kind: str) -> Shape[Any]:
-    return MapOf(maybe_external(of(part), kind), NAME, NAME_WHAT)
+    return MapOf(maybe_external(of(part), kind), NAME, NAME_DESCRIPTION)
 
 
 PROJECT = Obj[Any](
@@ -51,7 +51,7 @@ PROJECT = Obj[Any](
         "name": TEXT,
         "include": ListOf(ShortOrObj("a path or a mapping", _short_include, INCLUDE), nullable=True),
         "services": Custom("a mapping", _read_services, _SERVICES),
-        "models": MapOf(of(model.LanguageModel), NAME, NAME_WHAT),
+        "models": MapOf(of(model.LanguageModel), NAME, NAME_DESCRIPTION),
         "networks": _named(model.Network, "network"),
         "volumes": _named(model.Volume, "volume"),
         "secrets": _named(model.FileObject, "secret"),

@@ -28,7 +28,7 @@ OVERRIDE_FILES = (
     "docker-compose.override.yaml",
 )
 MAX_ENV_BYTES = 512 * 1024
-PIPE_PATIENCE = 0.5
+PIPE_TIMEOUT = 0.5
 """Seconds to wait for a process to open a named pipe for writing, or for data from a device."""
 
 
@@ -66,7 +66,7 @@ class Disk:
             poll = select.poll()
             poll.register(descriptor, select.POLLIN | select.POLLHUP)
             while len(data) < most:
-                ready = poll.poll(PIPE_PATIENCE * 1000)
+                ready = poll.poll(PIPE_TIMEOUT * 1000)
                 chunk = file.read(min(most - len(data), 1 << 20))
                 if chunk is None and stat.S_ISFIFO(mode):  # it would block, so the pipe has a writer
                     continue

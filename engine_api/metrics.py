@@ -35,7 +35,7 @@ _LABELS = (
     "name",
     "image",
     "container_label_com_docker_stack_namespace",
-    *(f"{_SWARM}{what}" for what in ("node_id", "service_id", "service_name", "task_id", "task_name")),
+    *(f"{_SWARM}{suffix}" for suffix in ("node_id", "service_id", "service_name", "task_id", "task_name")),
 )
 _COUNTERS: Sequence[tuple[str, str, Callable[[ContainerStats], float]]] = (
     ("cpu_usage_seconds", "CPU time used by the container, in seconds", lambda use: use.cpu_nanos / 1e9),
@@ -203,8 +203,10 @@ def _service_health(scrape: Scrape) -> Iterator[Metric]:
     for task in scrape.tasks:
         tasks.setdefault(task.service_id, []).append(task)
     for service in scrape.services:
-        own = tasks.get(service.id, [])
-        found = health.of_service(service, own, health.progress_of(service, own, scrape.now, known), known)
+        service_tasks = tasks.get(service.id, [])
+        found = health.of_service(
+            service, service_tasks, health.progress_of(service, service_tasks, scrape.now, known), known
+        )
         unhealthy = found.level == "unhealthy"
         metric.add_metric(
             (service.spec.name, found.reasons[0].code if unhealthy and found.reasons else ""), unhealthy
@@ -338,11 +340,13 @@ def _machines(scrape: Scrape) -> Iterator[Metric]:
         labels=("nodename", "release", "machine", "sysname", *labels),
     )
     for node in scrape.nodes:
-        here, machine = (node.id, node.description.hostname), node.description
-        cores.add_metric(here, machine.resources.nano_cpus / 1e9)
-        memory.add_metric(here, machine.resources.memory)
-        meta.add_metric(here, 1)
-        uname.add_metric((machine.hostname, machine.kernel, machine.platform.architecture, "Linux", *here), 1)
+        node_labels, machine = (node.id, node.description.hostname), node.description
+        cores.add_metric(node_labels, machine.resources.nano_cpus / 1e9)
+        memory.add_metric(node_labels, machine.resources.memory)
+        meta.add_metric(node_labels, 1)
+        uname.add_metric(
+            (machine.hostname, machine.kernel, machine.platform.architecture, "Linux", *node_labels), 1
+        )
     yield from (cores, memory, meta, uname)
 
 

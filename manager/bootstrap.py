@@ -124,7 +124,7 @@ def _networks(ids: IdSource, now: float) -> list[Object]:
     ]
 
 
-# ------------------------------------------------------------------------------------------- a lost root
+# ------------------------------------------------------------------------------------------ lost root CA
 
 
 def replace_lost_root(config: NodeConfig, clock: Clock) -> bool:
@@ -140,12 +140,12 @@ def replace_lost_root(config: NodeConfig, clock: Clock) -> bool:
     """
     unstored = config.state / _UNSTORED_ROOT
     interrupted = unstored.exists() and unstored.read_bytes() == config.cert("ca.pem")
-    own = pki.KeyPair(config.cert("node.pem"), config.cert("node.key"))
-    if not interrupted and not tls_check.handshake_error(own, config.cert("ca.pem")):
+    node_pair = pki.KeyPair(config.cert("node.pem"), config.cert("node.key"))
+    if not interrupted and not tls_check.handshake_error(node_pair, config.cert("ca.pem")):
         return False
     root, now = pki.create_root(clock.now()), clock.now()
     subject = pki.Subject(config.node_id, "manager", config.cluster_id, (config.advertise_addr,))
-    cert = pki.sign(root, pki.create_request(own.key, config.node_id), subject, now)
+    cert = pki.sign(root, pki.create_request(node_pair.key, config.node_id), subject, now)
     (config.run / NEW_ROOT).parent.mkdir(0o700, parents=True, exist_ok=True)
     write_private(config.run / NEW_ROOT, root.cert + root.key)
     write_private(unstored, root.cert)
@@ -170,8 +170,10 @@ async def store_new_root(config: NodeConfig, store: Records, sealer: Sealer, clo
     ca = replace(
         cluster.root_ca, cert=cert.decode(), key=sealer.seal(marker + key), rotation=None, revoked=()
     )
-    own = trust.issued(replace(node, certificates=()), pki.identity(config.cert("node.pem")), clock.now())
-    await store.commit([Put(replace(cluster, root_ca=ca)), Put(replace(own, certificate_wanted=""))])
+    reissued = trust.issued(
+        replace(node, certificates=()), pki.identity(config.cert("node.pem")), clock.now()
+    )
+    await store.commit([Put(replace(cluster, root_ca=ca)), Put(replace(reissued, certificate_wanted=""))])
     (config.state / _UNSTORED_ROOT).unlink(missing_ok=True)
     (config.run / NEW_ROOT).unlink()
 

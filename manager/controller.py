@@ -252,7 +252,7 @@ class Controller:
             self._planner.sweep(now)
             self._busy = self._clock.monotonic() - started
             if self._busy > SHORT_ROUND:
-                await asyncio.sleep(0)  # encoding the changes may take as long again
+                await asyncio.sleep(0)  # yield first: encoding the changes may take as long as planning did
             await self._commit(requested)
             if accepted and not self._written and self._confirm is not None:
                 await self._confirm()  # nothing was written, so their results come from memory

@@ -81,17 +81,18 @@ class EngineSockets:
         unlink_default_socket(DEFAULT_SOCKET, self._config.docker_socket)
 
 
-def link_default_socket(default: Path, own: Path) -> None:
+def link_default_socket(default: Path, target: Path) -> None:
     """Make Docker's default socket path a symlink to this manager's socket, unless the path already exists."""
     with contextlib.suppress(OSError):
-        default.symlink_to(own)
+        default.symlink_to(target)
 
 
-def unlink_default_socket(default: Path, own: Path) -> None:
-    """Remove the symlink at `default`, Docker's default socket path, if it still points to this manager's socket `own`.
+def unlink_default_socket(default: Path, target: Path) -> None:
+    """Remove the symlink at `default`, Docker's default socket path, if it still points to `target`, this manager's
+    socket.
 
     A Docker daemon may have replaced the symlink with its own socket, which must be left alone.
     """
     with contextlib.suppress(OSError):
-        if default.readlink() == own:
+        if default.readlink() == target:
             default.unlink()

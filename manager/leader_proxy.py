@@ -230,7 +230,7 @@ class LeaderProxy:
 
         return call
 
-    # ------------------------------------------------------------------------------ the manager that is asked
+    # ----------------------------------------------------------------------------- references to this manager
 
     def _resolve_self(self, request: object) -> object:
         """Replace references to "this node" in a request with this manager's id, so that forwarding does not change

@@ -212,7 +212,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
 
 def _info_of_leader(info: ManagerInfo, controller: Controller) -> ManagerInfo:
     """Return `info` with the addresses of all managers, the leader's first."""
-    own = info.managers()[0], info.join_addresses()[0]
+    own_addresses = info.managers()[0], info.join_addresses()[0]
 
     def addresses(choose: Callable[[ManagerStatus], str], first: str) -> Sequence[str]:
         found = sorted(
@@ -224,8 +224,8 @@ def _info_of_leader(info: ManagerInfo, controller: Controller) -> ManagerInfo:
 
     return replace(
         info,
-        managers=lambda: addresses(lambda status: status.api, own[0]),
-        join_addresses=lambda: addresses(lambda status: status.addr, own[1]),
+        managers=lambda: addresses(lambda status: status.api, own_addresses[0]),
+        join_addresses=lambda: addresses(lambda status: status.addr, own_addresses[1]),
     )
 
 
@@ -242,14 +242,14 @@ def _role_manager(context: LeaderContext, controller: Controller, leadership: Le
     async def set_single_manager(only: bool) -> None:
         await leadership.set_lease_ttl(SINGLE_MANAGER_LEASE if only else LEASE)
 
-    own = context.info.node_id if context.may_resign else ""
+    own_node_id = context.info.node_id if context.may_resign else ""
     return RoleManager(
         context.membership,
         nodes,
         write,
         lambda: context.sealer.keys,
         context.clock,
-        own=own,
+        own_node_id=own_node_id,
         on_single_manager=set_single_manager,
     )
 

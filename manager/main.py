@@ -104,7 +104,7 @@ class Manager:
         self._resigned = False
         """True after this manager has resigned as leader in order to be demoted, until it is elected again."""
         self._raft_version = ""
-        self._page: WebUISocket | None = None
+        self._ui_socket: WebUISocket | None = None
 
     @property
     def _address(self) -> str:
@@ -160,8 +160,8 @@ class Manager:
         servers = self._servers(inner)
         local = LocalSocket(self._config.socket, inner, SOCKET_GROUP)
         engine = EngineSockets(self._config, f"unix:{inner}", revision=self._revision)
-        page = WebUISocket(self._config, f"unix:{inner}", self._sealer.open)
-        self._page = page
+        ui_socket = WebUISocket(self._config, f"unix:{inner}", self._sealer.open)
+        self._ui_socket = ui_socket
         for server in servers:
             await server.start()
         await local.start()
@@ -171,7 +171,7 @@ class Manager:
                 group.create_task(self._campaign_forever())
                 group.create_task(self._follow_leader())
                 group.create_task(self._follow_cluster())
-                group.create_task(page.run())
+                group.create_task(ui_socket.run())
                 group.create_task(
                     follow_certificate(self._config, self._etcd, self._use_certificate, self._restart_etcd)
                 )
@@ -306,8 +306,8 @@ class Manager:
         for cluster in objects:
             if isinstance(cluster, Cluster):
                 self._revoke(frozenset(r.serial for r in cluster.root_ca.revoked))
-                if self._page is not None:
-                    self._page.follow(cluster.spec)
+                if self._ui_socket is not None:
+                    self._ui_socket.follow(cluster.spec)
                 self._lock(cluster)
                 log_settings.save(self._etcd.config.directory, cluster.spec.raft)
 

@@ -144,8 +144,8 @@ def failover_times(tasks: Iterable[Task], volumes: Iterable[Volume]) -> Iterable
         if not task.slot or task.status.state > TaskState.RUNNING:
             continue
         names = (volume_name(task, mount) for mount in task.spec.container.mounts)
-        if own := [limits[name] for name in names if name in limits]:
-            yield task.id, min(own)
+        if task_limits := [limits[name] for name in names if name in limits]:
+            yield task.id, min(task_limits)
 
 
 def to_stop(

@@ -257,8 +257,10 @@ class Session:
         The local manager is added because the other managers may not know about it yet. Its loopback address is
         added too, because the machine may have lost its IP address temporarily.
         """
-        _, own = self._manager_addresses()
-        own_addresses = [own, f"127.0.0.1:{own.rpartition(':')[2]}"] if own else []
+        _, local_manager = self._manager_addresses()
+        own_addresses = (
+            [local_manager, f"127.0.0.1:{local_manager.rpartition(':')[2]}"] if local_manager else []
+        )
         return [*self._managers, *own_addresses]
 
     async def _connect(self, manager: str) -> None:

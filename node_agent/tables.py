@@ -138,4 +138,9 @@ def changed_ingress(
     service."""
     updates = {change.service_id: change.ports for change in changes}
     kept = [port for port in ports if port.service_id not in updates]
-    return tuple(sorted((*kept, *(port for own in updates.values() for port in own)), key=ingress_order))
+    return tuple(
+        sorted(
+            (*kept, *(port for service_ports in updates.values() for port in service_ports)),
+            key=ingress_order,
+        )
+    )

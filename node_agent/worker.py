@@ -235,8 +235,10 @@ class Worker:
         supervisor = self._supervisors[task_id]
         if supervisor.desired < TaskState.SHUTDOWN:
             _log.warning("stopping task %s: no manager has been reachable for too long (fencing)", task_id)
-            own = supervisor.grace
-            supervisor.stop_overrides = StopOverrides(grace=min(grace, own) if own >= 0 else grace)
+            configured = supervisor.grace
+            supervisor.stop_overrides = StopOverrides(
+                grace=min(grace, configured) if configured >= 0 else grace
+            )
             supervisor.desired = TaskState.SHUTDOWN
             self._wake(supervisor)
 

@@ -105,7 +105,7 @@ if TYPE_CHECKING:
 
 ObjectT = TypeVar("ObjectT", bound=Object)
 
-WRITE_CHANCES = 100
+MAX_WRITE_ATTEMPTS = 100
 """Maximum number of attempts for an update that keeps failing with Conflict, because other writers change the same
 object."""
 Spec = ServiceSpec | NetworkSpec | VolumeSpec | SecretSpec | ConfigSpec | NodeSpec | ClusterSpec
@@ -384,7 +384,7 @@ class Client:
     async def _write(self, obj: ObjectT, request: Callable[[ObjectT], UpdateRequest]) -> ObjectT:
         """Send the update that `request(obj)` builds. If another writer has changed the object in the meantime, read
         the object again, rebuild the request and retry."""
-        attempts_left = WRITE_CHANCES
+        attempts_left = MAX_WRITE_ATTEMPTS
         while True:
             try:
                 return cast(

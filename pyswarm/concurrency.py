@@ -83,8 +83,8 @@ async def first_result(work: Awaitable[A], *others: Awaitable[object]) -> A | No
     """Return the result of `work`, or None if one of the other awaitables finishes first."""
     async with run_concurrently(work, *others) as futures:
         await until_first(*futures)
-        own: asyncio.Future[Any] = futures[0]
-        return own.result() if own.done() else None
+        work_future: asyncio.Future[Any] = futures[0]
+        return work_future.result() if work_future.done() else None
 
 
 async def within(seconds: float | None, wait: Awaitable[object]) -> bool:

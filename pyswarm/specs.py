@@ -386,17 +386,17 @@ def attachments(task: TaskSpec) -> tuple[NetworkAttachmentSpec, ...]:
     """Return the networks that a task is attached to. If its `network_mode` is `host` or `none`, that mode is listed
     first, as if it were a network."""
     mode = task.container.network_mode
-    own = (NetworkAttachmentSpec(target=mode),) if mode in OWN_NETWORKS else ()
-    return (*own, *task.networks)
+    builtin = (NetworkAttachmentSpec(target=mode),) if mode in OWN_NETWORKS else ()
+    return (*builtin, *task.networks)
 
 
 def attached(task: TaskSpec, wishes: Sequence[NetworkAttachmentSpec]) -> TaskSpec:
     """Return a copy of the task spec that is attached to the networks in `wishes`. `host` and `none` become the
     container's `network_mode`. This is the inverse of `attachments`."""
-    own = next((attachment.target for attachment in wishes if attachment.target in OWN_NETWORKS), "")
+    builtin = next((attachment.target for attachment in wishes if attachment.target in OWN_NETWORKS), "")
     container = task.container
-    if own or container.network_mode in OWN_NETWORKS:
-        container = replace(container, network_mode=own)
+    if builtin or container.network_mode in OWN_NETWORKS:
+        container = replace(container, network_mode=builtin)
     rest = tuple(attachment for attachment in wishes if attachment.target not in OWN_NETWORKS)
     return replace(task, container=container, networks=rest)
 

@@ -72,15 +72,15 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
         if home is None or home.status.state != NodeState.READY:
             host = home.description.hostname if home is not None else group[0].node_id
             raise Conflict(f"volume {name} cannot be saved: node {host}, which has its data, is unreachable")
-        own = [volume for volume in group if volume.spec.backup is not None]
+        with_repository = [volume for volume in group if volume.spec.backup is not None]
         pending = [volume for volume in group if volume.spec.backup is None]
-        if own and pending:
+        if with_repository and pending:
             warn(
-                f"the volumes {_names(own)} and {_names(pending)} are used together but are saved at "
+                f"the volumes {_names(with_repository)} and {_names(pending)} are used together but are saved at "
                 "different moments: set `x-pyswarm.backup` on all of them or on none"
             )
-        if own:
-            await backed_up(client, own[0])
+        if with_repository:
+            await backed_up(client, with_repository[0])
         while pending:  # an agent before 0.3.0 sends one volume per request
             written = await _write_archives(client, writer, pending)
             pending = [volume for volume in pending if volume.spec.name not in written]
@@ -129,8 +129,8 @@ async def load(client: Client, name: str, archive: Iterator[bytes]) -> None:
     await node_client.ask(
         client, LoadVolume(name=name, labels=dict(volume.spec.labels)), data=chunks(archive)
     )
-    own = (await client.get(Node, "self")).id
-    await client.bind(await client.get(Volume, volume.id), own)
+    local_node_id = (await client.get(Node, "self")).id
+    await client.bind(await client.get(Volume, volume.id), local_node_id)
 
 
 async def fetch(client: Client, loaded: Sequence[str]) -> tuple[Sequence[str], Sequence[str]]:
@@ -139,16 +139,16 @@ async def fetch(client: Client, loaded: Sequence[str]) -> tuple[Sequence[str], S
     Volumes that this node already stores are skipped, as are those named in `loaded`, which came from the backup file.
     Returns two lists of names: the restored volumes, and the lost ones, which have no repository or failed to restore.
     """
-    own = await client.get(Node, "self")
+    local_node = await client.get(Node, "self")
     received: list[str] = []
     lost: list[str] = []
     for group in await groups(client):
-        missing = [each for each in group if each.spec.name not in loaded and each.node_id != own.id]
+        missing = [each for each in group if each.spec.name not in loaded and each.node_id != local_node.id]
         restorable = [each for each in missing if each.spec.backup is not None]
         lost += [each.spec.name for each in missing if each.spec.backup is None]
         try:
             if restorable:
-                await arrived(client, await client.restore(restorable[0], "latest", own.id))
+                await arrived(client, await client.restore(restorable[0], "latest", local_node.id))
             received += [each.spec.name for each in restorable]
         except PyswarmError as error:
             warn(str(error))

@@ -58,7 +58,7 @@ async def build_on(
     client: Client,
     request: BuildImage,
     node: str,
-    on_progress: node_client.Say,
+    on_progress: node_client.ProgressCallback,
     logins: Mapping[str, str] | None = None,
 ) -> Identified:
     """Build an image on a node. The build context is a local directory, standard input ("-") or a URL.
@@ -97,7 +97,7 @@ async def _build_from_mirror(
     request: BuildImage,
     extra_contexts: Sequence[tuple[str, Path]],
     node: str,
-    on_progress: node_client.Say,
+    on_progress: node_client.ProgressCallback,
 ) -> Identified | None:
     """Build an image from the node's copy of the build context (its mirror), sending only the files that changed.
 

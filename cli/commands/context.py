@@ -70,7 +70,7 @@ def _context_from_options(
     missing = [] if has_certificate else [f"--{field}" for field in ("ca", "cert", "key") if not found[field]]
     if host.startswith(ssh_address.SCHEME):
         ssh_address.parse_list(host)
-        missing = missing if len(missing) < 3 else []  # the login itself can be the credential
+        missing = missing if len(missing) < 3 else []  # the SSH login can replace the certificates
     if missing or not host:
         raise Invalid(
             f"a context needs {', '.join(missing if host else ['--host', *missing])}: use --host ssh://user@host, or "

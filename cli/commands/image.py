@@ -25,7 +25,7 @@ from cli.app import (
 )
 from cli.builds.submit import build_on
 from cli.commands.completion import complete, complete_images
-from cli.lazy import Entry, LazyGroup, needless_option, unsupported_option
+from cli.lazy import Entry, LazyGroup, ignored_option, unsupported_option
 from cli.output import inspection
 from cli.output.activity import activity, is_interactive
 from cli.output.table import Layout, formatted, row
@@ -106,7 +106,7 @@ async def _send_to_each(
     client: Client,
     where: Sequence[tuple[str, str]],
     request: NodeRequest[Answer],
-    on_progress: node_client.Say | None = None,
+    on_progress: node_client.ProgressCallback | None = None,
 ) -> list[Answer]:
     """Send a request to each node in turn and return the responses. Errors are raised together at the end."""
     responses: list[Answer] = []
@@ -122,14 +122,14 @@ async def _send_to_each(
     return responses
 
 
-def _progress_printer(name: str) -> node_client.Say:
+def _progress_printer(name: str) -> node_client.ProgressCallback:
     def print_line(text: str) -> None:
         click.echo(f"{name}: {text}" if name else text, err=True)
 
     return print_line
 
 
-# ------------------------------------------------------------------------------------------- looking
+# ---------------------------------------------------------------------------------------- inspecting
 
 
 def _split(reference: str) -> tuple[str, str]:
@@ -243,7 +243,7 @@ async def inspect(client: Client, names: tuple[str, ...], format: str, node: str
 @image.command()
 @click.argument("name", metavar="NAME[:TAG|@DIGEST]")
 @unsupported_option("-a", "--all-tags", why="pull each tag separately", flag=True)
-@needless_option("--disable-content-trust")
+@ignored_option("--disable-content-trust")
 @click.option("--platform", default="", help="Platform to pull, if the image has several (os/arch).")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress verbose output.")
 @node_option
@@ -279,7 +279,7 @@ def _with_registry(reference: str) -> str:
 @image.command()
 @click.argument("name", metavar="NAME[:TAG]", shell_complete=complete_images())
 @unsupported_option("-a", "--all-tags", why="push each tag separately", flag=True)
-@needless_option("--disable-content-trust")
+@ignored_option("--disable-content-trust")
 @unsupported_option("--platform", why=ONE_PLATFORM)
 @click.option("-q", "--quiet", is_flag=True, help="Suppress verbose output.")
 @node_option
@@ -395,7 +395,7 @@ async def needed_by_services(client: Client) -> list[str]:
 @click.option("--build-context", multiple=True, help="Additional build contexts (name=path).")
 @click.option("--cache-from", multiple=True, help="Images to consider as cache sources.")
 @click.option("--cgroup-parent", default="", help="Parent cgroup of the RUN instructions.")
-@needless_option("--compress")
+@ignored_option("--compress")
 @click.option("--cpu-period", default="", metavar="MICROSECONDS", help="Limit the CPU CFS period.")
 @click.option("--cpu-quota", default="", metavar="MICROSECONDS", help="Limit the CPU CFS quota.")
 @click.option("-c", "--cpu-shares", default="", metavar="WEIGHT", help="CPU shares.")
@@ -403,9 +403,9 @@ async def needed_by_services(client: Client) -> list[str]:
     "--cpuset-cpus", default="", metavar="CPUS", help="CPUs in which to allow execution (0-3, 0,1)."
 )
 @click.option("--cpuset-mems", default="", metavar="NODES", help="Memory nodes in which to allow execution.")
-@needless_option("--disable-content-trust")
+@ignored_option("--disable-content-trust")
 @click.option("-f", "--file", default="", help="Name of the Dockerfile (default: PATH/Dockerfile).")
-@needless_option("--force-rm")
+@ignored_option("--force-rm")
 @click.option("--iidfile", type=click.Path(dir_okay=False), help="Write the image ID to the file.")
 @unsupported_option("--isolation", why="Linux containers have only one kind of isolation")
 @click.option("--label", multiple=True, help="Set metadata for an image.")
@@ -418,7 +418,7 @@ async def needed_by_services(client: Client) -> list[str]:
 @click.option("--platform", multiple=True, help="Set target platform for build.")
 @click.option("--pull", is_flag=True, help="Always attempt to pull all referenced images.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress the build output and print image ID on success.")
-@needless_option("--rm")
+@ignored_option("--rm")
 @click.option("--security-opt", multiple=True, help="Security options.")
 @unsupported_option(
     "--squash", why="layers are shared between images: use a multi-stage build with COPY instead", flag=True
@@ -495,7 +495,7 @@ def build_args(given: Sequence[str]) -> dict[str, str]:
     return {name: value for name, value in found.items() if value is not None}
 
 
-def stderr_printer(quiet: bool, name: str = "") -> node_client.Say:
+def stderr_printer(quiet: bool, name: str = "") -> node_client.ProgressCallback:
     """Return a function that prints progress lines to standard error, or discards them if `quiet`."""
     return (lambda text: None) if quiet else _progress_printer(name)
 

@@ -15,7 +15,7 @@ from cli.app import connected, current_app, format_option, no_trunc_option, quie
 from cli.builds import context_archive
 from cli.commands.completion import complete_images
 from cli.commands.image import ONE_PLATFORM, all_nodes_option, node_option, targets
-from cli.lazy import GoCommand, needless_option, unsupported_option
+from cli.lazy import GoCommand, ignored_option, unsupported_option
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from pyswarm.api.node_commands import ImageHistory, ImportImage, LoadImages, SaveImages
@@ -123,7 +123,7 @@ def _input(path: str | None) -> Generator[IO[bytes]]:
     "-i", "--input", type=click.Path(exists=True, dir_okay=False), help="Read from a file instead of stdin."
 )
 @unsupported_option("--platform", why=ONE_PLATFORM)
-@needless_option("-q", "--quiet")
+@ignored_option("-q", "--quiet")
 @node_option
 @all_nodes_option
 @connected

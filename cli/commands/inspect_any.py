@@ -10,7 +10,7 @@ import click
 from cli.app import connected, inspect_format_option
 from cli.commands.completion import complete
 from cli.commands.volume import mountpoint
-from cli.lazy import GoCommand, needless_option
+from cli.lazy import GoCommand, ignored_option
 from cli.output import inspection
 from engine_api import structs
 from pyswarm.api.node_commands import InspectImage
@@ -29,7 +29,7 @@ KINDS = ("container", "image", "network", "volume", "node", "service", "task", "
 @click.command(cls=GoCommand)
 @click.argument("names", nargs=-1, required=True, metavar="NAME|ID...")
 @inspect_format_option
-@needless_option("-s", "--size")
+@ignored_option("-s", "--size")
 @click.option("--type", "kind", type=click.Choice(KINDS), help="Only inspect objects of this type.")
 @connected
 async def inspect(client: Client, names: tuple[str, ...], format: str, kind: str | None) -> None:
@@ -47,7 +47,7 @@ async def inspect(client: Client, names: tuple[str, ...], format: str, kind: str
 @click.command("inspect", cls=GoCommand)
 @click.argument("names", nargs=-1, required=True, metavar="CONTAINER...", shell_complete=complete("task"))
 @inspect_format_option
-@needless_option("-s", "--size")
+@ignored_option("-s", "--size")
 @connected
 async def inspect_container(client: Client, names: tuple[str, ...], format: str) -> None:
     """Display detailed information on one or more containers."""

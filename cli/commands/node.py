@@ -58,8 +58,8 @@ def node() -> None:
 async def list_nodes(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
     """List nodes in the cluster."""
     found = await client.nodes(values.filters(filters))
-    own = "" if quiet else (await client.info()).node_id
-    click.echo(formatted(rows.nodes(found, own), rows.NODES, format, quiet), nl=False)
+    local_node_id = "" if quiet else (await client.info()).node_id
+    click.echo(formatted(rows.nodes(found, local_node_id), rows.NODES, format, quiet), nl=False)
     if not format and not quiet:
         for member in found:
             for finding in member.description.findings:
@@ -76,16 +76,16 @@ async def list_nodes(client: Client, filters: tuple[str, ...], format: str, quie
 async def inspect(client: Client, nodes: tuple[str, ...], format: str, human_friendly: bool) -> None:
     """Display detailed information on one or more nodes."""
 
-    own: dict[str, str] = {}
+    settings_text: dict[str, str] = {}
 
     async def fetch(ref: str) -> Node:
         found = await client.get(Node, ref)
         if human_friendly:
-            own[found.id] = await node_settings.text(client, found)
+            settings_text[found.id] = await node_settings.text(client, found)
         return found
 
     def text(found: Node) -> str:
-        return pretty.node(found) + own[found.id]
+        return pretty.node(found) + settings_text[found.id]
 
     await inspection.inspect(nodes, fetch, structs.node, format, text if human_friendly else None)
 
@@ -126,7 +126,7 @@ async def update(
     role: str | None,
     label_add: Sequence[str],
     label_rm: Sequence[str],
-    **own: Any,
+    **settings: Any,
 ) -> None:
     """Update a node. Its settings take effect without a restart."""
     found = await client.get(Node, name)
@@ -136,10 +136,10 @@ async def update(
     labels = {key: value for key, value in found.spec.labels.items() if key not in label_rm}
     spec = replace(found.spec, labels={**labels, **values.pairs(label_add)})
     spec = replace(spec, **{k: v for k, v in (("availability", availability), ("role", role)) if v})
-    await node_settings.change(client, replace(found, spec=spec), own)
+    await node_settings.change(client, replace(found, spec=spec), settings)
     draining = spec.availability == "drain" != found.spec.availability
     tasks = await client.tasks([("node", found.id)]) if draining else ()
-    if spec != found.spec or not any(own.values()):
+    if spec != found.spec or not any(settings.values()):
         await client.update(found, spec)
     click.echo(name)
     if draining:
@@ -153,8 +153,10 @@ async def _roles(client: Client, names: Sequence[str], role: Literal["worker", "
     answering once demoted.
     """
     failures = inspection.Failures()
-    own = await client.get(Node, "self")
-    for name in sorted(names, key=lambda name: name in ("self", own.id, own.description.hostname)):
+    local_node = await client.get(Node, "self")
+    for name in sorted(
+        names, key=lambda name: name in ("self", local_node.id, local_node.description.hostname)
+    ):
         with failures.collect():
             click.echo(await _set_role(client, name, role))
     failures.finish()

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from compose.project import Project
     from compose.sources import Recorder
     from pyswarm.client import Client
-    from pyswarm.remote.node_client import Say
+    from pyswarm.remote.node_client import ProgressCallback
 
 
 def _split_files(context: click.Context, parameter: click.Parameter, given: Sequence[str]) -> tuple[str, ...]:
@@ -330,7 +330,9 @@ async def build_one(client: Client, build: Build, *, quiet: bool = False, node: 
     started = clock.monotonic()
     try:
         if quiet or _verbose():
-            log_line: Say = lines.append if quiet else lambda line: warn(f"{build.image}: {line}")
+            log_line: ProgressCallback = (
+                lines.append if quiet else lambda line: warn(f"{build.image}: {line}")
+            )
             return (await build_on(client, request, node, log_line))["id"]
         async with activity(f"Building {build.image}", clock) as show:
 

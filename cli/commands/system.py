@@ -85,9 +85,9 @@ async def _details(
 ) -> None:
     """Print the tables of `docker system df -v`: every image, container and volume on the nodes."""
     names = {each.id: each.description.hostname for each in await client.nodes()}
-    own = (await client.info()).node_id
+    local_node_id = (await client.info()).node_id
     found = [
-        (names.get(node or own, node), summary)
+        (names.get(node or local_node_id, node), summary)
         for node in chosen
         for summary in await node_client.ask(client, ListImages(), node=node)
     ]

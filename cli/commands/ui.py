@@ -42,8 +42,8 @@ async def ui(client: Client, port: int, opens: bool) -> None:
 
     listening = _listen(port)
     auth = TokenAuth(client, user.name, user.grants) if user else TokenAuth(client, getpass.getuser())
-    page = application(auth, current_app().clock)
-    runner = await serving(page)
+    web_app = application(auth, current_app().clock)
+    runner = await serving(web_app)
     ended = asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM):
@@ -55,7 +55,7 @@ async def ui(client: Client, port: int, opens: bool) -> None:
         def invite() -> str:
             address = f"http://127.0.0.1:{number}/#token={auth.token()}"
             click.echo(f"Web UI: {address}")
-            state.invite(page, auth.owner)
+            state.invite(web_app, auth.owner)
             return address
 
         address = invite()

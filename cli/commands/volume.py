@@ -286,14 +286,14 @@ async def back_up(client: Client, refs: tuple[str, ...]) -> None:
     short freeze.
     """
     failures = inspection.Failures()
-    made: set[tuple[str, float]] = set()
+    seen_backups: set[tuple[str, float]] = set()
     for ref in refs:
         with failures.collect():
             found = await client.get(Volume, ref)
             # Skip a volume that was already backed up together with an earlier one.
-            if (found.node_id, found.backups.at) not in made:
+            if (found.node_id, found.backups.at) not in seen_backups:
                 found = await backed_up(client, found)
-                made.add((found.node_id, found.backups.at))
+                seen_backups.add((found.node_id, found.backups.at))
             click.echo(f"{found.spec.name} {found.backups.snapshot[:8]}")
     failures.finish()
 

@@ -76,10 +76,10 @@ async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Ans
         return diagnosis.stack(name, cluster)
     with suppress(NotFound):
         service = await client.get(Service, name)
-        own = (
+        domain_answers = (
             diagnosis.domain(domain, cluster) for domain in cluster.domains if domain.service_id == service.id
         )
-        return [diagnosis.service(service, cluster), *(each for each in own if not each.well)]
+        return [diagnosis.service(service, cluster), *(each for each in domain_answers if not each.well)]
     with suppress(NotFound):
         return [diagnosis.node(await client.get(Node, name), cluster)]
     with suppress(NotFound):

@@ -162,9 +162,9 @@ class Foreground:
 
     async def _kill(self) -> None:
         tasks = await self._scope.client.tasks(self._scope.label)
-        living = [task for task in tasks if task.service_id in self._ids and alive(task.status.state)]
-        self._codes |= dict.fromkeys((each.id for each in living), 137)
-        await signal_tasks(self._scope, living, "SIGKILL")
+        live_tasks = [task for task in tasks if task.service_id in self._ids and alive(task.status.state)]
+        self._codes |= dict.fromkeys((each.id for each in live_tasks), 137)
+        await signal_tasks(self._scope, live_tasks, "SIGKILL")
 
     def _code(self) -> int:
         """Return the exit code of `compose up`.

@@ -128,11 +128,11 @@ async def _remove_volumes(scope: Scope, external: set[str]) -> None:
             report_step("Volume", volume.spec.name, "Removed")
 
 
-async def _remove_images(scope: Scope, images: set[str], which: str) -> None:
-    """Remove the images of the project's services, for `compose down --rmi`. If `which` is "local", remove only the
+async def _remove_images(scope: Scope, images: set[str], rmi: str) -> None:
+    """Remove the images of the project's services, for `compose down --rmi`. If `rmi` is "local", remove only the
     images that Compose named automatically (`<project>-<service>`)."""
     names = sorted(images)
-    if which == "local":
+    if rmi == "local":
         names = [each for each in names if _has_generated_name(scope, each)]
     for name in names:
         report_step("Image", name, "Removing")

@@ -170,24 +170,24 @@ def _handle_message(name: str, kind: str, line: bytes, found: dict[str, str]) ->
         return
     try:
         message = json.loads(line)
-        what, text = str(message["type"]), str(message.get("message", ""))
+        message_type, text = str(message["type"]), str(message.get("message", ""))
     except (ValueError, KeyError, TypeError, AttributeError):
         raise ProviderFailed(
             f"service {name}: provider {kind} printed an invalid message: {line[:200].decode(errors='replace')!r}"
         ) from None
-    if what == "error":
+    if message_type == "error":
         raise ProviderFailed(f"service {name}: provider {kind}: {text}")
-    if what == "setenv":
+    if message_type == "setenv":
         key, equals, value = text.partition("=")
         if not equals or not key:
             raise ProviderFailed(
                 f"service {name}: provider {kind} sent an invalid setenv message {text!r}: it must be NAME=value"
             )
         found[key] = value
-    elif what == "info":
+    elif message_type == "info":
         report_step("Service", name, text)
-    elif what != "debug":
-        raise ProviderFailed(f"service {name}: provider {kind} sent an unknown message type {what!r}")
+    elif message_type != "debug":
+        raise ProviderFailed(f"service {name}: provider {kind} sent an unknown message type {message_type!r}")
 
 
 async def _metadata(path: str, project: Project) -> bytes:

@@ -299,14 +299,14 @@ class OneOffWatcher(Protocol):
 class _ProjectWatcher:
     def __init__(self, scope: Scope, created: Service) -> None:
         self._scope = scope
-        self._made = created
+        self._service = created
 
     async def task(self) -> Task | None:
         scope = self._scope
         await scope.refresh()
-        if self._made.spec.depends_on and (problems := blocked(scope.services, scope.tasks)):
+        if self._service.spec.depends_on and (problems := blocked(scope.services, scope.tasks)):
             raise NotStarted("\n".join(problems))
-        return next((container.task for container in containers([self._made], scope.tasks)), None)
+        return next((container.task for container in containers([self._service], scope.tasks)), None)
 
     async def wait_for_change(self) -> None:
         await self._scope.wait_for_change()
@@ -320,7 +320,7 @@ class Foreground:
     ) -> None:
         self._client = client
         self._watcher = watcher
-        self._made = created
+        self._service = created
         self._tty = tty
         self._stdin = stdin
         self._task: Task | None = None
@@ -340,7 +340,7 @@ class Foreground:
         except _DetachedError:
             remove = False
             ended = True
-            note(f"detached from container {self._made.spec.name}, which keeps running")
+            note(f"detached from container {self._service.spec.name}, which keeps running")
             return 0
         except asyncio.CancelledError:
             if not self._interrupts:
@@ -350,7 +350,7 @@ class Foreground:
             await self._sending.end()
             if remove or not ended:
                 with contextlib.suppress(NotFound):
-                    await self._client.remove("service", self._made.id)
+                    await self._client.remove("service", self._service.id)
 
     def _on_signal(self, number: signal.Signals, work: asyncio.Future[int]) -> None:
         self._interrupts += 1
@@ -369,7 +369,9 @@ class Foreground:
         if stage(task) == "failed" or (
             not alive(task.status.state) and task.status.exit_code is None and task.status.err
         ):
-            raise NotStarted(f"container {self._made.spec.name}: {task.status.err or 'could not be started'}")
+            raise NotStarted(
+                f"container {self._service.spec.name}: {task.status.err or 'could not be started'}"
+            )
         return task
 
     async def _work(self) -> int:

@@ -23,7 +23,7 @@ from pyswarm.api.node_commands import Kill
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.remote import node_client
-from pyswarm.status.convergence.deadline import STANDSTILL
+from pyswarm.status.convergence.deadline import BLOCKED_TIMEOUT
 from pyswarm.status.pending_reasons import change_key, pending_reason, waits_for
 from pyswarm.status.restarts import fails_each_time
 from pyswarm.status.tasks import age_order, fits_nowhere, slot_key
@@ -70,8 +70,8 @@ def startup_status(
     failed: list[str] = []
     keys: dict[str, object] = {}
     for service in services:
-        own = [c for c in service_containers(service, tasks) if up_to_date(service, c.task)]
-        for container in own:
+        current = [c for c in service_containers(service, tasks) if up_to_date(service, c.task)]
+        for container in current:
             completed = (
                 service.spec.name in completing
                 and stage(container.task) == "exited"
@@ -91,7 +91,7 @@ def startup_status(
                     container.task.status.state,
                     change_key(pending_reason(container.task, now)),
                 )
-        waiting += [f"{service.spec.name}: no container yet"] * max(0, desired_count(service) - len(own))
+        waiting += [f"{service.spec.name}: no container yet"] * max(0, desired_count(service) - len(current))
         leaving = [t for t in tasks if t.service_id == service.id and t.desired_state == TaskState.REMOVE]
         waiting += [
             f"{container.name}: stopping"
@@ -173,7 +173,7 @@ def unhealthy(
     needed = _depended_on(services, "service_healthy")
     found: list[str] = []
     for service in services:
-        own = [
+        unhealthy_tasks = [
             task
             for task in tasks
             if task.service_id == service.id
@@ -181,7 +181,7 @@ def unhealthy(
             and task.id not in before
             and up_to_date(service, task)
         ]
-        names = sorted({container_of(service, task).name for task in own})
+        names = sorted({container_of(service, task).name for task in unhealthy_tasks})
         if service.spec.name in needed:
             found += [f"dependency failed to start: container {name} is unhealthy" for name in names]
         elif service.id in ids:
@@ -270,9 +270,9 @@ async def wait_until_started(
         async with asyncio.timeout(timeout):
             while True:
                 await scope.refresh()
-                own = [service for service in scope.services if service.id in ids]
+                awaited = [service for service in scope.services if service.id in ids]
                 found = startup_status(
-                    own,
+                    awaited,
                     scope.tasks,
                     healthy=healthy,
                     now=scope.app.now(),
@@ -294,7 +294,7 @@ async def wait_until_started(
                 )
                 if not reason:
                     moved = asyncio.get_running_loop().time()
-                elif timeout is None and asyncio.get_running_loop().time() - moved >= STANDSTILL:
+                elif timeout is None and asyncio.get_running_loop().time() - moved >= BLOCKED_TIMEOUT:
                     raise NotStarted("\n".join((reason, *found.waiting)))
                 if asyncio.get_running_loop().time() >= last_progress:
                     for line in [
@@ -347,8 +347,8 @@ def _live_tasks(services: Sequence[Service], tasks: Sequence[Task]) -> list[Cont
     An older task that has been replaced is included too, until it has stopped.
     """
     by_id = {service.id: service for service in services}
-    own = (task for task in tasks if task.service_id in by_id)
-    return [container_of(by_id[task.service_id], task) for task in own if alive(task.status.state)]
+    service_tasks = (task for task in tasks if task.service_id in by_id)
+    return [container_of(by_id[task.service_id], task) for task in service_tasks if alive(task.status.state)]
 
 
 async def signal_tasks(scope: Scope, tasks: Sequence[Task], signal: str) -> list[str]:

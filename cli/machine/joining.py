@@ -69,9 +69,13 @@ def join(options: JoinOptions) -> NodeConfig:
     if not host:
         raise Invalid(f"invalid address {options.remote!r}: use a manager's address, as HOST:2377")
     port = port or 2377
-    own, own_port = initializing.split_port(options.advertise_addr)
-    advertise = initializing.address_of(own) if own else initializing.address_towards(host, port)
-    listening = initializing.listening(own_port, options.listen_addr, options.ports)
+    advertise_host, advertise_port = initializing.split_port(options.advertise_addr)
+    advertise = (
+        initializing.address_of(advertise_host)
+        if advertise_host
+        else initializing.address_towards(host, port)
+    )
+    listening = initializing.listening(advertise_port, options.listen_addr, options.ports)
     admission = asyncio.run(_request_admission(host, port, token, options, advertise))
     config = replace(
         initializing.node_config(options, advertise, *listening),

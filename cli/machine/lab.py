@@ -102,8 +102,8 @@ class Machine:
         """The Python interpreter that runs pyswarm on this lab machine: the one in the virtual environment
         `<directory>/env` if that exists, and otherwise the one that runs this code.
         """
-        own = self.directory / "env/bin/python"
-        return str(own) if own.exists() else sys.executable
+        venv_python = self.directory / "env/bin/python"
+        return str(venv_python) if venv_python.exists() else sys.executable
 
     @property
     def _interpreter(self) -> list[str]:
@@ -149,7 +149,7 @@ class Machine:
             raise Fatal(f"{self.name}: pyswarm {arguments[0]}: {message}")
         return result.stdout
 
-    # ------------------------------------------------------------------------------ what runs on it
+    # ------------------------------------------------------------------------------------ processes
 
     def processes(self) -> list[int]:
         """Return the pids in this machine's namespaces and in its containers' cgroups."""
@@ -270,7 +270,7 @@ class Lab:
     as Docker's, it may need forwarding too, so `lab down` leaves forwarding on.
     """
 
-    # ------------------------------------------------------------------------------ its parts
+    # -------------------------------------------------------------------- bridge and machines
 
     @property
     def bridge(self) -> str:
@@ -302,13 +302,13 @@ class Lab:
             for number, name in enumerate(names)
         )
 
-    def machine(self, which: str) -> Machine:
+    def machine(self, ref: str) -> Machine:
         """Return a machine by name, address or position in `lab ls`. Raises NotFound, listing the machines."""
         for number, machine in enumerate(self.machines):
-            if which in (machine.name, str(number + 1), machine.address):
+            if ref in (machine.name, str(number + 1), machine.address):
                 return machine
         names = ", ".join(machine.name for machine in self.machines)
-        raise NotFound(f"no such machine: {which}: the lab has {names}")
+        raise NotFound(f"no such machine: {ref}: the lab has {names}")
 
     # ------------------------------------------------------------------------------ up and down
 
@@ -417,9 +417,9 @@ class Lab:
                 _call(*inside, "umount", other)
                 _call(*inside, "mount", "-t", "tmpfs", "-o", "ro", "none", other)
             for number, path in enumerate(self.private_dirs):
-                own = machine.directory / f"private{number}"
-                _call("cp", "--archive", path, str(own))
-                _call(*inside, "mount", "--bind", "--make-private", str(own), path)
+                private_copy = machine.directory / f"private{number}"
+                _call("cp", "--archive", path, str(private_copy))
+                _call(*inside, "mount", "--bind", "--make-private", str(private_copy), path)
 
     def _make(self, machine: Machine, prefix: int) -> None:
         net, uts = machine.directory / "net", machine.directory / "uts"

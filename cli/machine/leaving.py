@@ -127,11 +127,11 @@ async def _manager_leave_error(config: NodeConfig) -> str:
     text = "you are attempting to leave the swarm on a node that is participating as a manager. "
     try:
         async with Client.local(config.socket, timeout=NOTIFY_TIMEOUT) as client:
-            own = await client.get(Node, "self")
+            local_node = await client.get(Node, "self")
             managers = [n for n in await client.nodes() if n.manager_status and n.manager_status.raft_id]
     except PyswarmError:
         return text + "The managers cannot be reached to check the quorum: use `--force` to leave anyway"
-    remaining = [n for n in managers if n.id != own.id]
+    remaining = [n for n in managers if n.id != local_node.id]
     if not remaining:
         return text + (
             "Removing the last manager erases all current state of the swarm. Use `--force` to leave anyway"
@@ -234,7 +234,7 @@ def _delete_state(state: Path, *, purge: bool) -> None:
     to_delete = [state / name for name in nodeconfig.STATE_ENTRIES if purge or name != "agent"]
     if not purge and agent.is_dir():
         to_delete += [path for path in agent.iterdir() if path.name not in KEPT]
-    # The settings go last: they mark the directory as pyswarm's if this is interrupted.
+    # Delete the settings last: after an interruption, they still mark the directory as pyswarm's.
     for path in (*state.glob(".node.json.*"), *reversed(to_delete)):
         delete(path)
     for path in (agent, state):

@@ -175,7 +175,7 @@ class DockerSide:
         return await self._call("GET", filtered("/tasks", service=service.id)) or ()
 
     async def _update(self, service: SwarmService, change: Callable[[Json], Json]) -> None:
-        async def attempt() -> None:  # Swarm refuses it if it has changed the service's status in between
+        async def attempt() -> None:  # Swarm rejects the update if the service's status changed after the GET
             found = await self._call("GET", f"/services/{service.id}")
             path = f"/services/{service.id}/update?version={found['Version']['Index']}"
             await self._call("POST", path, change(found["Spec"]))

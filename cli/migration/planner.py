@@ -77,7 +77,7 @@ def _projects(inventory: Inventory) -> dict[str, list[Json]]:
     projects: dict[str, list[Json]] = {}
     for summary in inventory.machines[0].containers:
         labels = summary["Labels"]
-        # A container also has its image's labels, and Compose gives the images that it builds the project's.
+        # A container inherits its image's labels, and an image built by Compose has the project's labels.
         if (
             summary["Id"] in inventory.details
             and SERVICE_LABEL in labels
@@ -160,11 +160,11 @@ def _with_checks(stack: Stack, group: Group, inventory: Inventory, target: Targe
 
 def _other_containers(group: Group, inventory: Inventory) -> Iterator[tuple[str, Json]]:
     """Yield the running containers that are not part of the group, each with the name of its machine."""
-    own = {service.id for stack in group for service in stack.services}
-    own |= {container["Id"] for stack in group for container in stack.containers}
+    group_ids = {service.id for stack in group for service in stack.services}
+    group_ids |= {container["Id"] for stack in group for container in stack.containers}
     for machine in inventory.machines:
         for container in machine.containers:
-            if container["State"] in RUNNING and not own & {
+            if container["State"] in RUNNING and not group_ids & {
                 container["Id"],
                 container["Labels"].get(SERVICE_ID_LABEL),
             }:

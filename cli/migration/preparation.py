@@ -50,10 +50,10 @@ class Preparation:
         for stack, specs in stacks:
             wanted += [*desired.external_networks(stack, specs), *desired.external_volumes(stack, specs)]
         existing = (*await client.networks(), *await client.volumes(), *await client.configs())
-        there = {(type(each.spec), each.spec.name) for each in existing}
+        existing_keys = {(type(each.spec), each.spec.name) for each in existing}
         for spec in (*wanted, *(each for stack, _ in stacks for each in desired.configs(stack))):
-            if (type(spec), spec.name) not in there:
-                there.add((type(spec), spec.name))
+            if (type(spec), spec.name) not in existing_keys:
+                existing_keys.add((type(spec), spec.name))
                 await client.create(spec)
         secrets = {each.name: each for stack, _ in stacks for each in stack.secrets}
         for secret in secrets.values():

@@ -66,7 +66,7 @@ def not_converted(container: Json, networks: Mapping[str, Json]) -> list[str]:
     return [
         *(key for key, value in container["HostConfig"].items() if value and key not in handled),
         *(f"its links in {name}" for name, endpoint in endpoints.items() if endpoint.get("Links")),
-        # Their subnet cannot be reused, because Docker's stopped network still has it.
+        # Static addresses are lost: Docker's network still holds their subnet, so it cannot be reused.
         *(
             f"its static IP address in {name}"
             for name, endpoint in endpoints.items()
@@ -161,7 +161,7 @@ def _service(
     container inherits from its image. `owners` maps container ids to service names.
     """
     config, host, base = container["Config"], container["HostConfig"], image.get("Config") or {}
-    own = {field: value for field, value in config.items() if value != base.get(field)}
+    overrides = {field: value for field, value in config.items() if value != base.get(field)}
     variables = (
         each.partition("=") for each in config.get("Env") or () if each not in (base.get("Env") or ())
     )
@@ -174,9 +174,9 @@ def _service(
         hostname=None
         if len(config["Hostname"]) == 12 and _is_id(config["Hostname"], owners)
         else config["Hostname"],
-        entrypoint=own.get("Entrypoint"),
-        command=config["Cmd"] if "Entrypoint" in own else own.get("Cmd"),
-        **{attribute: own.get(field) for attribute, field in _CONFIG.items()},
+        entrypoint=overrides.get("Entrypoint"),
+        command=config["Cmd"] if "Entrypoint" in overrides else overrides.get("Cmd"),
+        **{attribute: overrides.get(field) for attribute, field in _CONFIG.items()},
         environment={variable: value for variable, equals, value in variables if equals},
         labels={
             label: value for label, value in sorted(labels) if not label.startswith("com.docker.compose.")
@@ -200,7 +200,7 @@ def _service(
             for service, condition in dependencies(container).items()
             if service in owners.values()
         },
-        healthcheck=swarm_file.healthcheck(own.get("Healthcheck") or {}),
+        healthcheck=swarm_file.healthcheck(overrides.get("Healthcheck") or {}),
         stop_grace_period=f"{config['StopTimeout']}s" if "StopTimeout" in config else None,
         **{attribute: host.get(field) for attribute, field in _HOST_CONFIG.items()},
         cpus=host.get("NanoCpus", 0) / 1e9,

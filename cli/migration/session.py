@@ -120,7 +120,7 @@ class Session:
         if record.phase == Phase.STARTING:
             await self._cutover(client, record).continue_start(self.timeout)
         elif record.phase == Phase.STOPPING:
-            # Docker serves again during the new copy, which may take long.
+            # Run the stack on Docker again while the copy is repeated, which may take long.
             _print(
                 f"The migration of {names(record.group)} was interrupted before pyswarm ran it, and starts over"
             )

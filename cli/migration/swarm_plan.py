@@ -159,7 +159,7 @@ class _Planner:
         else:
             self._require_running(service)
             self._hold_anonymous(service)
-            # A container's summary is the only place where a check from its image shows.
+            # A health check defined by the image is visible only in the container's summary.
             checked = any("health" in found.get("Status", "") for _, found in containers)
             check = spec["TaskTemplate"]["ContainerSpec"].get("Healthcheck")
             self._health_delay = max(self._health_delay, first_health_check_delay(check, in_image=checked))
@@ -229,8 +229,8 @@ class _Planner:
           has volumes on several nodes. Otherwise pyswarm itself keeps the service on the node with its volumes.
         """
         placement = spec["TaskTemplate"].get("Placement") or {}
-        own = placement.get("Constraints") or []
-        constraints = [self._constraint(each) for each in own]
+        swarm_constraints = placement.get("Constraints") or []
+        constraints = [self._constraint(each) for each in swarm_constraints]
         mounts = spec["TaskTemplate"]["ContainerSpec"].get("Mounts") or ()
         binds = [path for path in map(self._host_path, mounts) if path and path not in _ON_EVERY_MACHINE]
         if any(m.get("Source") in docker_socket.PATHS for m in mounts):
@@ -240,9 +240,11 @@ class _Planner:
         if nodes and "Replicated" in spec["Mode"]:
             in_swarm = {self._inventory.hostname(node["ID"]): node["ID"] for node in self._inventory.nodes}
             if pins := [
-                each for each in _constraints_for_nodes("node.id", nodes, in_swarm) if each not in own
+                each
+                for each in _constraints_for_nodes("node.id", nodes, in_swarm)
+                if each not in swarm_constraints
             ]:
-                spec["TaskTemplate"]["Placement"] = {**placement, "Constraints": [*own, *pins]}
+                spec["TaskTemplate"]["Placement"] = {**placement, "Constraints": [*swarm_constraints, *pins]}
             if binds or len(nodes) > 1:
                 hosts = {*in_swarm, *(node.description.hostname for node in self._target.nodes)}
                 added = _constraints_for_nodes("node.hostname", nodes, {host: host for host in sorted(hosts)})
@@ -293,9 +295,11 @@ class _Planner:
                     "this stack from its own Compose file instead"
                 )
             self._networks[name] = found
-            own = (found.get("Labels") or {}).get(STACK_LABEL) == self._name
+            in_stack = (found.get("Labels") or {}).get(STACK_LABEL) == self._name
             aliases = [*(attachment.get("Aliases") or ()), spec["Name"]]
-            network = self._key("networks", name, swarm_file.network(found) if own else {"external": True})
+            network = self._key(
+                "networks", name, swarm_file.network(found) if in_stack else {"external": True}
+            )
             attached[network] = present(
                 aliases=[each for each in dict.fromkeys(aliases) if each not in (key, f"{self._name}_{key}")],
                 driver_opts=attachment.get("DriverOpts"),
@@ -368,8 +372,8 @@ class _Planner:
         declared = {mount.get("Source") for mount in mounts}
         single = len(containers) == 1 and service["Spec"]["Mode"].get("Replicated", {}).get("Replicas") == 1
         for _, found in containers:
-            own = [mount for mount in anonymous_mounts(found) if mount["Name"] not in declared]
-            for volume in own:
+            undeclared = [mount for mount in anonymous_mounts(found) if mount["Name"] not in declared]
+            for volume in undeclared:
                 path, where = volume["Destination"], f"the anonymous volume of {service['Spec']['Name']}"
                 if not single:
                     self._notes.append(

@@ -102,7 +102,7 @@ def _placement(spec: ServiceSpec) -> list[str]:
     return lines
 
 
-def _update(head: str, word: str, config: UpdateConfig) -> list[str]:
+def _update(head: str, operation: str, config: UpdateConfig) -> list[str]:
     monitor = 5.0 if config.monitor is None else config.monitor
     delay = [f" Delay:\t\t{_seconds(config.delay)}"] if config.delay else []
     return [
@@ -112,7 +112,7 @@ def _update(head: str, word: str, config: UpdateConfig) -> list[str]:
         f" On failure:\t{config.failure_action}",
         f" Monitoring Period: {_seconds(monitor)}",
         f" Max failure ratio: {config.max_failure_ratio:g}",
-        f" {word} order:".ljust(20) + config.order,
+        f" {operation} order:".ljust(20) + config.order,
     ]
 
 

@@ -100,14 +100,14 @@ def nodes(found: Sequence[Node], self_id: str) -> list[Struct]:
     return [_node(node, node.id == self_id) for node in ordered]
 
 
-def _node(node: Node, own: bool) -> Struct:
+def _node(node: Node, is_self: bool) -> Struct:
     manager = ""
     if node.manager_status is not None:
         manager = "Leader" if node.manager_status.leader else node.manager_status.reachability.capitalize()
     return row(
         Label=label_method(node.spec.labels),
         ID=node.id,
-        Self=own,
+        Self=is_self,
         Hostname=node.description.hostname,
         Status=node.status.state.name.capitalize(),
         Availability=node.spec.availability.capitalize(),

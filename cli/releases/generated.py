@@ -130,14 +130,18 @@ class _Writer:
         )
 
     def _network(self, attachment: NetworkAttachmentSpec, service: ServiceSpec) -> tuple[str, Entry]:
-        own = next((each for each in self._content.networks if each.name == attachment.target), None)
-        entry = own and present(
-            driver_opts=dict(own.driver.options),
-            attachable=own.attachable,
-            internal=own.internal,
-            enable_ipv6=own.enable_ipv6,
-            ipam=present(config=[present(subnet=pool.subnet, gateway=pool.gateway) for pool in own.ipam]),
-            labels=_own_labels(own.labels),
+        stack_network = next(
+            (each for each in self._content.networks if each.name == attachment.target), None
+        )
+        entry = stack_network and present(
+            driver_opts=dict(stack_network.driver.options),
+            attachable=stack_network.attachable,
+            internal=stack_network.internal,
+            enable_ipv6=stack_network.enable_ipv6,
+            ipam=present(
+                config=[present(subnet=pool.subnet, gateway=pool.gateway) for pool in stack_network.ipam]
+            ),
+            labels=_own_labels(stack_network.labels),
         )
         aliases = [each for each in attachment.aliases if each != self._key(service.name)]
         return self._declare("networks", attachment.target, entry), present(aliases=aliases)

@@ -129,7 +129,7 @@ async def _show_builds(client: Client, name: str) -> None:
 
     async def running() -> list[RunningBuild]:
         await asyncio.sleep(releases.POLL)
-        with suppress(PyswarmError):  # the deploy goes on without this display
+        with suppress(PyswarmError):  # the deploy continues even if its builds cannot be listed
             return [each for each in await client.builds() if each.stack == name]
         return []
 

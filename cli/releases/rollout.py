@@ -83,7 +83,7 @@ async def _outcome(client: Client, revision: StackRevision, options: Mapping[str
         found = await ended
         assert found is not None
         if found.state == "succeeded":
-            await until_first(shown, timeout=1.0)  # for its last lines
+            await until_first(shown, timeout=1.0)  # let the progress display print its last lines
         return found
 
 

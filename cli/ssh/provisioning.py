@@ -213,8 +213,8 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
         elif any(node.id == facts.member.node_id for node in cluster.nodes):
             jobs.append(_Job(server, facts, "", ["start"]))
         else:
-            which = "was removed from this" if facts.member.cluster_id == cluster.id else "is in another"
-            found.append(f"it {which} cluster: run `pyswarm -H {address} leave` first")
+            membership = "was removed from this" if facts.member.cluster_id == cluster.id else "is in another"
+            found.append(f"it {membership} cluster: run `pyswarm -H {address} leave` first")
         problems += [f"{address}: {problem}" for problem in found]
     _raise_for_problems(problems)
     needed = firewall.ports(request.manager_ports, cluster.data_path_port)

@@ -168,8 +168,8 @@ class Builder:
 
 
 def _worker() -> pb.WorkerRecord:
-    own = pb.Platform(os="linux", architecture=normal_architecture(platform.machine()))
-    return pb.WorkerRecord(id="pyswarm", platforms=[own])
+    native = pb.Platform(os="linux", architecture=normal_architecture(platform.machine()))
+    return pb.WorkerRecord(id="pyswarm", platforms=[native])
 
 
 def _build_id(context: Any) -> str:

@@ -30,7 +30,7 @@ async def build_image(
     session: Session,
     options: Mapping[str, str],
     build: BuildImage,
-    on_progress: node_client.Say,
+    on_progress: node_client.ProgressCallback,
 ) -> str:
     """Build an image for a BuildKit client, such as `docker buildx`, and return the image id. Local files are fetched
     from the client through `session`."""

@@ -28,9 +28,9 @@ async def commit(call: Call) -> web.Response:
     container = accessible_container(await find(call.client, call.text("container")))
     requested = as_object(await call.body(), "body")
     image = await image_of(call.client, container)
-    own, shown = image.get("Config") or {}, view.inspect(container, {}, image)["Config"]
+    image_config, shown = image.get("Config") or {}, view.inspect(container, {}, image)["Config"]
     config = {
-        **host_config.config(container.spec.container, own, ""),
+        **host_config.config(container.spec.container, image_config, ""),
         **{name: shown.get(name) for name in _SETS},
     }
     changes = [line for text in call.texts("changes") for line in text.splitlines() if line.strip()]
@@ -41,7 +41,7 @@ async def commit(call: Call) -> web.Response:
         author=call.text("author"),
         comment=call.text("comment"),
         pause=call.flag("pause", True),
-        instructions=(*instructions(_merged(config, requested), own), *changes),
+        instructions=(*instructions(_merged(config, requested), image_config), *changes),
     )
     image_id = await node_client.ask(call.client, request, node=container.node)
     id = f"sha256:{image_id['id']}"

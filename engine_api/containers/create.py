@@ -42,9 +42,9 @@ async def create(call: Call) -> web.Response:
     naming.check(name)
     host = free_ports.with_free_ports(as_object(body.get("HostConfig"), "HostConfig"))
     validation.check(body, host)
-    own = known.get("Config") or {}
-    spec = host_config.service_spec(name, {**body, "HostConfig": host}, node, own)
-    if not any(host_config.command_line(spec.task.container, own)):
+    image_config = known.get("Config") or {}
+    spec = host_config.service_spec(name, {**body, "HostConfig": host}, node, image_config)
+    if not any(host_config.command_line(spec.task.container, image_config)):
         raise Invalid("no command specified")
     if share := spec.task.resources.limits.nano_cpus:
         node_cpus = (await call.client.get(Node, "self")).description.resources.nano_cpus
@@ -148,13 +148,13 @@ async def _resolve_references(client: Client, spec: ServiceSpec) -> ServiceSpec:
     for text in container.volumes_from:
         ref, _, mode = text.partition(":")
         for mount in (await find(client, ref)).spec.container.mounts:
-            own = mounts.get(mount.target)
+            existing = mounts.get(mount.target)
             anonymous = (
-                own is not None
-                and own.type == "volume"
-                and (not own.source or ANONYMOUS in own.volume_labels)
+                existing is not None
+                and existing.type == "volume"
+                and (not existing.source or ANONYMOUS in existing.volume_labels)
             )
-            if mount.type in ("bind", "volume") and mount.source and (own is None or anonymous):
+            if mount.type in ("bind", "volume") and mount.source and (existing is None or anonymous):
                 mounts[mount.target] = replace(mount, read_only=mount.read_only or mode == "ro")
     container = replace(container, links=links, mounts=tuple(mounts.values()), volumes_from=())
     return replace(spec, task=replace(spec.task, container=container))

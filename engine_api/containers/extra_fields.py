@@ -49,7 +49,7 @@ def unrepresented(body: Json, shown: Json) -> str:
             **_unknown_test(body, shown["Config"]),
         },
         "HostConfig": {
-            # The spec keeps both, and anonymous volumes, in one list.
+            # The spec stores Binds, Mounts and anonymous volumes in one list.
             **{name: None for name in ("Binds", "Mounts") if shown["HostConfig"][name]},
             **_different(host, {**shown["HostConfig"], "Binds": None, "Mounts": None}),
         },

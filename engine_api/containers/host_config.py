@@ -122,7 +122,7 @@ def service_spec(name: str, body: object, node_id: str, image: Json) -> ServiceS
             runtime=as_text(host.get("Runtime"), "HostConfig.Runtime"),
         ),
         update=UpdateConfig(parallelism=0, monitor=0.0, failure_action="continue"),
-        # As in Docker, its name resolves to its own address: it has no VIP.
+        # As in Docker, the container has no VIP: its name resolves to its own address.
         endpoint=EndpointSpec(
             mode="dnsrr", ports=_ports(config, host, tuple(image.get("ExposedPorts") or ()))
         ),
@@ -256,7 +256,7 @@ def _resources(host: Json) -> ResourceRequirements:
     rates = {attribute: _rates(host, name, amount) for attribute, name, amount in _RATES}
     return ResourceRequirements(
         limits=Resources(nano_cpus=integer("NanoCpus"), memory=memory, pids=max(0, integer("PidsLimit"))),
-        # The Engine API counts memory and swap together. -1 means unlimited, there and here.
+        # The Engine API counts memory and swap together. -1 means unlimited in both the API and the spec.
         swap=None if not swap else -1 if swap < 0 else max(0, swap - memory),
         swappiness=None if swappiness in (None, -1) else integer("MemorySwappiness"),
         **rates,
@@ -474,11 +474,13 @@ def host_config(
     container, resources = spec.container, spec.resources
     binds = [_bind_text(mount) for mount in container.mounts if _is_bind(mount)]
     swap, memory = resources.swap, resources.limits.memory
-    own = {name: value for name, _, value in (each.partition("=") for each in container.security_opt)}
+    security_options = {
+        name: value for name, _, value in (each.partition("=") for each in container.security_opt)
+    }
     paths = {
         name: list(
-            system_paths.listed(own[option])
-            if option in own
+            system_paths.listed(security_options[option])
+            if option in security_options
             else ()
             if _UNCONFINED_PATHS in container.security_opt
             else default
@@ -601,9 +603,12 @@ def command_line(spec: ContainerSpec, image: Json) -> tuple[list[str], list[str]
     )
 
 
-def _environment(image: Sequence[str], own: Sequence[str]) -> list[str]:
-    """Merge a container's environment variables (`own`) with its image's. The container's come first, and override
+def _environment(image: Sequence[str], container_env: Sequence[str]) -> list[str]:
+    """Merge a container's environment variables with its image's. The container's come first, and override
     image variables of the same name. An entry without `=` also overrides the image's variable, and is returned
     unchanged."""
-    own_by_name = {each.partition("=")[0]: each for each in own}
-    return [*own_by_name.values(), *(each for each in image if each.partition("=")[0] not in own_by_name)]
+    container_by_name = {each.partition("=")[0]: each for each in container_env}
+    return [
+        *container_by_name.values(),
+        *(each for each in image if each.partition("=")[0] not in container_by_name),
+    ]

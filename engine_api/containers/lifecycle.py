@@ -13,8 +13,7 @@ from signal import SIGKILL
 
 from aiohttp import web
 
-from engine_api.containers import extra_fields as asked
-from engine_api.containers import host_config, naming, validation
+from engine_api.containers import extra_fields, host_config, naming, validation
 from engine_api.containers.attach import KEY as ATTACHED
 from engine_api.containers.followers import served
 from engine_api.containers.logs_stats import find, live, refreshed
@@ -194,8 +193,8 @@ async def _stop(client: Client, container: Container, grace: float | None, signa
             await client.amend(container.service, _stopped)
         else:
             await signal(client, container, signal_name or container.spec.container.stop_signal or "SIGTERM")
-            own = container.spec.container.stop_grace_period
-            seconds = grace if grace is not None else 10.0 if own is None else own
+            configured = container.spec.container.stop_grace_period
+            seconds = grace if grace is not None else 10.0 if configured is None else configured
             await until_first(ended, timeout=seconds if seconds >= 0 else None)
             if not ended.done():
                 await signal(client, container, "SIGKILL")
@@ -310,7 +309,7 @@ async def unlink(call: Call) -> web.Response:
 
     def without_link(spec: ServiceSpec) -> ServiceSpec:
         inner = replace(spec.task.container, links=kept)
-        rest = asked.without(spec.asked, ("Links",))
+        rest = extra_fields.without(spec.asked, ("Links",))
         return replace(spec, asked=rest, task=replace(spec.task, container=inner))
 
     await call.client.amend(service, without_link)
@@ -354,9 +353,11 @@ async def discard(client: Client, container: Container, service: Service, *, vol
     for config in await client.configs([("label", f"{CONTAINER_LABEL}={service.id}")]):
         with suppress(NotFound):
             await client.remove("config", config.id)
-    own = {mount.source for mount in service.spec.task.container.mounts if ANONYMOUS in mount.volume_labels}
-    if volumes and own:
-        await remove_anonymous(client, own, container.node)
+    anonymous = {
+        mount.source for mount in service.spec.task.container.mounts if ANONYMOUS in mount.volume_labels
+    }
+    if volumes and anonymous:
+        await remove_anonymous(client, anonymous, container.node)
 
 
 async def prune(call: Call) -> web.Response:
@@ -391,7 +392,7 @@ async def update(call: Call) -> web.Response:
 
     def changed(spec: ServiceSpec) -> ServiceSpec:
         now = replace(spec.task, resources=task.resources, restart=task.restart)
-        return replace(spec, task=now, asked=asked.updated(spec.asked, changes, shown))
+        return replace(spec, task=now, asked=extra_fields.updated(spec.asked, changes, shown))
 
     if container.running:
         running = replace(container, service=replace(service, spec=changed(service.spec)))

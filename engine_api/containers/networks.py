@@ -105,14 +105,14 @@ async def _attach(
     def changed(spec: ServiceSpec) -> ServiceSpec:
         networks = tuple(edit(spec.task.networks))
         mode = spec.task.container.network_mode if networks else "none"
-        own = spec.task.container
+        container_spec = spec.task.container
         inner = replace(
-            own,
+            container_spec,
             network_mode="" if networks and mode == "none" else mode,
-            links=tuple(dict.fromkeys((*own.links, *links))),
+            links=tuple(dict.fromkeys((*container_spec.links, *links))),
         )
         extra = extra_fields.with_endpoint(spec.asked, endpoint or {})
-        if not networks and mode != own.network_mode:
+        if not networks and mode != container_spec.network_mode:
             # Unlike a container that was created with `--network none`, a disconnected one can be connected again.
             default_mode = network_mode(container, (network.spec.name,))
             extra = extra_fields.updated(extra, {"NetworkMode": default_mode}, {})

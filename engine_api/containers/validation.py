@@ -157,13 +157,15 @@ def _mode_errors(host: Json) -> Iterator[str]:
 def _network_errors(config: Json, host: Json) -> Iterator[str]:
     mode = as_text(host.get("NetworkMode"), "HostConfig.NetworkMode")
     if mode.startswith("container:"):
-        own = {
+        candidates = {
             "hostname and the network mode": config.get("Hostname"),
             "dns and the network mode": host.get("Dns"),
             "port publishing and the container type network mode": host.get("PortBindings")
             or host.get("PublishAllPorts"),
         }
-        yield from (f"conflicting options: {conflict}" for conflict, conflicts in own.items() if conflicts)
+        yield from (
+            f"conflicting options: {conflict}" for conflict, conflicts in candidates.items() if conflicts
+        )
     if mode == "host" and host.get("Links"):
         yield "conflicting options: host type networking can't be used with links"
     for text in _texts(host, "ExtraHosts"):

@@ -11,8 +11,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from engine_api.containers import extra_fields as asked
-from engine_api.containers import host_config
+from engine_api.containers import extra_fields, host_config
 from engine_api.structs.fields import Json
 from pyswarm.api.node_commands import ContainerReference
 from pyswarm.clock import rfc3339
@@ -53,11 +52,11 @@ class Container:
 
     @property
     def name(self) -> str:
-        return own.name if isinstance(own := self._record, Task) else own.spec.name
+        return record.name if isinstance(record := self._record, Task) else record.spec.name
 
     @property
     def spec(self) -> TaskSpec:
-        return own.spec if isinstance(own := self._record, Task) else own.spec.task
+        return record.spec if isinstance(record := self._record, Task) else record.spec.task
 
     @property
     def created(self) -> float:
@@ -220,8 +219,8 @@ def _image_without_digest(container: Container) -> str:
 def image_name(container: Container) -> str:
     """Return the name or id by which to look up the container's image. Once the node has reported which image it used,
     this is that image's id, because the name in the spec may since have been moved to a newer image."""
-    made = container.status.image_id
-    return f"sha256:{made}" if made else container.spec.container.image
+    resolved_id = container.status.image_id
+    return f"sha256:{resolved_id}" if resolved_id else container.spec.container.image
 
 
 def image_id(container: Container, image: Json) -> str:
@@ -249,7 +248,9 @@ def ports(container: Container, image: Json) -> list[dict[str, Any]]:
         found += [{"PrivatePort": port.target_port, "Type": port.protocol} for port in meshed(task)]
     known = {(each["PrivatePort"], each["Type"]) for each in found}
     exposed = (
-        {*(image.get("ExposedPorts") or ()), *asked.exposed(container.asked)} if container.running else ()
+        {*(image.get("ExposedPorts") or ()), *extra_fields.exposed(container.asked)}
+        if container.running
+        else ()
     )
     parts = (text.partition("/") for text in exposed)
     extra = {(int(number), protocol or "tcp") for number, _, protocol in parts if number.isdecimal()}
@@ -370,12 +371,12 @@ def with_volume_sources(shown: Mapping[str, Any], state: str) -> dict[str, Any]:
 def inspect(container: Container, networks: Mapping[str, Network], image: Json) -> dict[str, Any]:
     """Return the response to `GET /containers/ID/json`. `image` is the response to `GET /images/NAME/json`, or {} if
     the image is unknown."""
-    spec, own = container.spec.container, image.get("Config") or {}
-    entrypoint, command = host_config.command_line(spec, own)
+    spec, image_config = container.spec.container, image.get("Config") or {}
+    entrypoint, command = host_config.command_line(spec, image_config)
     argv = [*entrypoint, *command] or [""]
     attached = endpoints(container, networks)
     published = _requested_ports(container)
-    config = host_config.config(spec, own, _image_without_digest(container))
+    config = host_config.config(spec, image_config, _image_without_digest(container))
     shown = {
         "Id": container.id,
         "Created": rfc3339(container.created),
@@ -416,12 +417,12 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
             "LinkLocalIPv6PrefixLen": 0,
             "SecondaryIPAddresses": None,
             "SecondaryIPv6Addresses": None,
-            "Ports": _bound_ports(container, own),
+            "Ports": _bound_ports(container, image_config),
             **_legacy_network_fields(attached),
             "Networks": attached,
         },
     }
-    return _with_full_links(asked.merge_into(shown, container.asked), container)
+    return _with_full_links(extra_fields.merge_into(shown, container.asked), container)
 
 
 def _with_full_links(shown: dict[str, Any], container: Container) -> dict[str, Any]:
@@ -496,7 +497,7 @@ def exit_code(status: TaskStatus) -> int:
     )
 
 
-# ------------------------------------------------------------------------------------------- what it uses
+# ----------------------------------------------------------------------------------------- resource usage
 
 
 def stats(

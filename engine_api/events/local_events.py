@@ -84,7 +84,7 @@ def publish_network_event(call: Call, network: Network, action: str, container: 
     publish(call, "network", action, network.id, membership(network, container))
 
 
-# ------------------------------------------------------------------------------------------- by their answers
+# -------------------------------------------------------------------------------- events derived from results
 
 
 def _pulled(call: Call, result: Any) -> Iterator[LocalEvent]:

@@ -93,16 +93,17 @@ def messages(
     event: EventMessage,
     obj: Object,
     before: Watched | None,
-    own: Mapping[str, Service] | None = None,
+    standalone_services: Mapping[str, Service] | None = None,
     networks: Mapping[str, Network] | None = None,
 ) -> list[Message]:
     """Convert one change of the cluster object `obj` to Docker events.
 
-    `before` is the result of `watched` for the object before the change, or None if that is unknown. `own` maps ids to
-    the services that represent standalone (`docker run`) containers. `networks` maps ids to networks.
+    `before` is the result of `watched` for the object before the change, or None if that is unknown.
+    `standalone_services` maps ids to the services that represent standalone (`docker run`) containers.
+    `networks` maps ids to networks.
     """
     if isinstance(obj, Task):
-        service = (own or {}).get(obj.service_id)
+        service = (standalone_services or {}).get(obj.service_id)
         if is_standalone(obj) and service is None:
             return []  # a leftover task of a container that is already removed
         return _container_events(event, Container(task=obj, service=service), before, networks or {})

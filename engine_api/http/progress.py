@@ -15,7 +15,7 @@ from engine_api.http.request import Call
 from pyswarm.api.node_commands import NodeRequest
 from pyswarm.concurrency import filled, run_concurrently
 from pyswarm.errors import PyswarmError, class_name, named
-from pyswarm.remote.node_client import Say, pieces
+from pyswarm.remote.node_client import ProgressCallback, pieces
 
 CHUNK = 512 * 1024
 Line = Mapping[str, Any]
@@ -25,7 +25,7 @@ _CODE = re.compile(r"returned a non-zero code: (\d+)")
 
 async def stream_progress(
     call: Call,
-    work: Callable[[Say], Awaitable[Any]],
+    work: Callable[[ProgressCallback], Awaitable[Any]],
     line: Callable[[str], Line | None],
     last: Callable[[Any], list[Line]],
     reword: Callable[[str], str] = str,
@@ -38,7 +38,7 @@ async def stream_progress(
 
 
 async def lines(
-    work: Callable[[Say], Awaitable[Any]],
+    work: Callable[[ProgressCallback], Awaitable[Any]],
     line: Callable[[str], Line | None],
     last: Callable[[Any], list[Line]],
 ) -> AsyncGenerator[Line]:

@@ -61,8 +61,10 @@ class Call:
         permissions."""
         if CLIENT not in self.request:
             sender = caller(self.request)
-            own = self.backend.client
-            self.request[CLIENT] = _client_for(own, sender) if sender is not None else own
+            backend_client = self.backend.client
+            self.request[CLIENT] = (
+                _client_for(backend_client, sender) if sender is not None else backend_client
+            )
         return self.request[CLIENT]
 
     async def require_admin(self, action: str) -> None:
@@ -182,10 +184,10 @@ class Call:
 
 
 @lru_cache(maxsize=64)
-def _client_for(own: Client, sender: Peer) -> Client:
+def _client_for(backend_client: Client, sender: Peer) -> Client:
     """Return a control API client that acts on behalf of the user `sender`. All of that user's requests get the same
     client object, so that caches that use the client as their key keep working across requests."""
-    return own.speaking_for(sender)
+    return backend_client.speaking_for(sender)
 
 
 def caller(request: web.Request) -> Peer | None:

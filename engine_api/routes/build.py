@@ -69,7 +69,7 @@ async def build(call: Call) -> web.StreamResponse:
         lines: list[Line] = [{"aux": {"ID": f"sha256:{id}"}}, {"stream": f"Successfully built {id[:12]}\n"}]
         return lines + [{"stream": f"Successfully tagged {name}\n"} for name in request.tags]
 
-    async def built(on_progress: node_client.Say) -> Mapping[str, Any]:
+    async def built(on_progress: node_client.ProgressCallback) -> Mapping[str, Any]:
         async with joined(call.client, request) as wanted:
             return await node_client.ask(call.client, wanted, data=data, say=on_progress)
 

@@ -39,7 +39,7 @@ from pyswarm.specs import ServiceSpec
 Image = Mapping[str, Any]
 
 
-# ------------------------------------------------------------------------------------------- looking
+# ---------------------------------------------------------------------------------------- inspecting
 
 
 async def ls(call: Call) -> web.Response:
@@ -235,7 +235,7 @@ async def load(call: Call) -> web.StreamResponse:
 
     response = await stream_progress(
         call,
-        lambda say: node_client.ask(call.client, request, data=body(call), say=say),
+        lambda on_progress: node_client.ask(call.client, request, data=body(call), say=on_progress),
         lambda text: None,
         last,
         send_headers=True,

@@ -60,7 +60,9 @@ async def stream(
     warnings: list[str] = []
     buffer = bytearray()
     try:
-        async for data in _output_chunks(call, wanted, warnings, tty=tty, runs=runs, own=details):
+        async for data in _output_chunks(
+            call, wanted, warnings, tty=tty, runs=runs, container_details=details
+        ):
             buffer += data
             if response is not None or len(buffer) > BUFFER_SIZE:
                 response = response or await start_stream(call, kind)
@@ -77,7 +79,7 @@ async def stream(
 
 
 async def _output_chunks(
-    call: Call, wanted: LogsRequest, warnings: list[str], *, tty: bool, runs: bool, own: str
+    call: Call, wanted: LogsRequest, warnings: list[str], *, tty: bool, runs: bool, container_details: str
 ) -> AsyncIterator[bytes]:
     """Yield the data to send to the client, one or many lines at a time."""
     timestamps, details = call.flag("timestamps"), call.flag("details")
@@ -101,7 +103,7 @@ async def _output_chunks(
                 data = line(
                     message,
                     timestamps=timestamps,
-                    details=(own if runs else context(message)) if details else None,
+                    details=(container_details if runs else context(message)) if details else None,
                 )
                 yield data if tty else framed(message.stream, data)
 

@@ -61,12 +61,12 @@ def _as_docker_network(network: Network, scope: str = "local") -> Network:
     )
 
 
-def _matches_filters(own: Network, filters: Pairs) -> bool:
+def _matches_filters(network: Network, filters: Pairs) -> bool:
     """Return whether a predefined network, which has no labels, passes the filters."""
-    facts = {"driver": own.spec.driver.name, "scope": own.spec.scope, "type": "builtin"}
+    facts = {"driver": network.spec.driver.name, "scope": network.spec.scope, "type": "builtin"}
     return met(
         by_key(filters),
-        lambda key, value: part_of(value, own.id) if key in ("id", "name") else facts.get(key) == value,
+        lambda key, value: part_of(value, network.id) if key in ("id", "name") else facts.get(key) == value,
     )
 
 
@@ -118,7 +118,7 @@ async def create(call: Call) -> web.Response:
     spec = structs.network_spec({**body, "Driver": driver, "Scope": scope})
     if body.get("EnableIPv6") is None and any(":" in pool.subnet for pool in spec.ipam):
         spec = replace(spec, enable_ipv6=True)
-    if any(own.spec.driver.name == driver for own in HOST_AND_NONE.values()):
+    if any(builtin.spec.driver.name == driver for builtin in HOST_AND_NONE.values()):
         raise PermissionDenied(f'only one instance of "{driver}" network is allowed')
     if driver == "overlay" and await has_left(call):
         raise PermissionDenied(NOT_IN_SWARM)

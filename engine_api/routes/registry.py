@@ -154,7 +154,7 @@ async def _import(call: Call, source: str, platform: str) -> web.StreamResponse:
 
     return await stream_progress(
         call,
-        lambda say: node_client.ask(call.client, request, data=data, say=say),
+        lambda on_progress: node_client.ask(call.client, request, data=data, say=on_progress),
         lambda text: None,
         last,
     )
@@ -174,9 +174,9 @@ async def _pull_lines(call: Call, reference: str, auth: str, platform: str) -> A
             {"status": f"Status: {outcome} {familiar(reference)}"},
         ]
 
-    async def pull(say: node_client.Say) -> Mapping[str, Any]:
+    async def pull(on_progress: node_client.ProgressCallback) -> Mapping[str, Any]:
         try:
-            return await node_client.ask(call.client, request, say=say)
+            return await node_client.ask(call.client, request, say=on_progress)
         except (NotFound, PermissionDenied) as error:
             raise _pull_error(reference, error, anonymous=not auth) from None
 
@@ -247,14 +247,16 @@ def _push_lines(call: Call, reference: str, auth: str) -> AsyncGenerator[Line]:
             {"progressDetail": {}, "aux": {"Tag": tag, "Digest": digest, "Size": size}},
         ]
 
-    return lines(lambda say: node_client.ask(call.client, request, say=say), layers.line, last)
+    return lines(
+        lambda on_progress: node_client.ask(call.client, request, say=on_progress), layers.line, last
+    )
 
 
 async def _stream_lines(call: Call, found: AsyncGenerator[Line]) -> web.StreamResponse:
     return await stream(call, found, lambda text: text.replace("`pyswarm login", "`docker login"))
 
 
-# ------------------------------------------------------------------------------------------- look, log in
+# ----------------------------------------------------------------------------------------- inspect, login
 
 
 async def inspect(call: Call) -> web.Response:

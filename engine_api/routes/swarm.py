@@ -90,7 +90,7 @@ async def join(call: Call) -> web.Response:
     return error_response(501, JOIN) if await has_left(call) else error_response(503, ALREADY_IN_SWARM)
 
 
-# ------------------------------------------------------------------------------------------- leaving, starting anew
+# ------------------------------------------------------------------------------------------------------ leave, init
 
 
 def needs_swarm(route: Route) -> bool:

@@ -65,16 +65,16 @@ async def info(call: Call) -> web.Response:
         return json_response(structs.info(local_info, None, "locked", manager=False))
     found = await call.client.info()
     node = await own_node(call)
-    own = await call.client.get(Node, node or "self")
+    local_node = await call.client.get(Node, node or "self")
     if node:
-        found = replace(found, node_id=own.id, node_addr=own.status.addr)
+        found = replace(found, node_id=local_node.id, node_addr=local_node.status.addr)
     images = await node_client.ask(call.client, ListImages(all=True, users=False))
     shown: dict[str, Any] = {
-        **structs.info(found, own, manager=not node or own.role == "manager"),
+        **structs.info(found, local_node, manager=not node or local_node.role == "manager"),
         **_DOCKERS,
         **await (_containers_on(call, node) if node else _containers(call, found)),
         "Images": len(images),
-        "Plugins": _plugins(own),
+        "Plugins": _plugins(local_node),
     }
     left = found.cluster is not None and found.cluster.spec.left
     shown["Swarm"] = {**shown["Swarm"], **(_NO_SWARM if left else await _swarm(call, shown["Swarm"]))}

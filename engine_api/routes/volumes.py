@@ -139,10 +139,8 @@ async def remove(call: Call) -> web.Response:
     return done(204)
 
 
-def _in_use_error(name: str, users: Sequence[Container], otherwise: str = "") -> Conflict:
-    return Conflict(
-        f"remove {name}: volume is in use - [{', '.join(each.id for each in users) or otherwise}]"
-    )
+def _in_use_error(name: str, users: Sequence[Container], fallback: str = "") -> Conflict:
+    return Conflict(f"remove {name}: volume is in use - [{', '.join(each.id for each in users) or fallback}]")
 
 
 async def _containers_using(client: Client, name: str) -> list[Container]:

@@ -54,11 +54,14 @@ def _parse_json(text: str) -> Platform:
 def check(name: str, image: Json, wanted: Sequence[Platform]) -> None:
     """Raise NotFound if the image is for none of the `wanted` platforms. That error makes the Docker client pull the
     image for the right platform. Only one platform needs checking, because a node stores just one per image."""
-    own = Platform(image.get("Os") or "linux", normal_architecture(image.get("Architecture") or ""))
+    image_platform = Platform(
+        image.get("Os") or "linux", normal_architecture(image.get("Architecture") or "")
+    )
     if wanted and not any(
-        each.os == own.os and each.architecture in ("", own.architecture) for each in wanted
+        each.os == image_platform.os and each.architecture in ("", image_platform.architecture)
+        for each in wanted
     ):
         raise NotFound(
-            f"image with reference {name} was found but its platform ({own}) does not match the specified "
+            f"image with reference {name} was found but its platform ({image_platform}) does not match the specified "
             f"platform ({', '.join(map(str, wanted))})"
         )

@@ -113,7 +113,7 @@ class Allocator:
         """The ids of the services whose virtual IPs or ports could not be allocated, to be retried. An outdated entry
         only causes a needless retry."""
 
-    # ------------------------------------------------------------------------------------------ what is stale
+    # -------------------------------------------------------------------------------------- keys to reconcile
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
@@ -434,8 +434,8 @@ class Allocator:
             except _AllocationBlocked:
                 self.ledger.assume("task", task)
                 continue
-            own = replace(task.spec.container, links=service.spec.task.container.links)
-            spec = replace(task.spec, networks=service.spec.task.networks, container=own)
+            container = replace(task.spec.container, links=service.spec.task.container.links)
+            spec = replace(task.spec, networks=service.spec.task.networks, container=container)
             moved = replace(task, networks=(*kept, *new), spec=spec)
             work.plan.put(moved)
             self.ledger.assume("task", moved)
@@ -466,7 +466,7 @@ class Allocator:
         attachments: dict[str, NetworkAttachment] = {}
         service = work.view.get(Service, task.service_id)
         # A fixed MAC address must be unique, so only a service's first or only task gets it
-        one = task.slot <= 1 or (service is not None and service.replicas == 1)
+        gets_fixed_mac = task.slot <= 1 or (service is not None and service.replicas == 1)
         for request in requests:
             network = work.network(request.target)
             if network is None:
@@ -474,7 +474,7 @@ class Allocator:
             if not has_addresses(network.spec) or network.id in attachments:
                 continue
             addresses, first = self._reserve_addresses(work, network, request.addresses, ("task", task.id))
-            requested_mac = request.mac_address.replace("-", ":").lower() if one else ""
+            requested_mac = request.mac_address.replace("-", ":").lower() if gets_fixed_mac else ""
             if requested_mac and task.rollout in ("replacing", "failed"):
                 _check_mac_free(work.view, task, network, requested_mac)
             attachments[network.id] = NetworkAttachment(

@@ -115,7 +115,7 @@ class AcmeClient:
                         "Location"
                     ]
                 except (messages.Error, errors.ConflictError, x509.ExtensionNotFound):
-                    # The certificate may be replaced already, or be another account's: order without `replaces`
+                    # The certificate may already be replaced, or belong to another account: order without `replaces`
                     if self._status == 429 or self._status >= 500:
                         raise
             return self._post("newOrder", order).headers["Location"]
@@ -200,7 +200,7 @@ class AcmeClient:
 
     def _note_response(self, response: requests.Response, **_: object) -> None:
         self._status = response.status_code
-        wait = client.ClientV2.retry_after(response, 0) - datetime.now()  # noqa: DTZ005 - the library's is naive
+        wait = client.ClientV2.retry_after(response, 0) - datetime.now()  # noqa: DTZ005 - acme's time is naive
         self.retry_after = min(max(wait.total_seconds(), 0.0), _MAX_RETRY_AFTER)
 
     @contextmanager
@@ -210,7 +210,8 @@ class AcmeClient:
         The CA's TLS certificate is verified against the configured root certificates, or the system's if there are
         none."""
         self._status, self.retry_after = 0, 0.0
-        with tempfile.NamedTemporaryFile("w", suffix=".pem") as roots:  # `requests` takes them only as a file
+        # `requests` accepts a CA bundle only as a file.
+        with tempfile.NamedTemporaryFile("w", suffix=".pem") as roots:
             roots.write(self._settings.roots)
             roots.flush()
             trusted = roots.name if self._settings.roots else ssl.get_default_verify_paths().cafile

@@ -74,7 +74,7 @@ class AcmeOrder:
         return await _call_ca(self.client.download, state) + b"\n" + self.order.key
 
     def _finalize(self, state: Order) -> None:
-        if self.client.order(self.order.url).status == "ready":  # a repeated request may find it done
+        if self.client.order(self.order.url).status == "ready":  # on a retry, it may already be finalized
             self.client.finalize(state, self.host, self.order.key)
 
     async def _save(self, order: CertificateOrder) -> None:

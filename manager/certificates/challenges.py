@@ -111,8 +111,8 @@ def dns_problem(view: View, host: str, addresses: Sequence[str]) -> Reason | Non
     it to the nodes."""
     if not addresses:
         return reason(Code.DOMAIN_NOT_RESOLVED, host=host)
-    own = {address for node in view.nodes() for address in (node.status.addr, node.data_path_addr)}
-    foreign = [address for address in addresses if address not in own]
+    node_addresses = {address for node in view.nodes() for address in (node.status.addr, node.data_path_addr)}
+    foreign = [address for address in addresses if address not in node_addresses]
     return reason(Code.DOMAIN_RESOLVES_ELSEWHERE, host=host, address=", ".join(foreign)) if foreign else None
 
 

@@ -225,8 +225,8 @@ def with_one_off_login(view: View, spec: ServiceSpec) -> ServiceSpec:
     The credentials are copied only if the job and the service are in the same stack. Otherwise a user could obtain the
     credentials of a service that the user has no permission to update."""
     service = view.service_named(spec.labels.get(ONE_OFF_LABEL, ""))
-    own = service is not None and service.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
-    return with_login(spec, service if own else None)
+    same_stack = service is not None and service.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
+    return with_login(spec, service if same_stack else None)
 
 
 def with_previous_login(spec: ServiceSpec, view: View) -> ServiceSpec:

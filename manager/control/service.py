@@ -171,7 +171,7 @@ class Control:
         self._images = Images(controller, self.command)
         self._builder = builder
         self._clock = clock
-        self._own = info
+        self._manager_info = info
         domains = DomainService(controller, clock, dispatcher.proxies, builder.seal)
         self.domains, self.domain_ca = domains.domains, domains.domain_ca
         self.renew_certificate = domains.renew_certificate
@@ -248,26 +248,26 @@ class Control:
         nodes = list(view.nodes())
         return InfoResponse(
             cluster=cast("Cluster", redacted(cluster)) if cluster is not None else None,
-            node_id=self._own.node_id,
-            node_addr=self._own.node_addr,
+            node_id=self._manager_info.node_id,
+            node_addr=self._manager_info.node_addr,
             is_leader=True,
-            version=self._own.version,
-            raft_version=self._own.raft_version(),
+            version=self._manager_info.version,
+            raft_version=self._manager_info.raft_version(),
             managers=sum(node.role == "manager" for node in nodes),
             nodes=len(nodes),
             services=sum(not query.removed(service) for service in view.services()),
             tasks=len(tasks),
             tasks_running=sum(task.status.state == TaskState.RUNNING for task in tasks),
             tasks_paused=sum(task.status.state == TaskState.RUNNING and task.status.paused for task in tasks),
-            manager_addresses=tuple(self._own.managers()),
-            state_dir=self._own.state_dir,
-            run_dir=self._own.run_dir,
+            manager_addresses=tuple(self._manager_info.managers()),
+            state_dir=self._manager_info.state_dir,
+            run_dir=self._manager_info.run_dir,
             user=next((redacted_user(user) for user in users_of(view) if user.id == access.user_id), None),
         )
 
     async def list(self, request: ListRequest, peer: Peer) -> ListResponse:
         kind = query.kind_named(request.kind)
-        filters = query.resolve_self(request.filters, self._own.node_id)
+        filters = query.resolve_self(request.filters, self._manager_info.node_id)
 
         def listed(view: View) -> ListResponse:
             visible = self._access(view, peer).sees
@@ -290,7 +290,7 @@ class Control:
     async def get(self, request: GetRequest, peer: Peer) -> ObjectBox:
         kind = query.kind_named(request.kind)
         if kind == "node" and request.ref == "self":
-            return box(await self._find(kind, self._own.node_id, peer))
+            return box(await self._find(kind, self._manager_info.node_id, peer))
         if kind == "cluster" and not request.ref:
             return box(await self._controller.read_latest(_cluster))
 
@@ -395,7 +395,7 @@ class Control:
                 return nodes.update_node(tx, obj, spec.node)
             case Cluster() if spec.cluster is not None:
                 wanted = with_ui_key(obj.spec, spec.cluster, self._builder.seal)
-                return desired.update_cluster(tx, obj, wanted, lambda c: self._own.locked(c, False))
+                return desired.update_cluster(tx, obj, wanted, lambda c: self._manager_info.locked(c, False))
             case Volume() if request.back_up:
                 return volumes.request_backup(tx, obj)
             case Volume() if request.snapshot:
@@ -450,7 +450,7 @@ class Control:
             self._broker,
             self._builder.unseal,
             created if backed_up else (),
-            self._own.node_id,
+            self._manager_info.node_id,
         )
         return replace(
             response,
@@ -519,8 +519,10 @@ class Control:
         if request.worker_token or request.manager_token:
             await self._controller.submit(self._authorized(peer, lambda tx: self._rotate(tx, request)))
         cluster = await self._controller.read_latest(_cluster)
-        worker, manager = self._own.tokens(cluster)
-        return JoinTokensResponse(worker=worker, manager=manager, addresses=tuple(self._own.join_addresses()))
+        worker, manager = self._manager_info.tokens(cluster)
+        return JoinTokensResponse(
+            worker=worker, manager=manager, addresses=tuple(self._manager_info.join_addresses())
+        )
 
     async def issue_client(self, request: IssueClientRequest, peer: Peer) -> IssueClientResponse:
         """Issue a client certificate. Users can request one only for themselves; administrators can request one for any
@@ -530,11 +532,11 @@ class Control:
             lambda view: (_cluster(view), self._client_of(view, request.user, peer))
         )
         if user is not None:
-            cert = await asyncio.to_thread(self._own.sign_user, cluster, user.id, request.csr)
+            cert = await asyncio.to_thread(self._manager_info.sign_user, cluster, user.id, request.csr)
         else:
-            cert = await asyncio.to_thread(self._own.sign_client, cluster, request.name, request.csr)
+            cert = await asyncio.to_thread(self._manager_info.sign_client, cluster, request.name, request.csr)
         return IssueClientResponse(
-            cert=cert, ca=self._own.trust(cluster), managers=tuple(self._own.managers())
+            cert=cert, ca=self._manager_info.trust(cluster), managers=tuple(self._manager_info.managers())
         )
 
     def _client_of(self, view: View, name: str, peer: Peer) -> User | None:
@@ -549,7 +551,7 @@ class Control:
     async def rotate_ca(self, request: RotateCARequest, peer: Peer) -> Empty:
         """Start rotating the root CA. The leader's reconcilers complete the rotation."""
         cluster = await self._controller.read_latest(_cluster)
-        changed = await asyncio.to_thread(self._own.begin_rotation, cluster, request)
+        changed = await asyncio.to_thread(self._manager_info.begin_rotation, cluster, request)
 
         def write(tx: Transaction) -> None:
             validate.cluster(changed.spec)
@@ -570,15 +572,17 @@ class Control:
                 raise Conflict(
                     "managers are not locked: enable autolock with `pyswarm swarm update --autolock=true`"
                 )
-            tx.put(self._own.locked(cluster, True))
+            tx.put(self._manager_info.locked(cluster, True))
 
         if request.rotate:
             await self._controller.submit(self._authorized(peer, rotate))
-        return UnlockKeyResponse(key=self._own.unlock_key(await self._controller.read_latest(_cluster)))
+        return UnlockKeyResponse(
+            key=self._manager_info.unlock_key(await self._controller.read_latest(_cluster))
+        )
 
     def _rotate(self, tx: Transaction, request: RotateRequest) -> None:
         if tx.view.cluster is not None:
-            tx.put(self._own.rotate(tx.view.cluster, request))
+            tx.put(self._manager_info.rotate(tx.view.cluster, request))
 
     # ------------------------------------------------------------------------------ streams
 
@@ -626,7 +630,9 @@ class Control:
             first = await self._controller.read(partial(reading.keeping_images, command=first))
         if first.verb == BuildImage.verb:
             first = await self._controller.read(partial(git_builds.confined, command=first))
-        node_id = (await self._find("node", first.node, peer)).id if first.node else self._own.node_id
+        node_id = (
+            (await self._find("node", first.node, peer)).id if first.node else self._manager_info.node_id
+        )
         first = replace(first, node=node_id)
         async with (
             self._broker.ask(node_id, Demand(id="", command=first), COMMAND_DEPTH) as conversation,
@@ -666,7 +672,7 @@ class Control:
         self, services: Sequence[str], with_history: bool, peer: Peer, view: View
     ) -> FiguresResponse:
         """Return the current resource usage of the services that the caller may see."""
-        access, used = self._access(view, peer), self._dispatcher.figures
+        access, used = self._access(view, peer), self._dispatcher.usage_history
         if access.everything:
             return used.now(services, with_history=with_history)
 

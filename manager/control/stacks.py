@@ -157,8 +157,8 @@ class Builder:
                     f"network {spec.name} exists with other settings, and a network cannot be changed: "
                     "remove the stack's services and the network first, or give the network another name"
                 )
-            own = found.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
-            if found.spec == spec or not own:
+            same_stack = found.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
+            if found.spec == spec or not same_stack:
                 return DeployAction(kind="network", name=spec.name, id=found.id, action="unchanged")
             tx.put(replace(found, spec=spec))
             return DeployAction(kind="network", name=spec.name, id=found.id, action="update")
@@ -189,8 +189,8 @@ class Builder:
         tx.put(with_new_spec(found, spec))
         for volume in tx.view.volumes():
             if volume.spec.labels.get(SLOT_OF_LABEL) == spec.name:
-                own = replace(spec, name=volume.spec.name, labels=volume.spec.labels, per_node=None)
-                tx.put(replace(volume, spec=own))
+                volume_spec = replace(spec, name=volume.spec.name, labels=volume.spec.labels, per_node=None)
+                tx.put(replace(volume, spec=volume_spec))
         return DeployAction(kind="volume", name=spec.name, id=found.id, action="update")
 
     def _deploy_file(

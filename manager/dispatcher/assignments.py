@@ -46,7 +46,7 @@ from pyswarm.status.tasks import holds_resources
 _Stored = TypeVar("_Stored", Secret, Config, Volume)
 
 
-# ----------------------------------------------------------------------------------------------- whole and part
+# ----------------------------------------------------------------------------- full and incremental assignments
 
 
 @dataclass(slots=True)

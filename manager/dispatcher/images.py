@@ -156,8 +156,8 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
     The leader comes first, because images are built there. Next are the nodes that are running the image for a service
     that needs it on `node_id`, then the nodes that ran it for such a service earlier. The other managers come last,
     because they may have built it as former leaders."""
-    own = view.tasks_of_node(node_id)
-    tasks = [*own, *preflight_successors(view, own), *_incoming_tasks(view, node_id)]
+    node_tasks = view.tasks_of_node(node_id)
+    tasks = [*node_tasks, *preflight_successors(view, node_tasks), *_incoming_tasks(view, node_id)]
     requesting_tasks = [task for task in tasks if reference in (*images_of(task), _next_image(view, task))]
     if not requesting_tasks:
         raise PermissionDenied(

@@ -132,8 +132,8 @@ def sanitized(status: TaskStatus) -> TaskStatus:
     if status.image_ports:
         ports = (port for port in status.image_ports if 0 < port < 65536)
         status = replace(status, image_ports=tuple(ports)[:MAX_IMAGE_VOLUMES])
-    words = (status.message, status.err, status.container_id, status.unknown)
-    if max(map(len, words)) <= MAX_MESSAGE_LENGTH:
+    texts = (status.message, status.err, status.container_id, status.unknown)
+    if max(map(len, texts)) <= MAX_MESSAGE_LENGTH:
         return status
     return replace(
         status,

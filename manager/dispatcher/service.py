@@ -170,7 +170,7 @@ class Dispatcher:
         probes."""
         self.stats: dict[str, ContainerStats] = {}
         """The latest stats of each running task."""
-        self.figures = UsageHistory(clock)
+        self.usage_history = UsageHistory(clock)
         self.proxies: dict[str, ProxyReport] = {}
         """The latest report of each connected node's proxy, by node id."""
         self._draining = ConnectionDraining()
@@ -434,7 +434,7 @@ class Dispatcher:
                 not isinstance(changed.after, Task) or changed.after.status.state > TaskState.RUNNING
             ):
                 self.stats.pop(changed.before.id, None)
-                self.figures.forget(changed.before.id)
+                self.usage_history.forget(changed.before.id)
         if managers:
             self._notify_agents()
 
@@ -490,7 +490,7 @@ class Dispatcher:
         if request.stats:
             await self._controller.read(lambda view: self._record_stats(view, request.stats, peer))
         if request.machine and (node := self._controller.state.view.get(Node, peer.node_id)):
-            self.figures.record_machine(node, request.machine)
+            self.usage_history.record_machine(node, request.machine)
         if request.updates:
             await self._controller.submit(lambda tx: report(tx, request.updates, peer))
         return Empty()
@@ -500,7 +500,7 @@ class Dispatcher:
             task = view.get(Task, sample.task_id)
             running = task is not None and task.status.state <= TaskState.RUNNING
             if task is not None and running and task.node_id == peer.node_id:
-                self.figures.record(task, self.stats.get(task.id), sample)
+                self.usage_history.record(task, self.stats.get(task.id), sample)
                 self.stats[sample.task_id] = sample
 
     # ------------------------------------------------------------------------------ streams

@@ -95,7 +95,7 @@ def _reconcile_slot(view: View, service_id: str, key: str, plan: Plan, now: floa
     context.write_to(plan)
 
 
-# ------------------------------------------------------------------------------------------ what is stale
+# -------------------------------------------------------------------------------------- keys to reconcile
 
 
 def _keys_of_service(change: Changed, view: View, service: Service) -> list[Key]:

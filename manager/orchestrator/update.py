@@ -409,12 +409,12 @@ def _failure_cause(
 ) -> Reason:
     if failures:
         tried = (t for slot in slots if slot.key == slot_key(failures[0]) for t in slot.tasks)
-        own = (
+        updated_tasks = (
             t
             for t in tried
             if t.rollout in ROLLED_OUT and _part_of_update(context, t, status) and context.clean(t)
         )
-        first_failed = next((t for t in own if t.status.state in SELF_ENDED), failures[0])
+        first_failed = next((t for t in updated_tasks if t.status.state in SELF_ENDED), failures[0])
         return reason(Code.TASK_FAILED, task_error(first_failed.status), task=first_failed.id)
     task = stuck[0]
     cause = task_waiting(task) if in_preflight(task) else task_error(task.status) or task_waiting(task)

@@ -118,8 +118,8 @@ def move_group(view: View, volume: Volume) -> Sequence[Volume]:
 
 def volumes_moving_with(view: View, task: Task) -> Sequence[Volume]:
     """Return the volumes that must move if the task goes to another node."""
-    own = local_volumes(view, task) if view.get(Node, task.node_id) is not None else ()
-    return move_group(view, own[0]) if own else ()
+    task_volumes = local_volumes(view, task) if view.get(Node, task.node_id) is not None else ()
+    return move_group(view, task_volumes[0]) if task_volumes else ()
 
 
 def users(view: View, name: str, node_id: str) -> Sequence[Task]:
@@ -243,18 +243,18 @@ def move_with_tasks(plan: Plan, view: View, node: Node, tasks: Iterable[Task], n
     If no other node can take both a task and its volumes, the task is stopped immediately. Its replacement task then
     stays pending."""
     kept_running: set[str] = set()
-    begun_now: dict[str, bool] = {}
+    move_started: dict[str, bool] = {}
     for task in tasks:
         volumes = local_volumes(view, task)
         if not task.slot or not live(task) or not volumes:
             continue
-        moving = [begun_now[v.id] if v.id in begun_now else _copying(v) for v in volumes]
-        if not any(moving) and volumes[0].id not in begun_now:
+        moving = [move_started[v.id] if v.id in move_started else _copying(v) for v in volumes]
+        if not any(moving) and volumes[0].id not in move_started:
             group = move_group(view, volumes[0])
             held = any(v.move is not None or (v.trouble and v.stranded) for v in group)
             to = "" if held else _drain_target(view, group, node)
             for volume in group:
-                begun_now[volume.id] = bool(to)
+                move_started[volume.id] = bool(to)
                 if to:
                     plan.put(with_new_move(volume, to, volumes[0].id, now))
             moving = [bool(to)]

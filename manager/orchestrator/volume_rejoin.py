@@ -22,9 +22,8 @@ class RejoinedNodes:
         if after is not None and after.description.inherited_volumes:
             return (("rejoined", after.id),)
         if before is not None and (after is None or after.status.state == NodeState.DOWN):
-            return self.everything(
-                view
-            )  # this node may be a machine's previous identity, which still counted as up
+            # This node may be a machine's previous identity, which counted as up until now.
+            return self.everything(view)
         old, new = change.of(Volume)
         move_ended = old is not None and new is not None and old.move is not None and new.move is None
         return self.everything(view) if move_ended else ()

@@ -373,10 +373,10 @@ def backup_secret(view: View, volume: Volume) -> Secret | None:
     if not stack or (named is not None and STACK_LABEL not in named.spec.labels):
         return named
     for name in (backup.secret, f"{stack}_{backup.secret}"):
-        if own := [
+        if in_stack := [
             each for each in versions(view, Secret, name) if each.spec.labels.get(STACK_LABEL) == stack
         ]:
-            return own[-1]
+            return in_stack[-1]
     return named
 
 

@@ -81,7 +81,7 @@ class Membership:
         self._changed = asyncio.Event()
         """Set when the group was changed through this object."""
 
-    # ---------------------------------------------------------------------------------------- looking
+    # ---------------------------------------------------------------------------------------- reading
 
     async def members(self) -> list[MemberState]:
         """Return the members sorted by id, without their health."""
@@ -109,19 +109,19 @@ class Membership:
             version=answer.version,
         )
 
-    async def follow(self, own: str, period: float = 5.0) -> None:
+    async def follow(self, own_endpoint: str, period: float = 5.0) -> None:
         """Keep the etcd client's endpoints equal to the Raft group's voting members. Runs forever.
 
-        `own`, the address of this manager's member, is always the first endpoint. The member list is polled every
-        `period` seconds. A group with a single member is not polled: it can grow only through this object's methods,
-        which wake the loop.
+        `own_endpoint`, the address of this manager's member, is always the first endpoint. The member list is polled
+        every `period` seconds. A group with a single member is not polled: it can grow only through this object's
+        methods, which wake the loop.
         """
         while True:
             self._changed.clear()
             pause: float | None = period
             try:
                 members = await self.members()
-                endpoints = _addresses(members, own)
+                endpoints = _addresses(members, own_endpoint)
                 if tuple(endpoints) != self._client.endpoints:
                     await self._client.configure(endpoints)
                 if len(members) == 1:
@@ -221,18 +221,18 @@ class Membership:
         request = pb.MemberUpdateRequest(ID=int(member_id, 16), peerURLs=[peer_url])
         await self._client.call(MEMBER_UPDATE, request)
 
-    # ------------------------------------------------------------------------------------------ upkeep
+    # ------------------------------------------------------------------------------------- maintenance
 
-    async def keep_store_under_quota(self, own: str, period: float = QUOTA_CHECK_PERIOD) -> None:
+    async def keep_store_under_quota(self, own_endpoint: str, period: float = QUOTA_CHECK_PERIOD) -> None:
         """Free space in etcd whenever its database reaches the size quota and rejects writes. Runs forever.
 
-        Every manager runs this loop, but acts only while its own etcd member is the Raft leader. `own` is that member's
-        host:port.
+        Every manager runs this loop, but acts only while its own etcd member is the Raft leader. `own_endpoint` is
+        that member's host:port.
         """
         while True:
             full = False
             try:
-                full = await self._should_free_space(own)
+                full = await self._should_free_space(own_endpoint)
                 if full:
                     log.error("the store has reached its disk quota and rejects writes: freeing space")
                     await self.free_space()
@@ -242,10 +242,10 @@ class Membership:
                 log.warning("could not %s, will retry: %s", step, error)
             await asyncio.sleep(in_step(period))
 
-    async def _should_free_space(self, own: str) -> bool:
-        """Return whether the store is full and this manager's etcd member (`own`) is the Raft leader. Both are read
+    async def _should_free_space(self, own_endpoint: str) -> bool:
+        """Return whether the store is full and this manager's etcd member is the Raft leader. Both are read
         from the member's status, because asking etcd for its list of alarms would write a Raft log entry."""
-        status = await self._client.call_member(own, STATUS, pb.StatusRequest())
+        status = await self._client.call_member(own_endpoint, STATUS, pb.StatusRequest())
         return status.leader == status.header.member_id and any("NOSPACE" in error for error in status.errors)
 
     async def free_space(self) -> None:

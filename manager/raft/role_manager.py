@@ -68,7 +68,7 @@ class RoleManager:
         seal_keys: Callable[[], Sequence[bytes]],
         clock: Clock,
         *,
-        own: str = "",
+        own_node_id: str = "",
         on_single_manager: Callable[[bool], Awaitable[None]] = _ignore_single_manager,
         period: float = CHECK_PERIOD,
     ) -> None:
@@ -77,9 +77,9 @@ class RoleManager:
         `nodes` reads the node records, and `write` stores changed ones (compare-and-set). `seal_keys` returns the
         store's encryption keys.
 
-        `own` is this manager's node id. If this manager must itself be removed from the Raft group, `run` raises Resign
-        to give up leadership, and the next leader does the removal. With `own=""`, this manager does the removal
-        itself.
+        `own_node_id` is this manager's node id. If this manager must itself be removed from the Raft group, `run`
+        raises Resign to give up leadership, and the next leader does the removal. With `own_node_id=""`, this manager
+        does the removal itself.
 
         `on_single_manager` is called with True when this becomes the only manager, and with False before another
         manager is added."""
@@ -88,7 +88,7 @@ class RoleManager:
         self._write = write
         self._seal_keys = seal_keys
         self._clock = clock
-        self._own = own
+        self._own_node_id = own_node_id
         self._on_single_manager = on_single_manager
         self._reported_single: bool | None = False
         """The last value passed to the `on_single_manager` callback, or None if that call may have failed."""
@@ -223,7 +223,7 @@ class RoleManager:
                     await self._membership.promote(member.id)
                     log.info("manager %s is now a voting member of the Raft group", member.name)
                 case Remove(member, why):
-                    if self._own and member.name == self._own:
+                    if self._own_node_id and member.name == self._own_node_id:
                         raise Resign
                     await self._membership.remove(member.id)
                     log.info("removed %s from the managers: %s", member.name or member.peer_url, why)

@@ -172,10 +172,12 @@ def with_addresses(nodes: Iterable[Node], joiner: Joiner) -> list[Node]:
     """
     if not joiner.api:
         return []
-    own = [(node, node.manager_status or ManagerStatus()) for node in nodes if node.id == joiner.node_id]
+    joiner_records = [
+        (node, node.manager_status or ManagerStatus()) for node in nodes if node.id == joiner.node_id
+    ]
     return [
         replace(node, manager_status=replace(status, addr=joiner.addr, api=joiner.api))
-        for node, status in own
+        for node, status in joiner_records
         if (status.addr, status.api) != (joiner.addr, joiner.api)
     ]
 

@@ -73,16 +73,16 @@ def check_data(previous: str, version: Version) -> None:
 def check_group(name: str, version: str, managers: Mapping[str, str]) -> None:
     """Raise Conflict if a machine with this etcd version cannot join the `managers` (name -> version). Unknown versions
     ("") are ignored."""
-    own = _read(version)
+    own_version = _read(version)
     known = {each: found for each, text in managers.items() if (found := _read(text)) is not None}
-    if own is None or not known:
+    if own_version is None or not known:
         return
     oldest = min(known.values())
-    if oldest[:2] <= own[:2] <= (oldest[0], oldest[1] + 1):
+    if oldest[:2] <= own_version[:2] <= (oldest[0], oldest[1] + 1):
         return
     with_versions = ", ".join(f"{each}: {version_text(known[each])}" for each in sorted(known))
     wanted = f"{oldest[0]}.{oldest[1]}"
     raise Conflict(
-        f"{name} has etcd {version_text(own)}, which is incompatible with the managers' etcd versions "
+        f"{name} has etcd {version_text(own_version)}, which is incompatible with the managers' etcd versions "
         f"({with_versions}): install etcd {wanted} on {name}, or join it as a worker"
     )

@@ -65,7 +65,7 @@ def has_others(config: NodeConfig) -> bool:
     """Return whether the agent currently knows of other managers."""
     try:
         return bool(other_managers(nodeconfig.load(config.state)))
-    except PyswarmError:  # the file is damaged, so assume that there are
+    except PyswarmError:  # the file is damaged, so assume that other managers exist
         return True
 
 

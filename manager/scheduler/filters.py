@@ -199,7 +199,7 @@ def _namespace_owners(task: Task, view: View) -> tuple[tuple[str, frozenset[str]
     return tuple(found)
 
 
-# ------------------------------------------------------------------------------------- by the node's record
+# ----------------------------------------------------------------------------- static filters (node record)
 
 _refusal = lru_cache(maxsize=1024)(reason)
 """A cached `reason`, because the same few reasons are given for thousands of nodes."""
@@ -329,15 +329,15 @@ def static_reason(static: Static, node: Node) -> Reason | None:
     return None
 
 
-# ---------------------------------------------------------------------------------- by what is taken on it
+# ----------------------------------------------------------------------------- dynamic filters (node load)
 
 
-def volumes(request: Request, node: Node, load: Load, own: int) -> Reason | None:
+def volumes(request: Request, node: Node, load: Load, replicas_on_node: int) -> Reason | None:
     """Require the node to hold the data of the task's volumes. Volumes that are not yet tied to a node are ignored.
 
     The node is also rejected while an old task that has not stopped yet blocks one of the volumes there.
     """
-    del own
+    del replicas_on_node
     for name, node_id in request.volumes:
         if node_id != node.id:
             return _refusal(Code.VOLUME_ELSEWHERE, volume=name)
@@ -349,19 +349,19 @@ def volumes(request: Request, node: Node, load: Load, own: int) -> Reason | None
     return None
 
 
-def shared_namespaces(request: Request, node: Node, load: Load, own: int) -> Reason | None:
+def shared_namespaces(request: Request, node: Node, load: Load, replicas_on_node: int) -> Reason | None:
     """Require the services whose namespaces the task joins (as with `network_mode: service:NAME`) to run on this
     node."""
-    del load, own
+    del load, replicas_on_node
     for name, nodes in request.namespace_owners:
         if node.id not in nodes:
             return _refusal(Code.NAMESPACE_OWNER_ELSEWHERE, service=name)
     return None
 
 
-def resources(request: Request, node: Node, load: Load, own: int) -> Reason | None:
+def resources(request: Request, node: Node, load: Load, replicas_on_node: int) -> Reason | None:
     """Require enough unreserved resources for one more task."""
-    del own
+    del replicas_on_node
     total = node.description.resources
     if request.nano_cpus and total.nano_cpus - load.nano_cpus < request.nano_cpus:
         return _refusal(Code.INSUFFICIENT_CPU)
@@ -373,17 +373,17 @@ def resources(request: Request, node: Node, load: Load, own: int) -> Reason | No
     return None
 
 
-def max_replicas(request: Request, node: Node, load: Load, own: int) -> Reason | None:
+def max_replicas(request: Request, node: Node, load: Load, replicas_on_node: int) -> Reason | None:
     """Require the node to have fewer than `max_replicas_per_node` tasks of the service."""
     del node, load
-    if request.max_replicas and own >= request.max_replicas:
+    if request.max_replicas and replicas_on_node >= request.max_replicas:
         return _refusal(Code.MAX_REPLICAS, limit=request.max_replicas)
     return None
 
 
-def ports(request: Request, node: Node, load: Load, own: int) -> Reason | None:
+def ports(request: Request, node: Node, load: Load, replicas_on_node: int) -> Reason | None:
     """Require the task's host-mode ports to be unused by other tasks on the node."""
-    del node, own
+    del node, replicas_on_node
     if not request.ports:
         return None
     taken = {(port, protocol) for (port, protocol, _), count in load.ports.items() if count > 0}
@@ -408,9 +408,9 @@ the node."""
 
 def dynamic_reason(request: Request, node: Node, usage: Usage) -> Reason | None:
     """Return the reason from the first dynamic filter that rejects the node, or None."""
-    load, own = usage.load(node.id), usage.service_counts(request.service_id).get(node.id, 0)
+    load, replicas_on_node = usage.load(node.id), usage.service_counts(request.service_id).get(node.id, 0)
     for check in DYNAMIC:
-        if found := check(request, node, load, own):
+        if found := check(request, node, load, replicas_on_node):
             return found
     return None
 

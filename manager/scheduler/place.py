@@ -182,9 +182,9 @@ class Placer:
         return failures if failures >= MAX_FAILURES else 0
 
     def _spread_rank(self, node_id: str) -> Rank:
-        own = self._usage.service_counts(self._request.service_id).get(node_id, 0)
+        replicas_on_node = self._usage.service_counts(self._request.service_id).get(node_id, 0)
         leaving = self._replaced.get(node_id, 0)
-        return (self._failing(node_id), own - leaving, self._usage.load(node_id).total - leaving)
+        return (self._failing(node_id), replicas_on_node - leaving, self._usage.load(node_id).total - leaving)
 
     def _binpack_rank(self, node_id: str) -> Rank:
         load = self._usage.load(node_id)

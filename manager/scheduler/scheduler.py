@@ -57,7 +57,7 @@ class Scheduler:
         """The volumes' home nodes, including those that the current plan has assigned."""
         self._statics: dict[Static, tuple[dict[str, None], Counter[Reason]]] = {}
 
-    # ------------------------------------------------------------------------------------------ what is stale
+    # -------------------------------------------------------------------------------------- keys to reconcile
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj

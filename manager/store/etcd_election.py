@@ -93,7 +93,7 @@ class Election:
                 wanted = max(min_ttl, await self._lease_for_size())
                 if abs(wanted - lease.ttl) >= 1.0:
                     other = await self._grant(wanted)
-                    lease.others.append(other)  # both are renewed until it is known which one holds the key
+                    lease.others.append(other)  # renew both leases until the key's holder is known
                     await self._move_key(fence, other)
                     await lease.replaced_by(other)
                 lease.acknowledge_request(min_ttl)

@@ -136,7 +136,7 @@ def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCom
     Both come from the volume's settings, and replace any that the client gave. If the client named no node to run the
     command, the node with the volume's data is chosen if it is ready, because it is known to reach the repository.
     """
-    request = read(VerifyBackup, command.args)  # its arguments cover both commands
+    request = read(VerifyBackup, command.args)  # VerifyBackup's arguments cover both commands
     volume = view.by_name(Volume, request.name)
     if volume is None:
         raise NotFound(f"no such volume: {request.name}")

@@ -157,7 +157,7 @@ class Copy:
         except Conflict:
             if not since:
                 raise
-            # The source may still be cleaning up after the first attempt, and deletes its files by their number.
+            # Use a new id: the source may still be deleting the first attempt's files, which it finds by id.
             number += "full"
             await self._transfer(number, "")
         return number

@@ -79,9 +79,9 @@ def to_client_error(error: Exception, path: str) -> HelperError:
         return HelperError("NoSuchFile", f"Could not find the file {path} in the container")
     if isinstance(error, OSError) and error.errno == errno.EROFS:
         # Only writes cause EROFS, so this runs after the chroot.
-        own = Path(error.filename or path).parent.stat().st_dev == Path("/").stat().st_dev
+        on_rootfs = Path(error.filename or path).parent.stat().st_dev == Path("/").stat().st_dev
         return HelperError(
-            "Invalid", f"{'container rootfs' if own else 'mounted volume'} is marked read-only"
+            "Invalid", f"{'container rootfs' if on_rootfs else 'mounted volume'} is marked read-only"
         )
     return HelperError("Invalid", f"{path}: {error}")
 
@@ -308,13 +308,13 @@ def main(arguments: Sequence[str]) -> int:
             read(path, sys.stdout.buffer, rooted="mounts" in view)  # an export has no mounts
         elif verb == "write":
             options = arguments[3:]
-            handed = "handed-over" in options
+            stdin_is_socket = "handed-over" in options
             owner = next(
                 (option.removeprefix("owner=") for option in options if option.startswith("owner=")), ""
             )
             with (
                 receive_archive(socket.socket(fileno=0))
-                if handed
+                if stdin_is_socket
                 else nullcontext(sys.stdin.buffer) as source
             ):
                 write(path, source, keep="keep" in options, any_kind="any-kind" in options, owner=owner)

@@ -32,14 +32,14 @@ def mounted(task: Task) -> tuple[Mount, ...]:
 def renew(paths: Paths, tasks: Iterable[Task]) -> None:
     """Remount the Docker socket in containers that still see the socket file from before its server restarted. Blocks
     for a few milliseconds."""
-    own = paths.docker_socket
-    if own is None:
+    engine_socket = paths.docker_socket
+    if engine_socket is None:
         return
     for task in tasks:
         for mount in mounted(task):
             try:
-                if not _same(own, task.status.pid, mount.target):
-                    mounts.rebind(own, task.status.pid, mount.target, read_only=mount.read_only)
+                if not _same(engine_socket, task.status.pid, mount.target):
+                    mounts.rebind(engine_socket, task.status.pid, mount.target, read_only=mount.read_only)
                     log.info(
                         "remounted the Docker socket in container %s after its server restarted", task.name
                     )
@@ -51,12 +51,12 @@ def renew(paths: Paths, tasks: Iterable[Task]) -> None:
                 )
 
 
-def _same(own: Path, pid: int, target: str) -> bool:
-    """Return whether the process `pid` sees the current socket file, `own`, at the path `target`.
+def _same(engine_socket: Path, pid: int, target: str) -> bool:
+    """Return whether the process `pid` sees the current socket file, `engine_socket`, at the path `target`.
 
     Also returns True if the process is exiting.
     """
     root = Path(f"/proc/{pid}/root")
     with suppress(FileNotFoundError, ProcessLookupError), mounts.path_in_root(root, target) as seen:
-        return seen.samefile(own)
+        return seen.samefile(engine_socket)
     return True

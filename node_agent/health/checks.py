@@ -165,7 +165,7 @@ def memory(facts: MachineState) -> Iterator[Finding]:
         )
 
 
-# ---------------------------------------------------------------------------------------------- time and trust
+# -------------------------------------------------------------------------------------- clock and certificates
 
 
 def clock(facts: MachineState) -> Iterator[Finding]:
@@ -215,12 +215,16 @@ def names(facts: MachineState) -> Iterator[Finding]:
 def resolvers(facts: MachineState) -> Iterator[Finding]:
     if not facts.silent_nameservers:
         return
-    silent = facts.silent_nameservers
-    all_silent = len(silent) == len(facts.nameservers or ())
+    unresponsive = facts.silent_nameservers
+    all_unresponsive = len(unresponsive) == len(facts.nameservers or ())
     yield Finding(
         check="dns",
-        text=f"{', '.join(silent)} of /etc/resolv.conf {_do_or_does(silent)} not answer: "
-        + ("external names cannot be resolved" if all_silent else "lookups that try it first are delayed"),
+        text=f"{', '.join(unresponsive)} of /etc/resolv.conf {_do_or_does(unresponsive)} not answer: "
+        + (
+            "external names cannot be resolved"
+            if all_unresponsive
+            else "lookups that try it first are delayed"
+        ),
         remedy="configure another nameserver in /etc/resolv.conf, or allow UDP port 53 to the current one",
     )
 

@@ -30,7 +30,7 @@ def decode_header(value: str) -> Credentials:
 
 
 def _from_entry(entry: Mapping[str, Any]) -> Credentials:
-    entry = {key.lower(): value for key, value in entry.items() if value is not None}  # as Go reads JSON
+    entry = {key.lower(): value for key, value in entry.items() if value is not None}  # Go ignores key case
     username, password = str(entry.get("username", "")), str(entry.get("password", ""))
     packed = entry.get("auth")
     if isinstance(packed, str) and packed and not username:

@@ -50,11 +50,11 @@ def _capped(kind: int, wanted: int) -> int:
 def _isolation(request: BuildImage) -> Sequence[str]:
     """Return the flags for the network and limits of steps. Steps run under runc with their own PID and IPC
     namespaces, by default on the node's network."""
-    own = request.network.startswith("ns:")
-    if not own and request.network not in ("", "default", "host", "none"):
+    joins_namespace = request.network.startswith("ns:")
+    if not joins_namespace and request.network not in ("", "default", "host", "none"):
         raise Invalid(f"build.network: {request.network!r} is not supported: use host, default or none")
-    network = request.network if own or request.network == "none" else "host"
-    names = _RESOLVER if own else ()
+    network = request.network if joins_namespace or request.network == "none" else "host"
+    names = _RESOLVER if joins_namespace else ()
     shm = [f"--shm-size={request.shm_size}"] if request.shm_size else []
     unknown = sorted(set(request.limits) - set(LIMITS))
     if unknown:

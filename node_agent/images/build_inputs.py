@@ -71,7 +71,7 @@ class BuildInputs:
             return listed
         if location.startswith("/"):
             return await asyncio.to_thread(digest, Path(location), contents.path)
-        return os.urandom(16).hex()  # a URL may give other files at any time
+        return os.urandom(16).hex()  # never cached: a URL's content can change at any time
 
     async def _base(self, wanted: Image) -> BaseImage:
         image = await self._image(wanted)

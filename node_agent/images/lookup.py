@@ -105,12 +105,12 @@ class Lookups:
             media_type = str(Manifest(digest, "", data).document.get("mediaType") or default)
             platforms = known_platforms(members_of(data).values() or [store.raw_config(image)])
             return Manifest(digest, media_type, data), platforms
-        registry, there = (
+        registry, pinned = (
             self._library.registry(wanted, decode_header(auth)),
             parse(f"{wanted.repository}@{digest}"),
         )
-        manifest = await asyncio.to_thread(registry.manifest, there)
-        return manifest, await asyncio.to_thread(registry.platforms, there, manifest)
+        manifest = await asyncio.to_thread(registry.manifest, pinned)
+        return manifest, await asyncio.to_thread(registry.platforms, pinned, manifest)
 
     def built_here(self, reference: str) -> tuple[str, float] | None:
         """Return the digest of the image `reference` and the time at which the image was tagged with that name.
@@ -130,9 +130,11 @@ class Lookups:
     async def search(self, term: str, limit: int, auth: str = "") -> Sequence[Mapping[str, Any]]:
         """Search Docker Hub, or another registry if the term begins with its name."""
         host, slash, rest = term.partition("/")
-        own = bool(slash) and ("." in host or ":" in host or host == "localhost")
-        registry = Registry(host if own else HUB_INDEX, decode_header(auth), access=self._library.access)
-        return await asyncio.to_thread(registry.search, rest if own else term, limit)
+        names_registry = bool(slash) and ("." in host or ":" in host or host == "localhost")
+        registry = Registry(
+            host if names_registry else HUB_INDEX, decode_header(auth), access=self._library.access
+        )
+        return await asyncio.to_thread(registry.search, rest if names_registry else term, limit)
 
     async def tags(self, repository: str, auth: str = "") -> Sequence[str]:
         """Return all tags of a repository in its registry. Raises the same errors as `Registry.published`."""

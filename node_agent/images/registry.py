@@ -190,7 +190,7 @@ def _message(error: urllib.error.HTTPError) -> str:
     """Return the registry's error text: `errors[].message` of its JSON body, or else the HTTP reason."""
     try:
         body = cast("Mapping[str, Any]", json.loads(error.read(1 << 16)))
-        words = [str(entry.get("message") or entry.get("code")) for entry in body.get("errors", ())]
-        return "; ".join(words) or str(error.reason)
+        messages = [str(entry.get("message") or entry.get("code")) for entry in body.get("errors", ())]
+        return "; ".join(messages) or str(error.reason)
     except (ValueError, AttributeError, OSError):
         return str(error.reason)

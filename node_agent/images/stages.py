@@ -180,10 +180,10 @@ class StageBuilder:
             finally:
                 await unbroken(asyncio.to_thread(shutil.rmtree, copy, ignore_errors=True))
 
-    def _record(self, start: str, result: str, ran: int, inputs: Sequence[str]) -> None:
+    def _record(self, start: str, result: str, steps_run: int, inputs: Sequence[str]) -> None:
         """Record in the build cache the images that one run of buildah produced.
 
-        `ran` is the number of steps that buildah ran, from the image `start` to the image `result`. The last
+        `steps_run` is the number of steps that buildah ran, from the image `start` to the image `result`. The last
         `len(inputs)` of those steps are recorded. For each of them, `inputs` has the description of its inputs that
         goes into its cache key.
 
@@ -195,7 +195,7 @@ class StageBuilder:
         image = self._library.get(result)
         chain = [image, *store.ancestors(image)][: len(inputs)][::-1]
         before = store.raw_config(self._library.get(start)) if start != "scratch" else {}
-        first = len(before.get("history") or ()) + ran - len(inputs) + 1
+        first = len(before.get("history") or ()) + steps_run - len(inputs) + 1
         lengths = [len(store.raw_config(each).get("history") or ()) for each in chain]
         if lengths == list(range(first, first + len(inputs))):
             ids = [start, *(each.id for each in chain)]

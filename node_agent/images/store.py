@@ -189,7 +189,7 @@ class ImageStore:
 
     def written(self, container: str) -> Path:
         """Return the upper directory of a buildah working container."""
-        files = ("containers.json", "volatile-containers.json")  # buildah 1.39 uses the second
+        files = ("containers.json", "volatile-containers.json")  # buildah 1.39 uses the second file
         entries = [each for name in files for each in _load_list(self._root / "overlay-containers" / name)]
         layer = next((str(each["layer"]) for each in entries if container in (each.get("names") or ())), "")
         if not layer:

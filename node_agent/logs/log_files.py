@@ -76,12 +76,12 @@ class Parser:
     """Turns conmon's lines into LogLines."""
 
     task_id: str
-    _moments: Moments = field(default_factory=Moments)
+    _timestamp_parser: Moments = field(default_factory=Moments)
 
     def parse(self, line: bytes) -> LogLine | None:
         """Parse a line without its newline. Returns None if it is truncated or not in conmon's format."""
         for timestamp, stream, data in texts(line):
-            nanos = self._moments.nanos(timestamp)
+            nanos = self._timestamp_parser.nanos(timestamp)
             if nanos is not None:
                 return LogLine(task_id=self.task_id, nanos=nanos, stream=cast("Stream", stream), data=data)
         return None
@@ -259,9 +259,9 @@ class _Files:
         Returns -1 if log rotation has deleted that file, or if this object has no file open.
         """
         if self.descriptors:
-            own = os.fstat(self.descriptors[0])
+            first_stat = os.fstat(self.descriptors[0])
             for index, descriptor in enumerate(others.descriptors):
-                if os.path.samestat(own, os.fstat(descriptor)):
+                if os.path.samestat(first_stat, os.fstat(descriptor)):
                     return index
         return -1
 

@@ -83,9 +83,13 @@ def write(path: Path, text: str) -> None:
 
 def _host_hosts(spec: ContainerSpec) -> str:
     """Return the host's /etc/hosts plus the spec's extra hosts."""
-    own = (
+    host_file = (
         Path("/etc/hosts").read_text(errors="replace")
         if Path("/etc/hosts").exists()
         else "127.0.0.1\tlocalhost\n"
     )
-    return own.rstrip("\n") + "\n" + "".join(f"{line}\n" for line in etc_hosts.extra_hosts(spec, "127.0.0.1"))
+    return (
+        host_file.rstrip("\n")
+        + "\n"
+        + "".join(f"{line}\n" for line in etc_hosts.extra_hosts(spec, "127.0.0.1"))
+    )

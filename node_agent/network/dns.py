@@ -377,10 +377,10 @@ class DnsServer:
         """Return the upstream servers' answer, or SERVFAIL if none responds in time."""
         if self._forwarding >= _MAX_UPSTREAM:
             return response(parse(data), SERVFAIL)
-        own = client.upstream != (HOST,)
-        servers = client.upstream if own else self._host_upstream()
+        has_custom_dns = client.upstream != (HOST,)
+        servers = client.upstream if has_custom_dns else self._host_upstream()
         send_query = _query_tcp if tcp else _query_udp
-        netns = client.netns if own else None
+        netns = client.netns if has_custom_dns else None
         self._forwarding += 1
         try:
             answer = await _first_answer(servers, lambda server: send_query(server, data, netns))
@@ -476,16 +476,16 @@ HOST = "host"
 """A placeholder in `Client.upstream` that stands for the host's current name servers."""
 
 
-def upstream(own: Sequence[str], *, forwards: bool) -> tuple[str, ...]:
-    """Return the upstream DNS servers for a task. `own` are the DNS servers in the task's spec.
+def upstream(configured: Sequence[str], *, forwards: bool) -> tuple[str, ...]:
+    """Return the upstream DNS servers for a task. `configured` are the DNS servers in the task's spec.
 
     `forwards` is false for a task that has only internal networks. Such a task gets neither the host's servers nor
-    loopback servers. It keeps its other `own` servers, because they are queried from the task's namespace and may
-    be on its internal networks.
+    loopback servers. It keeps its other `configured` servers, because they are queried from the task's namespace and
+    may be on its internal networks.
     """
     if forwards:
-        return tuple(own) or (HOST,)
-    return tuple(server for server in own if not _on_loopback(_endpoint(server)[0]))
+        return tuple(configured) or (HOST,)
+    return tuple(server for server in configured if not _on_loopback(_endpoint(server)[0]))
 
 
 def _on_loopback(address: str) -> bool:

@@ -569,9 +569,8 @@ class Fabric:
         those in `new` are added. `links` lists all interfaces that the task has after the change; they determine its
         default routes.
         """
-        old = [
-            veth_name(task_id, position) for position in (*gone, *new)
-        ]  # a failed attempt may have left new ones
+        # Delete the new veths too, because a failed attempt may have left them behind.
+        old = [veth_name(task_id, position) for position in (*gone, *new)]
         self._open_handles.route.run([link_messages.link_delete(name=name) for name in old])
 
         def connect() -> None:

@@ -78,16 +78,16 @@ class HostSide:
         free ones are chosen.
         """
         links = {link.index: link for link in self.route.links()}
-        own, taken = "", list[str]()
+        own_address, taken = "", list[str]()
         for index, cidr in self.route.addresses():
             address, name = cidr.partition("/")[0], links[index].name if index in links else ""
             if name == self._link and address.startswith("169.254."):
-                own = address
+                own_address = address
             else:
                 taken.append(address)
         host, fabric = transit_addresses(self._prefix, taken)
-        if own.endswith(".1"):
-            host, fabric = own, own[:-1] + "2"
+        if own_address.endswith(".1"):
+            host, fabric = own_address, own_address[:-1] + "2"
         mtu = self._underlay_mtu(node.addr) or DEFAULT_MTU
         self._node = replace(node, underlay_mtu=mtu, host_address=host, fabric_address=fabric)
         return self._node

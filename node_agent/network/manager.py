@@ -313,14 +313,16 @@ class NetworkManager:
         program's connections.
         """
         tasks = self._tasks.values()
-        own = [
+        host_mode_tasks = [
             (id, task.address, task.ports) for id, task in sorted(self._attached.tasks.items()) if task.ports
         ]
-        servers = published_ports.servers6(tasks, self._tables, {id: address for id, address, _ in own})
+        servers = published_ports.servers6(
+            tasks, self._tables, {id: address for id, address, _ in host_mode_tasks}
+        )
         mesh = [self._plans[id] for id, table in self._tables.items() if table.network.spec.ingress]
         inputs = _PortInputs(
             ingress=self._ingress,
-            host_mode=own,
+            host_mode=host_mode_tasks,
             node=self._fabric.node,
             answers=published_ports.answer_addresses(tasks, self._tables),
             outgoing=published_ports.outgoing_addresses(tasks, self._tables),

@@ -77,7 +77,8 @@ class PortClaims:
                     raise Conflict(
                         f"port {_text(port)} cannot be opened on this node: {exc.strerror}; {_HINT}"
                     ) from exc
-                chosen = not port.published_port  # by the kernel, which would choose it again once it is free
+                # The kernel chose the port, and could choose it again once it is free.
+                chosen = not port.published_port
                 port = replace(port, published_port=item.getsockname()[1]) if chosen else port
                 self._held[_key(port)] = item if chosen else _keep_or_close(item)
                 bound.append(port)

@@ -129,7 +129,7 @@ class Relay:
         if self._proxy is not None:
             await self._proxy.close()
 
-    # ------------------------------------------------------------------------------ many clients
+    # ----------------------------------------------------------------- helper process under load
 
     def _on_accepted(self) -> None:
         """Count an accepted connection. If connections arrive at a high rate, start a helper process to take over the

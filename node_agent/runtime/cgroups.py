@@ -248,18 +248,18 @@ def processes(layout: CgroupLayout, path: str) -> list[int]:
     controller = "pids" if layout.has("pids") else "memory"
     found: set[int] = set()
     for directory in _below(layout.directory(path, controller)):
-        found.update(int(word) for word in _read(f"{directory}/cgroup.procs").split())
+        found.update(int(pid) for pid in _read(f"{directory}/cgroup.procs").split())
     return sorted(found)
 
 
-# ---------------------------------------------------------------------------------------------- ending
+# -------------------------------------------------------------------------- thawing, killing, removing
 
 
 def thaw(layout: CgroupLayout, path: str) -> None:
     """Resume the processes of a frozen cgroup."""
-    name, word = ("cgroup.freeze", "0") if layout.version == "v2" else ("freezer.state", "THAWED")
+    name, value = ("cgroup.freeze", "0") if layout.version == "v2" else ("freezer.state", "THAWED")
     with suppress(OSError):
-        Path(layout.directory(path, "freezer"), name).write_text(word)
+        Path(layout.directory(path, "freezer"), name).write_text(value)
 
 
 def kill(layout: CgroupLayout, path: str) -> None:

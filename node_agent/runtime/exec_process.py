@@ -14,23 +14,24 @@ from pyswarm.validation import capabilities
 Json = dict[str, Any]
 
 
-def build(own: Json, request: ExecRequest, pid: int, held: Collection[str]) -> Json:
+def build(container_process: Json, request: ExecRequest, pid: int, held: Collection[str]) -> Json:
     """Return the OCI `process` object for an exec in a running container.
 
-    `own` is the `process` object of the container's main process, and `pid` is its process id. User names are looked up
-    in the container's root file system. `held` lists the agent's capabilities; a privileged command gets all of them.
+    `container_process` is the `process` object of the container's main process, and `pid` is its process id. User
+    names are looked up in the container's root file system. `held` lists the agent's capabilities; a privileged command
+    gets all of them.
     """
-    process = {key: value for key, value in own.items() if key != "consoleSize"}
+    process = {key: value for key, value in container_process.items() if key != "consoleSize"}
     process["args"] = list(request.argv)
     process["terminal"] = request.tty
-    process["env"] = _environment(own["env"], request)
+    process["env"] = _environment(container_process["env"], request)
     if request.working_dir:
         if not request.working_dir.startswith("/"):
             raise Invalid(f"working_dir: {request.working_dir!r} must begin with /")
         process["cwd"] = request.working_dir
     if request.user:
         process["user"] = _user(pid, request.user, request.groups)
-    names: Sequence[str] = own["capabilities"]["bounding"]
+    names: Sequence[str] = container_process["capabilities"]["bounding"]
     if request.privileged:
         names = [name for name in capabilities.ALL if name in held]
         process.pop("apparmorProfile", None)
@@ -50,9 +51,9 @@ def _user(pid: int, text: str, groups: Sequence[str]) -> Json:
     return {"uid": user.uid, "gid": user.gid, "additionalGids": list(gids)}
 
 
-def _environment(own: Sequence[str], request: ExecRequest) -> list[str]:
+def _environment(container_env: Sequence[str], request: ExecRequest) -> list[str]:
     """Return the container's environment, overridden by the request's."""
-    values = {entry.partition("=")[0]: entry for entry in own}
+    values = {entry.partition("=")[0]: entry for entry in container_env}
     if request.tty:
         values.setdefault("TERM", "TERM=xterm")
     for entry in request.env:

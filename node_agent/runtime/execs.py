@@ -313,7 +313,7 @@ class Exec:
         """
         return self._process.returncode in (1, 255) and not self._command.pidfile.exists()
 
-    # ------------------------------------------------------------------------------------ ending
+    # ---------------------------------------------------------------------------------- stopping
 
     def kill(self) -> None:
         """Kill the command's processes in the container, and the runtime."""

@@ -285,7 +285,7 @@ class Conmon:
         """Return the host pids of the container's processes. Raises NotFound if it is not running."""
         return self._require_running(task_id).processes()
 
-    # ------------------------------------------------------------------------------------ ends
+    # ------------------------------------------------------------------------------------ exit
 
     async def wait(self, task_id: str) -> Exit:
         """Wait for the task's container to exit, and return its exit status.
@@ -579,7 +579,7 @@ class Conmon:
         )
 
 
-# ---------------------------------------------------------------------------------------------- pieces
+# ------------------------------------------------------------------------------------ helper functions
 
 
 def _logless(launch: Launch) -> bool:

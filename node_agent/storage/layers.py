@@ -83,9 +83,9 @@ class Layers:
             if new:
                 (base / _UNUSED).touch()
         else:
-            own = self._paths.task_state(task.id)
-            own.mkdir(parents=True, exist_ok=True)
-            (own / _OWNER).write_text(task.layer)
+            state_directory = self._paths.task_state(task.id)
+            state_directory.mkdir(parents=True, exist_ok=True)
+            (state_directory / _OWNER).write_text(task.layer)
             (base / _UNUSED).unlink(missing_ok=True)
         if new:
             (base / _IMAGE).write_text(image_id)

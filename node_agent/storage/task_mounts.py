@@ -150,8 +150,8 @@ class TaskMounts:
             raise Invalid(f"invalid propagation mode {mount.bind_propagation!r}")
         if mount.source in docker_socket.PATHS:
             source = self._engine_socket(source)
-        elif (own := self._map_docker_path(source)) is not None:
-            source = own
+        elif (mapped := self._map_docker_path(source)) is not None:
+            source = mapped
         elif not source.exists():
             if not mount.bind_create_host_path or _meant_as_file(source, target, work.lower):
                 raise Invalid(
@@ -174,9 +174,9 @@ class TaskMounts:
         """Return the socket that serves the Engine API on this node: pyswarm's, or else that of a local
         Docker daemon.
         """
-        own = self._paths.docker_socket
-        if own is not None:
-            return own
+        engine_socket = self._paths.docker_socket
+        if engine_socket is not None:
+            return engine_socket
         if requested.is_socket():
             return requested
         raise Invalid(
@@ -194,8 +194,8 @@ class TaskMounts:
         if not requested.is_relative_to(_DOCKERS_DATA) or requested.exists():
             return None
         (self._paths.state / "volumes").mkdir(mode=0o700, exist_ok=True)
-        own = self._paths.state / requested.relative_to(_DOCKERS_DATA)
-        return own if own.exists() else None
+        mapped = self._paths.state / requested.relative_to(_DOCKERS_DATA)
+        return mapped if mapped.exists() else None
 
     def _tmpfs(self, mount: Mount, target: str) -> BindMount:
         """Return a tmpfs mount. As in Docker, its default mode is that of the image's directory at the target, or

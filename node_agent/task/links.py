@@ -52,8 +52,12 @@ def variables(
             f"{name}_PORT={port}",
             f"{name}_PROTO={protocol}",
         ]
-    own = (*(image.env if image is not None else ()), *other.spec.container.env)
+    linked_env = (*(image.env if image is not None else ()), *other.spec.container.env)
     return [
         *found,
-        *(f"{prefix}_ENV_{each}" for each in own if "=" in each and not each.startswith(("HOME=", "PATH="))),
+        *(
+            f"{prefix}_ENV_{each}"
+            for each in linked_env
+            if "=" in each and not each.startswith(("HOME=", "PATH="))
+        ),
     ]

@@ -168,19 +168,19 @@ class Preparation:
 
 
 def _merge_mounts(
-    own: Sequence[BindMount], network: Sequence[BindMount], *, read_only: bool
+    task_mounts: Sequence[BindMount], network: Sequence[BindMount], *, read_only: bool
 ) -> tuple[BindMount, ...]:
-    """Return the task's mounts (`own`), followed by the mounts of /etc/hosts, /etc/hostname and /etc/resolv.conf
+    """Return the task's mounts, followed by the mounts of /etc/hosts, /etc/hostname and /etc/resolv.conf
     (`network`).
 
     Each of those three is left out if the task has its own mount at that path. They are mounted read-only if the
     container's root file system is read-only.
     """
-    targets = {mount.target for mount in own}
+    targets = {mount.target for mount in task_mounts}
     extra = [mount for mount in network if mount.target not in targets]
     if read_only:
         extra = [replace(mount, options=(*mount.options, "ro")) for mount in extra]
-    return (*own, *extra)
+    return (*task_mounts, *extra)
 
 
 def hostname(task: Task, node: Node) -> str:

@@ -19,7 +19,7 @@ from typing import Any
 
 from node_agent.interfaces import Exit, ImageConfig, Launch
 from node_agent.task import hooks, lifecycle, offline_restart
-from node_agent.task import readiness as opening
+from node_agent.task import readiness as readiness_probe
 from node_agent.task.container_health import ContainerHealth
 from node_agent.task.context import NodeContext
 from node_agent.task.lifecycle import Health, HealthPolicy, Step, StopOverrides
@@ -366,8 +366,10 @@ class Supervisor:
         for watcher in self._run_watchers:
             watcher(self.task.layer or self.id)
 
-    def _readiness(self) -> opening.ReadinessProbe | None:
-        return opening.readiness(self.task, self.image.exposed_ports if self.image is not None else ())
+    def _readiness(self) -> readiness_probe.ReadinessProbe | None:
+        return readiness_probe.readiness(
+            self.task, self.image.exposed_ports if self.image is not None else ()
+        )
 
     async def _wait_for_attach(self) -> None:
         """Wait for the client to attach to the container."""
@@ -611,7 +613,7 @@ class Supervisor:
         if policy is None:
             if self.status.state < TaskState.RUNNING:
                 if readiness := self._readiness():
-                    await opening.opened(self.status.pid, readiness)
+                    await readiness_probe.opened(self.status.pid, readiness)
                 self._set(TaskState.RUNNING, message="started", running_since=self._clock.now())
             await asyncio.Event().wait()
         assert policy is not None

@@ -324,12 +324,12 @@ class VolumeSender:
             pass
 
     def _drop(self, number: str, *others: Path) -> None:
-        own = [
+        pass_files = [
             self._notes / f"{number}.{kind}"
             for kind in ("start", "list", "names", "blocks", "work")
             if number
         ]
-        for path in (*own, *others):
+        for path in (*pass_files, *others):
             if path.is_dir():
                 remove_tree(path)
             else:

@@ -196,9 +196,8 @@ class VolumeStore:
             return False
         changed = ("find", str(home / "_data"), "-cnewer", str(home / _ORIGIN), "-print", "-quit")
         found = subprocess.run(changed, stdin=subprocess.DEVNULL, capture_output=True, check=False)
-        return bool(
-            found.stdout or found.returncode
-        )  # without an origin, or when in doubt, it counts as data
+        # If the origin file is missing or `find` fails for another reason, assume that the volume has data.
+        return bool(found.stdout or found.returncode)
 
     def remove(self, name: str, users: Iterable[str] = ()) -> None:
         """Delete a volume and its content. Raises Conflict if `users` lists any tasks."""
@@ -272,9 +271,9 @@ def _is_mounted(data: Path) -> bool:
 
 def _mount_device(volume: LocalVolume, data: Path) -> None:
     device, fstype = volume.options.get("device", ""), volume.options.get("type", "")
-    flags, words = mounts.split_options(volume.options.get("o", ""))
+    flags, fs_options = mounts.split_options(volume.options.get("o", ""))
     if fstype in _BY_ADDRESS:
-        words = _with_address(volume.name, device, words)
+        fs_options = _with_address(volume.name, device, fs_options)
     if fstype == "tmpfs":
         flags |= mounts.MS_NOSUID | mounts.MS_NODEV
     try:
@@ -283,7 +282,7 @@ def _mount_device(volume: LocalVolume, data: Path) -> None:
             if flags & mounts.MS_RDONLY:
                 mounts.mount("", data, "", mounts.MS_REMOUNT | mounts.MS_BIND | mounts.MS_RDONLY)
         else:
-            mounts.mount(device or fstype, data, fstype, flags, words)
+            mounts.mount(device or fstype, data, fstype, flags, fs_options)
     except OSError as error:
         options = without_passwords(volume.options.get("o", ""))
         raise Invalid(
@@ -300,8 +299,8 @@ _SERVER = re.compile(r"//([^/@]*@)?(?P<cifs>[^/]+)/|(?P<nfs>\[[^]]+\]|[^/:]+):/"
 def _with_address(name: str, device: str, options: str) -> str:
     """Return the mount options of an NFS or CIFS share, with `addr` set to the server's IP address. The server's host
     name is taken from the `addr` or `ip` option, or else from `device`."""
-    words = [word for word in options.split(",") if word]
-    given = next((word for word in words if word.startswith(("addr=", "ip="))), "")
+    entries = [entry for entry in options.split(",") if entry]
+    given = next((entry for entry in entries if entry.startswith(("addr=", "ip="))), "")
     server = _SERVER.match(device.replace("\\", "/"))
     host = given.partition("=")[2] or ((server["cifs"] or server["nfs"]).strip("[]") if server else "")
     if not host:
@@ -311,7 +310,9 @@ def _with_address(name: str, device: str, options: str) -> str:
     except OSError as error:
         raise Invalid(f"volume {name}: cannot find the address of {host}: {error}") from error
     address = f"addr={found[0][4][0]}"
-    return ",".join([address if word == given else word for word in words] if given else [*words, address])
+    return ",".join(
+        [address if entry == given else entry for entry in entries] if given else [*entries, address]
+    )
 
 
 # ------------------------------------------------------------------------------------------ copying

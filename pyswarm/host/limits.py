@@ -15,14 +15,14 @@ from pyswarm.clock import in_step
 
 log = logging.getLogger(__name__)
 
-LOOK_FOR_THREADS = 1.0
+THREAD_CHECK_PERIOD = 1.0
 """Seconds between checks whether a thread can be started."""
 INOTIFY_INSTANCES = 8192
 """The number of inotify instances to allow per user; the kernel's default is 128. On cgroup v2 each container's conmon
 uses one instance, and containers that run as root count towards root's limit."""
 _EXHAUSTED = frozenset(
     (
-        errno.EAGAIN,  # no more processes
+        errno.EAGAIN,  # the process limit is reached
         errno.EDQUOT,
         errno.EMFILE,
         errno.ENFILE,
@@ -88,7 +88,7 @@ async def restart_after_thread_exhaustion() -> None:
     """
     refused = False
     while True:
-        await asyncio.sleep(in_step(LOOK_FOR_THREADS))
+        await asyncio.sleep(in_step(THREAD_CHECK_PERIOD))
         try:
             threading.Thread(target=int, daemon=True).start()
         except RuntimeError:

@@ -70,7 +70,7 @@ class Daemon:
         else:
             try:
                 self.child = _spawn(MODULES[self.name], self.state, self.log)
-            except BlockingIOError:  # the machine has no more processes
+            except BlockingIOError:  # the process limit is reached
                 self.ended()
                 return
             self.pid = self.child.pid

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 CHUNK = 256 * 1024
 """Bytes per message of an archive."""
 
-Say = Callable[[str], None]
+ProgressCallback = Callable[[str], None]
 
 
 def _ignore_progress(text: str) -> None:
@@ -39,7 +39,7 @@ async def ask(
     *,
     node: str = "",
     data: AsyncIterator[bytes] | None = None,
-    say: Say = _ignore_progress,
+    say: ProgressCallback = _ignore_progress,
 ) -> Answer: ...
 @overload
 async def ask(
@@ -49,7 +49,7 @@ async def ask(
     *,
     node: str = "",
     data: AsyncIterator[bytes] | None = None,
-    say: Say = _ignore_progress,
+    say: ProgressCallback = _ignore_progress,
 ) -> Any: ...
 async def ask(
     client: Client,
@@ -58,7 +58,7 @@ async def ask(
     *,
     node: str = "",
     data: AsyncIterator[bytes] | None = None,
-    say: Say = _ignore_progress,
+    say: ProgressCallback = _ignore_progress,
 ) -> Any:
     """Send a command to a node's agent and return the result. Raises the agent's error.
 
@@ -95,7 +95,7 @@ async def converse(
     dialogue: Callable[[Callable[[], Awaitable[bytes]]], AsyncGenerator[bytes]],
     *,
     node: str = "",
-    say: Say = _ignore_progress,
+    say: ProgressCallback = _ignore_progress,
 ) -> Answer:
     """Run an interactive command on a node's agent, and return its result. Unlike with `ask`, the data to send can
     depend on the agent's replies.
@@ -242,3 +242,7 @@ async def chosen(client: Client, name: str) -> str:
 async def ready(client: Client) -> list[Node]:
     """Return all nodes that are ready."""
     return [node for node in await client.nodes() if node.status.state == NodeState.READY]
+
+
+# Aliases for the names that earlier releases used.
+Say = ProgressCallback

@@ -35,15 +35,25 @@ def choose_group(backups: Mapping[str, Sequence[Backup]], named: str, wanted: st
 
     `wanted` is the id of a backup of the volume `named`. The other volumes get their backups from the same time. If
     `wanted` is "latest", the newest time at which every volume has a backup is used."""
-    by_time = {name: {each["time"]: each for each in own} for name, own in backups.items()}
-    complete = [each for each in backups[named] if all(each["time"] in own for own in by_time.values())]
-    if wanted == LATEST and all(own and not any(each["series"] for each in own) for own in backups.values()):
-        return {name: own[-1] for name, own in backups.items()}  # 0.2.0 backed up each volume separately
+    by_time = {
+        name: {each["time"]: each for each in volume_backups} for name, volume_backups in backups.items()
+    }
+    complete = [
+        each
+        for each in backups[named]
+        if all(each["time"] in volume_backups for volume_backups in by_time.values())
+    ]
+    if wanted == LATEST and all(
+        volume_backups and not any(each["series"] for each in volume_backups)
+        for volume_backups in backups.values()
+    ):
+        # 0.2.0 backed up each volume separately.
+        return {name: volume_backups[-1] for name, volume_backups in backups.items()}
     chosen = choose_backup(complete if wanted == LATEST and complete else backups[named], wanted)
-    if missing := [name for name, own in by_time.items() if chosen["time"] not in own]:
+    if missing := [name for name, volume_backups in by_time.items() if chosen["time"] not in volume_backups]:
         raise NotFound(
             f"{', '.join(missing)} has no backup from the same moment as backup {chosen['id'][:8]} of "
             f"{named}: choose another backup, or restore only this volume with `pyswarm volume restore "
             f"--only {named}`"
         )
-    return {name: own[chosen["time"]] for name, own in by_time.items()}
+    return {name: volume_backups[chosen["time"]] for name, volume_backups in by_time.items()}

@@ -78,7 +78,7 @@ def _ended(status: TaskStatus, now: float) -> str:
 def not_started(reason: str, otherwise: int = 126) -> int:
     """Return Docker's exit code for a container that failed to start with the error message `reason`. It is 127 if the
     command was not found, 126 if permission was denied, and `otherwise` for any other error."""
-    words = reason.lower()
-    if "not found" in words or "no such file" in words:
+    lowered = reason.lower()
+    if "not found" in lowered or "no such file" in lowered:
         return 127
-    return 126 if "permission denied" in words else otherwise
+    return 126 if "permission denied" in lowered else otherwise

@@ -161,13 +161,13 @@ def drain_notices(
                 f"volume {name} stays on {host}: no service uses it. To move it, run `pyswarm volume move`"
             )
     for service in services:
-        own = [task for task in tasks if task.service_id == service.id and wanted(task)]
-        if own and (paths := anonymous_paths(service.spec, own)):
+        service_tasks = [task for task in tasks if task.service_id == service.id and wanted(task)]
+        if service_tasks and (paths := anonymous_paths(service.spec, service_tasks)):
             notices.append(
                 f"{service.spec.name} leaves its anonymous volume at {', '.join(paths)} in the trash of {host} "
                 "(`pyswarm volume trash`)"
             )
-        if own and (paths := bound_paths(service.spec)):
+        if service_tasks and (paths := bound_paths(service.spec)):
             notices.append(f"{service.spec.name} leaves {', '.join(paths)} behind on {host}")
     return notices
 

@@ -233,16 +233,16 @@ def task(found: Task, cluster: Cluster) -> Answer:
     host, state = cluster.host(found.node_id), health.of_task(found, cluster.known.node(found.node_id))
     why = state.reasons[0] if state.reasons else None
     if why is not None and why.code == Code.NODE_DOWN:
-        sentences = f"Its node {host} has been down for {_duration(cluster.now - state.since)}."
+        text = f"Its node {host} has been down for {_duration(cluster.now - state.since)}."
         return Answer(
-            about=name, well=False, said=(sentences,), todo=(f"Run `pyswarm why {host}`.",), health=state
+            about=name, well=False, said=(text,), todo=(f"Run `pyswarm why {host}`.",), health=state
         )
-    sentences = f"{status.state.name.capitalize()}{f' on {host}' if found.node_id else ''}"
-    sentences += f", for {_duration(cluster.now - (state.since or status.timestamp))}"
+    text = f"{status.state.name.capitalize()}{f' on {host}' if found.node_id else ''}"
+    text += f", for {_duration(cluster.now - (state.since or status.timestamp))}"
     return Answer(
         about=name,
         well=state.healthy,
-        said=(f"{sentences}: {why}." if why else f"{sentences}.",),
+        said=(f"{text}: {why}." if why else f"{text}.",),
         todo=tuple(filter(None, (advice(why, name=found.service_name),))),
         log_of=found.id if not state.healthy and status.container_id else "",
         health=state,
@@ -308,14 +308,14 @@ def repository(found: GitSource) -> Answer:
     if not found.settings.follow or found.paused or not (found.trouble or found.failure):
         return Answer(about=name, well=True, said=(f"The stack is deployed from {url}.",))
     if found.trouble:
-        sentences, todo = (
+        text, todo = (
             f"The stack cannot follow its repository: {found.trouble}",
             "The managers try again at their next check of the repository.",
         )
     else:
-        sentences = f"Commit {found.commit[:7]} of {url} cannot be deployed: {found.failure.splitlines()[0]}"
+        text = f"Commit {found.commit[:7]} of {url} cannot be deployed: {found.failure.splitlines()[0]}"
         todo = f"Push a fix, or try again with `pyswarm stack git deploy {name}`."
-    return Answer(about=name, well=False, said=(_sentence(sentences),), todo=(todo,))
+    return Answer(about=name, well=False, said=(_sentence(text),), todo=(todo,))
 
 
 def _waits_for_others(answer: Answer) -> bool:

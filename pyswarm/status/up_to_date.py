@@ -113,8 +113,10 @@ def same_work(task: Task, spec: ServiceSpec) -> bool:
     template = spec.task
     if is_standalone(task):
         wanted = template.container
-        own = replace(task.spec.container, network_mode=wanted.network_mode, links=wanted.links)
-        changed = replace(task.spec, resources=template.resources, networks=template.networks, container=own)
+        container = replace(task.spec.container, network_mode=wanted.network_mode, links=wanted.links)
+        changed = replace(
+            task.spec, resources=template.resources, networks=template.networks, container=container
+        )
         task = replace(task, spec=changed)
     adjusted = replace(
         task.spec,

@@ -80,7 +80,7 @@ MAX_METADATA = 64 * 1024
 """The maximum size of a call's metadata in bytes. An error's text is sent in the metadata, percent-encoded."""
 MAX_TEXT = 4_000
 """Maximum characters in an error's text. Each takes at most twelve bytes on the wire."""
-AFTERWARDS = 1.0
+CLEANUP_GRACE = 1.0
 """Seconds that the generator of a streaming call's requests gets to clean up after the call has ended, before it is
 cancelled.
 """
@@ -190,13 +190,13 @@ def identify_tls(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
         return Peer("anyone")
     role: Role = "admin" if identity.role == "client" else identity.role
     by = identity.node_id if identity.role == "client" else ""
-    own = Peer(role, identity.node_id, identity.cluster_id, serial=identity.serial, by=by)
+    direct_peer = Peer(role, identity.node_id, identity.cluster_id, serial=identity.serial, by=by)
     metadata = _metadata(context)
     if FORWARDED_KEY not in metadata:
-        return own
+        return direct_peer
     if role == "manager" and FOR_KEY in metadata:
         return replace(_original(metadata), forwarded=True, serial=identity.serial)
-    return replace(own, forwarded=True)
+    return replace(direct_peer, forwarded=True)
 
 
 def _original(metadata: Mapping[str, str]) -> Peer:
@@ -480,10 +480,10 @@ class _Requests:
             yield request
 
     def end(self) -> None:
-        """Cancel the asyncio task in which gRPC reads the request iterator. The iterator first gets `AFTERWARDS`
+        """Cancel the asyncio task in which gRPC reads the request iterator. The iterator first gets `CLEANUP_GRACE`
         seconds to clean up."""
         if self._consumer is not None and not self._consumer.done():
-            asyncio.get_running_loop().call_later(AFTERWARDS, self._consumer.cancel)
+            asyncio.get_running_loop().call_later(CLEANUP_GRACE, self._consumer.cancel)
 
 
 class _End:

@@ -167,7 +167,7 @@ def _frame(kind: int, flags: int, stream: int, data: bytes) -> bytes:
 
 def _preface() -> bytes:
     settings = b"".join(struct.pack(">HI", *each) for each in (_NO_TABLE, _NO_PUSH, _WINDOW))
-    window = _frame(8, 0, 0, struct.pack(">I", 2**31 - 1 - 65535))  # the connection's own
+    window = _frame(8, 0, 0, struct.pack(">I", 2**31 - 1 - 65535))  # WINDOW_UPDATE for the connection
     return b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + _frame(_SETTINGS, 0, 0, settings) + window
 
 

@@ -49,19 +49,19 @@ def problem(driver: Driver) -> str:
     """Return why the log configuration is invalid, or "" if it is valid."""
     if driver.name in ("", *KEEPING):
         return ""
-    own = FORWARDING.get(driver.name)
-    if own is None:
+    known_options = FORWARDING.get(driver.name)
+    if known_options is None:
         known = ", ".join((*KEEPING, *FORWARDING))
         return f"there is no log driver {driver.name!r}: use one of {known}"
     for key, value in driver.options.items():
-        if key not in own and key not in _COMMON:
+        if key not in known_options and key not in _COMMON:
             return f"the log driver {driver.name} has no option {key!r}"
         if key in _ADDRESSES and not _readable(value):
             return (
                 f"{key}: {value!r} is not an address: write tcp://HOST:PORT, with an IPv6 address in brackets"
             )
         if key in _ADDRESSES and _scheme(key, value) not in _ADDRESSES[key]:
-            schemes = ", ".join(f"{word}://" for word in _ADDRESSES[key])
+            schemes = ", ".join(f"{scheme}://" for scheme in _ADDRESSES[key])
             return f"{key}: {value!r} must begin with one of {schemes}"
         if key == "tag" and (text := log_tags.problem(value)):
             return f"tag: {text}"

@@ -32,11 +32,11 @@ def grants(texts: Iterable[str]) -> tuple[Grant, ...]:
 def written(granted: Sequence[Grant]) -> str:
     """Format a user's roles as text, such as `operator=shop,blog viewer`, with the highest role first. This is the form
     that the function `grants` parses."""
-    words: list[str] = []
+    parts: list[str] = []
     for role in reversed(ROLES):
         stacks = [grant.stack for grant in granted if grant.role == role]
         if "" in stacks:
-            words.append(role)
+            parts.append(role)
         elif stacks:
-            words.append(f"{role}={','.join(sorted(stacks))}")
-    return " ".join(words)
+            parts.append(f"{role}={','.join(sorted(stacks))}")
+    return " ".join(parts)

@@ -72,8 +72,8 @@ def expand_container(task: Task, node: Node) -> ContainerSpec:
     `.Service`, `.Node` or `.Task`."""
     spec = task.spec.container
     if task.slot_volumes:
-        own = [replace(m, source=volume_name(task, m) or m.source) for m in spec.mounts]
-        spec = replace(spec, mounts=tuple(own))
+        mounts = [replace(m, source=volume_name(task, m) or m.source) for m in spec.mounts]
+        spec = replace(spec, mounts=tuple(mounts))
     if is_standalone(task) or not any("{{" in text for text in _templates(spec)):
         return spec
     expand = _expander(task, node)
@@ -105,22 +105,26 @@ def invalid_fields(spec: ServiceSpec) -> Sequence[FieldProblem]:
 
     The check expands them for a placeholder task and node, so it finds the templates that would fail on every node.
     """
-    word = "x" * 64
+    placeholder = "x" * 64
     task = Task(
-        id=word,
-        service_id=word,
+        id=placeholder,
+        service_id=placeholder,
         service_name=spec.name,
         service_labels=spec.labels,
-        node_id=word,
+        node_id=placeholder,
         spec=spec.task,
-        layer=word if spec.standalone else "",
+        layer=placeholder if spec.standalone else "",
     )
-    description = NodeDescription(hostname=word, platform=Platform(os=word, architecture=word))
+    description = NodeDescription(
+        hostname=placeholder, platform=Platform(os=placeholder, architecture=placeholder)
+    )
     try:
-        expand_container(task, Node(id=word, description=description))
+        expand_container(task, Node(id=placeholder, description=description))
     except InvalidFields as error:
         hint = '; write literal braces as {{"{{"}}'
-        return [FieldProblem(each.path, each.text.replace(word, "x") + hint) for each in error.problems]
+        return [
+            FieldProblem(each.path, each.text.replace(placeholder, "x") + hint) for each in error.problems
+        ]
     return []
 
 

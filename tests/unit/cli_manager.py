@@ -205,7 +205,7 @@ class CliManager:
 
     def report_usage(self, node: Node, stats: MachineStats) -> None:
         """Act as the node's agent reporting its machine's usage."""
-        self.objects(lambda view: self._dispatcher.figures.record_machine(node, stats))
+        self.objects(lambda view: self._dispatcher.usage_history.record_machine(node, stats))
 
     def report_proxy(self, node: Node, report: ProxyReport) -> None:
         """Act as the node's agent reporting the state of its proxy."""

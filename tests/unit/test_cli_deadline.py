@@ -6,7 +6,13 @@ import pytest
 
 from pyswarm.objects import Service
 from pyswarm.specs import ServiceSpec, UpdateConfig
-from pyswarm.status.convergence.deadline import FAILS, FITS_NOWHERE, NOT_THERE, STANDSTILL, ProgressDeadline
+from pyswarm.status.convergence.deadline import (
+    BLOCKED_TIMEOUT,
+    FAILS,
+    FITS_NOWHERE,
+    NOT_THERE,
+    ProgressDeadline,
+)
 from pyswarm.status.convergence.progress import Lagging, Progress
 
 WEB = Service(id="s", spec=ServiceSpec(name="web", update=UpdateConfig(progress_deadline=100.0, monitor=0.0)))
@@ -23,8 +29,8 @@ def left(needs: str, running: int = 1, state: str = "pending", verb: str = "runn
 )
 def test_the_wait_ends_when_only_the_user_can_fix_the_problem(needs: str, expected: str) -> None:
     deadline = ProgressDeadline(0.0)
-    assert deadline.over([left(needs)], [WEB], STANDSTILL - 1) == ""
-    assert deadline.over([left(needs)], [WEB], STANDSTILL) == expected
+    assert deadline.over([left(needs)], [WEB], BLOCKED_TIMEOUT - 1) == ""
+    assert deadline.over([left(needs)], [WEB], BLOCKED_TIMEOUT) == expected
 
 
 def test_the_wait_continues_while_any_task_can_still_start() -> None:

@@ -15,7 +15,7 @@ import yaml
 from compose.errors import ComposeErrors
 from compose.load import find_files, list_variables, load_project, load_template
 from compose.project import Project, render
-from compose.start import PIPE_PATIENCE
+from compose.start import PIPE_TIMEOUT
 
 
 def _load(directory: Path, files: Mapping[str, str | bytes], **options: object) -> Project:
@@ -397,7 +397,7 @@ def test_a_pipe_without_a_writer_times_out(tmp_path: Path) -> None:
 
 def test_a_slow_command_that_writes_the_file_is_waited_for() -> None:
     """As in `stack deploy -c <(sops --decrypt compose.yml)`."""
-    pause = f"sleep {PIPE_PATIENCE * 1.5}"
+    pause = f"sleep {PIPE_TIMEOUT * 1.5}"
     script = f"{pause}; echo services:; {pause}; echo '  a: {{image: piped}}'"
     with subprocess.Popen(["sh", "-c", script], stdout=subprocess.PIPE) as writer:
         project = load_project([f"/dev/fd/{writer.stdout.fileno()}"], project_name="p", environ={})

@@ -111,7 +111,7 @@ class Guard:
             access.need("admin", "run a privileged command")
         return replace(first, start=replace(first.start, task=task.id))
 
-    # ------------------------------------------------------------------------------ rights that change
+    # -------------------------------------------------------------- permission changes during a stream
 
     async def _while_allowed(
         self, stream: AsyncGenerator[Any, None], peer: Peer, access: Access

@@ -54,8 +54,10 @@ class LoginRateLimiter:
 
     def check(self, name: str, source: str, now: float) -> None:
         """Raise PermissionDenied if this sign-in attempt is rate limited because of earlier failures."""
-        own, *shared = _keys(name, source)
-        wait = max(self._wait(key, now) for key in ([own] if own in self._known else [own, *shared]))
+        user_key, *shared = _keys(name, source)
+        wait = max(
+            self._wait(key, now) for key in ([user_key] if user_key in self._known else [user_key, *shared])
+        )
         if wait > 0:
             raise PermissionDenied(f"too many wrong passwords: try again in {math.ceil(wait)} s")
 
@@ -76,10 +78,10 @@ class LoginRateLimiter:
 
     def succeeded(self, name: str, source: str) -> None:
         """Reset the failures of this account from this address. Failures from other addresses still count."""
-        own = _keys(name, source)[0]
-        self._failures.pop(own, None)
-        self._known[own] = None
-        self._known.move_to_end(own)
+        user_key = _keys(name, source)[0]
+        self._failures.pop(user_key, None)
+        self._known[user_key] = None
+        self._known.move_to_end(user_key)
         while len(self._known) > MAX_ENTRIES:
             self._known.popitem(last=False)
 

@@ -62,7 +62,9 @@ authorized."""
 def of_task(task: TaskSpec) -> list[str]:
     """Return the task's privileged settings, named as in a Compose file."""
     container = task.container
-    found = [word for field in dataclasses.fields(ContainerSpec) for word in _of_field(container, field)]
+    found = [
+        setting for field in dataclasses.fields(ContainerSpec) for setting in _of_field(container, field)
+    ]
     if task.runtime:
         found.append(f"runtime: {task.runtime}")
     if task.log_driver is not None and task.log_driver.name not in LOCAL_LOGS:
@@ -130,8 +132,8 @@ def of_driver(driver: Driver | None) -> list[str]:
 
 def _invalid_tmpfs_option(options: Iterable[str]) -> str:
     """Return the first mount option that is not a valid tmpfs option, or "" if there is none."""
-    words = (option.partition("=")[0].strip().lower() for option in options)
-    return next((word for word in words if word and word not in TMPFS_OPTIONS), "")
+    names = (option.partition("=")[0].strip().lower() for option in options)
+    return next((name for name in names if name and name not in TMPFS_OPTIONS), "")
 
 
 def _mounts(mounts: Iterable[Mount]) -> Iterable[str]:

@@ -59,8 +59,8 @@ REQUIRED_ROLES: Mapping[str, PersonRole] = {
     "Revisions": "viewer",
     "GetRevision": "viewer",  # its files need the operator role
     "Command": "viewer",  # plus the role that the verb needs
-    "IssueClient": "viewer",  # for themselves
-    "SetPassword": "viewer",  # their own
+    "IssueClient": "viewer",  # only for the caller
+    "SetPassword": "viewer",  # only the caller's own password
     "SignOut": "viewer",
     "RenewSession": "viewer",
     "Domains": "viewer",
@@ -350,7 +350,7 @@ def session_digest(token: str) -> bytes:
     return hashlib.sha256(token.encode()).digest()
 
 
-# ---------------------------------------------------------------------------------------------- whose is what
+# -------------------------------------------------------------------------------------------- stack ownership
 
 
 def stack_of(obj: Object) -> str:

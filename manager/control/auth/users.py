@@ -121,7 +121,7 @@ class UserService:
         def write(tx: Transaction) -> None:
             user = named(users_of(tx.view), name)
             changed = replace(user, password=digest, sessions=())
-            self._put(tx, peer, _with_user(users_of(tx.view), changed), own=user.id == access.user_id)
+            self._put(tx, peer, _with_user(users_of(tx.view), changed), own_account=user.id == access.user_id)
 
         await self._controller.submit(write)
         return Empty()
@@ -211,11 +211,11 @@ class UserService:
             self._waiting -= 1
 
     @staticmethod
-    def _put(tx: Transaction, peer: Peer, users: Sequence[User], *, own: bool = False) -> None:
-        """Write the list of users. This requires an administrator, unless `own` marks a user's change to their own
-        account."""
+    def _put(tx: Transaction, peer: Peer, users: Sequence[User], *, own_account: bool = False) -> None:
+        """Write the list of users. This requires an administrator, unless `own_account` marks a user's change to their
+        own account."""
         access = access_of(tx.view, peer, tx.now)
-        if not (own or access.everything):
+        if not (own_account or access.everything):
             raise PermissionDenied(f"{access.name} may not change users: this requires the admin role")
         tx.by = access.name
         _write(tx, users)

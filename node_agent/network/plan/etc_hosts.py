@@ -22,9 +22,9 @@ def hosts_file(task: Task, plan: TaskPlan, host_address: str) -> str:
     lines += extra_hosts(spec, host_address)
     name = hostname(task)
     names = f"{name}.{spec.domainname} {name}" if spec.domainname else name
-    own = [cidr.partition("/")[0] for interface in plan.interfaces for cidr in interface.addresses]
-    lines += [f"{address}\t{names}" for address in own]
-    if not own:
+    task_addresses = [cidr.partition("/")[0] for interface in plan.interfaces for cidr in interface.addresses]
+    lines += [f"{address}\t{names}" for address in task_addresses]
+    if not task_addresses:
         lines.append(f"127.0.1.1\t{names}")
     return "\n".join(lines) + "\n"
 

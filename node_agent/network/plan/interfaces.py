@@ -20,8 +20,8 @@ def reaches_outside(task: Task, tables: Mapping[str, NetworkTable]) -> bool:
     it is the task's only network.
     """
     networks = [tables[a.network_id].network.spec for a in task.networks if a.network_id in tables]
-    own = [spec for spec in networks if not spec.ingress]
-    return not task.networks or any(not spec.internal for spec in own or networks)
+    non_ingress = [spec for spec in networks if not spec.ingress]
+    return not task.networks or any(not spec.internal for spec in non_ingress or networks)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,7 +83,7 @@ def plan_task(
     for position, attachment in enumerate(task.networks):
         network = tables[attachment.network_id].network
         requested = attachment_spec(task, attachment.network_id)
-        made = _interface(
+        planned = _interface(
             attachment,
             network,
             plans[attachment.network_id],
@@ -93,8 +93,8 @@ def plan_task(
         # Use the same prefix lengths as Docker.
         link_local = (f"{ip}/{16 if is_v4(ip) else 64}" for ip in requested.link_local)
         interface = replace(
-            made,
-            addresses=(*made.addresses, *(a for a in link_local if network.spec.enable_ipv6 or is_v4(a))),
+            planned,
+            addresses=(*planned.addresses, *(a for a in link_local if network.spec.enable_ipv6 or is_v4(a))),
             name=requested.interface_name or next(names),
             index=position + 2,
         )
@@ -123,8 +123,8 @@ def _interface(
     gateways = [pool.gateway for pool in network.pools if pool.gateway]
     addresses = tuple(a for a in attachment.addresses if network.spec.enable_ipv6 or is_v4(a))
     source_gateways: tuple[tuple[str, str], ...] = ()
-    if answers_ports and (own := v4_addresses(gateways)):
-        source_gateways = tuple((address, own[0]) for address in v4_addresses(addresses))
+    if answers_ports and (v4_gateways := v4_addresses(gateways)):
+        source_gateways = tuple((address, v4_gateways[0]) for address in v4_addresses(addresses))
     return Interface(
         name="",
         index=0,

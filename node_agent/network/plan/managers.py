@@ -34,14 +34,14 @@ def manager_ports(managers: Iterable[str], ports: Iterable[int], *, is_manager: 
 def block_manager_ports(plan: PortPlan, managers: ManagerPorts) -> PortPlan:
     """Return the firewall plan, extended so that containers cannot connect to the managers' ports. This covers the
     managers on other machines and, if there is one, the manager on this machine."""
-    own = {str(port): "" for port in managers.ports} if managers.here else {}
+    local_ports = {str(port): "" for port in managers.ports} if managers.here else {}
     blocked: dict[bool, dict[str, str]] = {True: {}, False: {}}
     for address in sorted(managers.addresses):
         blocked[":" in address].update({f"{address} . {port}": "" for port in managers.ports})
     return replace(
         plan,
-        host=plan.host.with_elements(managers=own),
-        host6=plan.host6.with_elements(managers=own),
+        host=plan.host.with_elements(managers=local_ports),
+        host6=plan.host6.with_elements(managers=local_ports),
         fabric=plan.fabric.with_elements(managers=blocked[False]),
         fabric6=plan.fabric6.with_elements(managers=blocked[True]),
     )

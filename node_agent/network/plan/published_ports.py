@@ -75,11 +75,11 @@ def answer_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]) 
         inbound = default_route(task, tables, published=True) if known else None
         if inbound is None:
             continue
-        own = v4_addresses(task.networks[inbound].addresses)
+        task_addresses = v4_addresses(task.networks[inbound].addresses)
         for attachment in task.networks:
-            if own and attachment.network_id in ingress:
-                found.update(dict.fromkeys(v4_addresses(attachment.addresses), own[0]))
-    return {address: own for address, own in found.items() if address != own}
+            if task_addresses and attachment.network_id in ingress:
+                found.update(dict.fromkeys(v4_addresses(attachment.addresses), task_addresses[0]))
+    return {address: task_addresses for address, task_addresses in found.items() if address != task_addresses}
 
 
 def outgoing_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]) -> list[str]:
@@ -126,11 +126,11 @@ def servers6(
         four, six = (
             task.networks[position].addresses if position is not None else () for position in positions
         )
-        own = host_mode.get(task.id) or next(iter(v4_addresses(four)), "")
-        own6 = next((cidr.partition("/")[0] for cidr in six if not is_v4(cidr)), "")
-        if own and own6:
+        address4 = host_mode.get(task.id) or next(iter(v4_addresses(four)), "")
+        address6 = next((cidr.partition("/")[0] for cidr in six if not is_v4(cidr)), "")
+        if address4 and address6:
             ports = {(port.protocol, port.target_port) for port in task.endpoint.ports}
-            found += [Server(task.id, *port, own, own6) for port in sorted(ports)]
+            found += [Server(task.id, *port, address4, address6) for port in sorted(ports)]
     return found
 
 
@@ -288,8 +288,8 @@ def published_address(task: Task, tables: Mapping[str, NetworkTable], local_addr
     if not task.networks and local_address:
         return local_address
     inbound = default_route(task, tables, published=True)
-    if inbound is not None and (own := v4_addresses(task.networks[inbound].addresses)):
-        return own[0]
+    if inbound is not None and (task_addresses := v4_addresses(task.networks[inbound].addresses)):
+        return task_addresses[0]
     raise Invalid(
         f"task {task.id}: a port in host mode needs a network that is not internal; "
         "add one to the service, or publish the port in ingress mode"

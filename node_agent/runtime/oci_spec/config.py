@@ -123,12 +123,12 @@ def _linux(context: Context, cgroups_path: str) -> Json:
     if nodes:
         linux["devices"] = [device_entry(path, node) for path, node, _ in nodes]
     security = context.security
-    for name, own, default in (
+    for name, configured, default in (
         ("maskedPaths", security.masked, MASKED),
         ("readonlyPaths", security.read_only, READ_ONLY),
     ):
-        if own is not None or not security.unmasked:
-            linux[name] = list(default if own is None else own)
+        if configured is not None or not security.unmasked:
+            linux[name] = list(default if configured is None else configured)
     propagation = root_propagation(context.launch.mounts)
     if propagation:
         linux["rootfsPropagation"] = propagation

@@ -32,10 +32,10 @@ _HOST_SHM = _mount("/dev/shm", "bind", "/dev/shm", "rbind")
 
 def mounts_part(context: Context) -> list[Json]:
     """Return the default mounts that the task does not override, then the task's mounts, then the init binary."""
-    own = [_user_mount(context, mount) for mount in context.launch.mounts]
-    taken = {str(mount["destination"]) for mount in own}
+    user_mounts = [_user_mount(context, mount) for mount in context.launch.mounts]
+    taken = {str(mount["destination"]) for mount in user_mounts}
     result = [mount for mount in _default_mounts(context) if not _replaced(str(mount["destination"]), taken)]
-    result += own
+    result += user_mounts
     if context.spec.init:
         if not context.host.init:
             raise Invalid("init: this node has no init program: install it with `apt-get install catatonit`")

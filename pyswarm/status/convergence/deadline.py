@@ -14,7 +14,7 @@ from pyswarm.specs import update_config
 from pyswarm.status.convergence.progress import Progress, monitor
 from pyswarm.status.tasks import updating
 
-STANDSTILL = 30.0
+BLOCKED_TIMEOUT = 30.0
 """Seconds to keep waiting while all remaining tasks are blocked, because a node may still join or another task may
 stop."""
 DEADLINE = 600.0
@@ -59,7 +59,7 @@ class ProgressDeadline:
             self._unblocked_at = now
         if self._made_progress(in_progress.values()):
             self._progressed_at = now
-        if now - self._unblocked_at >= STANDSTILL and (reason := _blocked_advice(in_progress.values())):
+        if now - self._unblocked_at >= BLOCKED_TIMEOUT and (reason := _blocked_advice(in_progress.values())):
             return reason
         limit = max(map(_deadline, awaited), default=0.0)
         return NO_PROGRESS.format(limit) if limit and now - self._progressed_at >= limit else ""

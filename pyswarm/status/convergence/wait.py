@@ -86,7 +86,7 @@ class _Watched:
                 self._apply(each, gone=True)
 
     def _apply(self, found: Service | Task | Node, *, gone: bool) -> None:
-        table: dict[str, Any]  # of the kind that was found
+        table: dict[str, Any]  # Any: the values have the type of `found`
         if isinstance(found, Task):
             table = self.tasks.get(found.service_id, {})
         else:
