@@ -111,7 +111,7 @@ class _Converter:
             where = (path, parent.key_position(key))
             if support.kind == "refused":
                 self._report.error(f'"{key}" is not supported: {support.text}', *where)
-            else:
+            elif not (self._one_machine and key == "provider"):  # `compose up` runs providers
                 self._report.warn(f'"{key}" has no effect: {support.text}', *where)
         services = [self._service(name, service) for name, service in sorted(self._services.items())]
         invalid = self._report.mistaken(2)

@@ -204,19 +204,8 @@ def specs_of(project: Project) -> StackSpecs:
 
     with explained():
         specs = _convert(project)
-    shown = warnings_of(project, specs, settings().sources.strict)
-    show_warnings(
-        [each for each in shown if "has no effect: " not in each.message or _is_relevant(each.path)]
-    )
+    show_warnings(warnings_of(project, specs, settings().sources.strict))
     return replace(specs, services=tuple(map(with_tag, specs.services)))
-
-
-_SINGLE_MACHINE_ATTRIBUTES = ("develop", "attach", "provider")
-"""Attributes that have no effect in a stack but do apply to a single-machine project."""
-
-
-def _is_relevant(path: str) -> bool:
-    return not any(part in path.split(".") for part in _SINGLE_MACHINE_ATTRIBUTES)
 
 
 def in_project(

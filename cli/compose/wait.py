@@ -24,7 +24,7 @@ from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.remote import node_client
 from pyswarm.status.convergence.deadline import BLOCKED_TIMEOUT
-from pyswarm.status.pending_reasons import change_key, pending_reason, waits_for
+from pyswarm.status.pending_reasons import change_key, pending_reason
 from pyswarm.status.restarts import fails_each_time
 from pyswarm.status.tasks import age_order, fits_nowhere, slot_key
 from pyswarm.status.up_to_date import up_to_date
@@ -118,7 +118,7 @@ def _problem(container: Container, healthy: bool) -> str:
 
 
 def _pending_line(container: Container, now: float) -> str:
-    reason = waits_for(container.task, now)
+    reason = pending_reason(container.task, now)
     return f"{container.name}: {container.task.status.state.name.lower()}" + (f": {reason}" if reason else "")
 
 

@@ -22,7 +22,9 @@ from pyswarm.objects import ContainerStats, Network, NetworkAttachment, Service,
 from pyswarm.remote import node_client
 from pyswarm.specs import OWN_NETWORKS, Mount, NetworkAttachmentSpec, PortConfig, TaskSpec
 from pyswarm.status import container_state
-from pyswarm.status.container_state import State, not_started
+from pyswarm.status.codes import Code
+from pyswarm.status.container_state import State
+from pyswarm.status.reasons import task_error
 from pyswarm.status.restarts import followed
 from pyswarm.status.standalone import is_standalone
 from pyswarm.status.tasks import last_made
@@ -492,9 +494,10 @@ def exit_code(status: TaskStatus) -> int:
     """Return the container's exit code: 0 while it runs, and Docker's code for a failed start if it could not start."""
     if status.exit_code is not None:
         return status.exit_code
-    return (
-        not_started(status.err, 128) if terminal(status.state) and status.err and not status.started_at else 0
-    )
+    error = task_error(status)
+    if error is None or status.started_at or not terminal(status.state):
+        return 0
+    return {Code.COMMAND_NOT_FOUND: 127, Code.COMMAND_NOT_EXECUTABLE: 126}.get(error.code, 128)
 
 
 # ----------------------------------------------------------------------------------------- resource usage

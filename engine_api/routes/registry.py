@@ -33,6 +33,7 @@ from pyswarm.images import references
 from pyswarm.images.references import familiar, parse
 from pyswarm.images.registries import domain, key
 from pyswarm.remote import node_client
+from pyswarm.status.external import MANIFEST_UNKNOWN
 
 _BLOB = re.compile(r"Copying blob (?:sha256:)?([0-9a-f]{12})\S*\s*(.*)")
 _BYTES = re.compile(r"([\d.]+)\s?([KMGT]i?)?[bB] / ([\d.]+)\s?([KMGT]i?)?[bB]")
@@ -197,7 +198,7 @@ def _pull_error(reference: str, error: PyswarmError, *, anonymous: bool) -> Pysw
         return NotFound(
             f"pull access denied for {name}, repository does not exist or may require 'docker login': {error}"
         )
-    if "manifest unknown" in str(error):
+    if MANIFEST_UNKNOWN in str(error):
         return NotFound(f"manifest for {familiar(reference)} not found: {error}")
     return error
 

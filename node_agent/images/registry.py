@@ -23,6 +23,7 @@ from pyswarm.errors import Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import HUB_HOST, HUB_INDEX, Reference, insecure, is_digest
 from pyswarm.images.registry_http import Answer, Credentials, RegistryHost
+from pyswarm.status.external import MANIFEST_UNKNOWN
 
 MANIFEST_TYPES = (
     "application/vnd.oci.image.index.v1+json",
@@ -166,7 +167,7 @@ class Registry:
         message = _message(error)
         if error.code == 404:
             name = path.removeprefix("/v2/").replace("/manifests/", ":")
-            return NotFound(f"registry {self._host} has no image {name}: manifest unknown")
+            return NotFound(f"registry {self._host} has no image {name}: {MANIFEST_UNKNOWN}")
         if error.code in (401, 403):
             return PermissionDenied(
                 f"registry {self._host} refused access: {message} (`pyswarm login {self._host}`)"

@@ -497,7 +497,7 @@ class Fabric:
             fixed.append(f"link {plan.vxlan}")
         messages = network_changes(found, plan)
         route.run(messages)
-        return fixed + [message.what for message in messages if not message.what.startswith("add route")]
+        return fixed + [message.what for message in messages if message.type != netlink.RTM_NEWROUTE]
 
     # ---------------------------------------------------------------------------------- stale connections
 

@@ -76,8 +76,10 @@ def _ended(status: TaskStatus, now: float) -> str:
 
 
 def not_started(reason: str, otherwise: int = 126) -> int:
-    """Return Docker's exit code for a container that failed to start with the error message `reason`. It is 127 if the
-    command was not found, 126 if permission was denied, and `otherwise` for any other error."""
+    """Return Docker's exit code for a command that the OCI runtime could not start. `reason` is the runtime's output.
+
+    The code is 127 if the command was not found, 126 if permission was denied, and `otherwise` for any other error.
+    """
     lowered = reason.lower()
     if "not found" in lowered or "no such file" in lowered:
         return 127

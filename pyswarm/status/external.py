@@ -10,6 +10,9 @@ import re
 
 from pyswarm.status.codes import Code
 
+MANIFEST_UNKNOWN = "manifest unknown"
+"""A registry's error message for a tag or digest that it does not have, as the OCI distribution specification words it.
+Docker's clients match on it."""
 _DISK_FULL = "no space left on device"
 _DENIED = re.compile(r"unauthorized|authentication required|(?<!permission )denied")
 _EXEC = re.compile(r'(exec: ".*?": |executable file )(?P<error>.*)', re.DOTALL)

@@ -10,6 +10,7 @@ import pytest
 
 from cli.compose import provider as compose_provider
 from cli.compose.provider import Metadata, Provided, ProviderFailed
+from cli.compose.session import specs_of
 from compose.convert import convert_stack
 from compose.load import load_project
 from compose.project import Project
@@ -116,3 +117,15 @@ def test_the_providers_metadata_selects_its_options(project: Project) -> None:
         "--zone=b",
         "cache",
     ]
+
+
+def test_compose_warns_about_attributes_without_effect_but_not_about_providers(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """A service may have the name of an attribute."""
+    file = tmp_path / "compose.yml"
+    file.write_text("services: {db: {provider: {type: cloud}}, develop: {image: x, external_links: [q]}}")
+    with click.Context(click.Command("up")):
+        specs_of(load_project([file], project_name="shop", environ={}))
+    (warning,) = capsys.readouterr().err.splitlines()
+    assert "services.develop.external_links" in warning

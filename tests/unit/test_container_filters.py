@@ -8,11 +8,14 @@ from typing import Any
 
 import pytest
 
+from engine_api.containers.view import exit_code
 from pyswarm.docker import container_filters
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import NetworkAttachment, Task, TaskState, TaskStatus
 from pyswarm.specs import ContainerSpec, EndpointSpec, Mount, PortConfig, TaskSpec
+from pyswarm.status.codes import Code
 from pyswarm.status.container_state import described, state
+from pyswarm.status.reasons import reason
 
 DIGEST = "sha256:" + "0" * 64
 SPEC = ContainerSpec(
@@ -145,3 +148,19 @@ def test_a_standalone_container_that_has_not_started_is_created() -> None:
         "created",
         "Created",
     )
+
+
+@pytest.mark.parametrize(
+    ("code", "detail", "expected"),
+    [
+        (Code.COMMAND_NOT_FOUND, "in any words", 127),
+        (Code.COMMAND_NOT_EXECUTABLE, 'exec: "/tmp": is a directory', 126),
+        (Code.ERROR, "network front not found", 128),
+        (Code.IMAGE_UNAVAILABLE, "permission denied", 128),
+    ],
+)
+def test_the_exit_code_of_a_failed_start_depends_on_its_reason(
+    code: Code, detail: str, expected: int
+) -> None:
+    error = reason(code, detail=detail)
+    assert exit_code(TaskStatus(state=TaskState.FAILED, err=error.text, reason=error)) == expected
