@@ -8,6 +8,7 @@ from aiohttp import web
 
 from pyswarm.api import Domain
 from pyswarm.status import domains as described
+from web import dismissal
 from web.request import Call, Route, json_response
 
 
@@ -35,6 +36,7 @@ def _domain(domain: Domain, now: float) -> Mapping[str, object]:
         "needs_attention": described.needs_attention(domain),
         "problem": described.problem(domain),
         "remedy": described.remedy(domain, now),
+        "fingerprint": dismissal.serialize(dismissal.for_domain(domain)),
     }
 
 

@@ -24,7 +24,7 @@ from pyswarm.objects import KINDS, Node, Object, Service, Task, Volume, kind_of
 from pyswarm.status import diagnosis, health
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.wording import MOVE_STEPS
-from web import fixes
+from web import dismissal, fixes
 from web.fixes import Fix
 from web.serialize import brief
 
@@ -58,6 +58,8 @@ class Status:
     """A notice about a healthy service, such as that its last update was rolled back."""
     minor: bool = False
     """Whether the problem is minor: a service that is still converging, or a node that has only a warning."""
+    fingerprint: dismissal.Fingerprint | None = None
+    """Identifies the problem if users may dismiss it."""
 
 
 class Viewer:
@@ -326,7 +328,12 @@ class Watch:
     def _volume_status(self, volume: Volume) -> Status:
         answer = diagnosis.volume(volume, self._cluster(()))
         progress = {"step": MOVE_STEPS.get(volume.move.phase, volume.move.phase)} if volume.move else None
-        return Status(progress, None if answer.well else answer, fixes.for_volume(volume, answer.health))
+        return Status(
+            progress,
+            None if answer.well else answer,
+            fixes.for_volume(volume, answer.health),
+            fingerprint=dismissal.for_volume(answer.health),
+        )
 
     def _node_status(self, node: Node, tasks: Sequence[Task]) -> Status:
         answer = diagnosis.node(node, self._cluster(tasks))
@@ -335,6 +342,7 @@ class Watch:
             None if answer.well else answer,
             fixes.for_node(node),
             minor=answer.health.level == "warning",
+            fingerprint=dismissal.for_node(node, answer.health),
         )
 
     def _cluster(self, tasks: Sequence[Task]) -> diagnosis.Cluster:
@@ -369,6 +377,7 @@ class Watch:
             fixes.for_service(service, answer.health),
             str(answer.health.notice or ""),
             minor=answer.health.level == "converging",
+            fingerprint=dismissal.for_service(service, tasks, progress, answer.health, cluster.known),
         )
 
 
@@ -394,6 +403,7 @@ def _serialize_status(status: Status | None) -> dict[str, Any] | None:
             "going": status.minor,
             "log_of": status.answer.log_of,
             "fixes": status.fixes,
+            "fingerprint": dismissal.serialize(status.fingerprint),
         }
     if status.notice:
         found["notice"] = status.notice

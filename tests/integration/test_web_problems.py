@@ -1,29 +1,42 @@
-"""The web UI in a browser: what it shows for a problem, and the buttons that fix it."""
+"""The web UI in a browser: what it shows for a problem, and the buttons that fix or dismiss it."""
 
 from __future__ import annotations
 
 import json
 import re
 import time
+from dataclasses import replace
 from urllib.parse import urljoin
 
 import pytest
 from playwright.sync_api import expect
 
+from manager.control.service import Control
 from pyswarm.api import LogMessage
 from pyswarm.errors import Invalid
-from pyswarm.objects import Meta, Service, Task, TaskState, TaskStatus, Volume, VolumeCopy, VolumeMove
-from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec, VolumeSpec
+from pyswarm.objects import (
+    Endpoint,
+    Meta,
+    Service,
+    Task,
+    TaskState,
+    TaskStatus,
+    Volume,
+    VolumeCopy,
+    VolumeMove,
+)
+from pyswarm.specs import ContainerSpec, EndpointSpec, PortConfig, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
-from tests.e2e.browser import open_web_ui
+from tests.e2e.browser import check, open_web_ui
 from tests.e2e.cluster import until
-from tests.integration.sample_cluster import NODES
+from tests.integration.sample_cluster import FULL, NODES
 from tests.integration.test_web_ui import accessibility_violations, visit
-from tests.unit.cli_manager import CliManager
+from tests.unit.cli_manager import CliManager, ScriptedControl
 
 ATLAS, BOREA, CYGNUS = NODES
 SPEC = TaskSpec(container=ContainerSpec(image="app:1"))
+PORTS = (PortConfig(target_port=80, published_port=8080),)
 
 
 def task(id, service, state, error=None, **fields):
@@ -50,7 +63,14 @@ NODE_DOWN = reason(
 def objects(now):
     return (
         *NODES,
-        *(Service(id=name, spec=ServiceSpec(name=name, task=SPEC)) for name in ("app", "db")),
+        *(Service(id=name, spec=ServiceSpec(name=name, task=SPEC)) for name in ("app", "db", "cache")),
+        Service(
+            id="site",
+            spec=ServiceSpec(name="site", task=SPEC, endpoint=EndpointSpec(ports=PORTS)),
+            endpoint=Endpoint(ports=PORTS),
+        ),
+        task("serving", "site", TaskState.RUNNING, node_id=ATLAS.id),
+        task("unreachable", "cache", TaskState.RUNNING, node_id=CYGNUS.id),
         task(
             "crashed",
             "app",
@@ -87,14 +107,23 @@ def objects(now):
     )
 
 
+class RealLogsForCache(ScriptedControl):
+    """Serves the logs of the service `cache` as a real manager does. No agent is connected to it."""
+
+    def logs(self, request, peer):
+        return (Control if request.services == ("cache",) else ScriptedControl).logs(self, request, peer)
+
+
 @pytest.fixture(scope="module")
 def manager(tmp_path_factory):
-    with CliManager(tmp_path_factory.mktemp("manager"), objects=objects(time.time())) as manager:
-        manager.played.answers["volume.copies"] = []
-        manager.played.logs.append(
-            LogMessage(task_id="crashed", nanos=1, data=b"\x1b[31mno <b>config</b>\x1b[0m\n")
-        )
-        yield manager
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("tests.unit.cli_manager.ScriptedControl", RealLogsForCache)
+        with CliManager(tmp_path_factory.mktemp("manager"), objects=objects(time.time())) as manager:
+            manager.played.answers["volume.copies"] = []
+            manager.played.logs.append(
+                LogMessage(task_id="crashed", nanos=1, data=b"\x1b[31mno <b>config</b>\x1b[0m\n")
+            )
+            yield manager
 
 
 @pytest.fixture(scope="module")
@@ -211,6 +240,147 @@ def test_a_log_search_ignores_the_answer_to_the_previous_search(page):
         page.unroute("**/api/logs?*")
 
 
+def test_the_logs_of_a_service_on_a_dead_node_are_reported_as_unavailable(page):
+    page.goto(urljoin(page.url, "/logs?of=cache"))
+    expect(page.get_by_text("Live", exact=True)).to_be_visible()
+    expect(page.get_by_text("The logs could not be fetched. See the warning above.")).to_be_visible()
+    expect(page.locator(".warnings")).to_contain_text(re.compile(r"cannot get the logs of cache\.1.*cygnus"))
+
+
+def test_keys_typed_while_a_shell_connects_are_not_shortcuts(page):
+    held = []
+    status = page.get_by_role("main").get_by_role("status")
+    page.route("**/terminal?task=*", lambda route: held.append(route))
+    try:
+        page.goto(urljoin(page.url, "/shell/serving"), wait_until="commit")
+        expect(status).to_have_text("Connecting …")
+        page.keyboard.type("gs/?")
+        # Shortcuts act synchronously, so their effects would be there by now.
+        assert page.evaluate("location.pathname") == "/shell/serving"
+        assert page.get_by_role("dialog").count() == 0
+        until(lambda: page.wait_for_timeout(20) or held, "the terminal is requested")
+        held[0].continue_()
+        expect(status).to_have_text("The shell exited.")
+    finally:
+        page.unroute("**/terminal?task=*")
+    page.get_by_role("heading", name="Shell").click()
+    page.keyboard.type("gs")
+    expect(page).to_have_url(re.compile("/stacks$"))
+
+
+def test_a_plan_that_the_cluster_rejects_cannot_be_deployed(page):
+    def preview(port):
+        page.get_by_label("compose.yml").fill(f"services: {{web: {{image: 'app:1', ports: ['{port}:80']}}}}")
+        expect(page.locator(".plan .hint")).to_be_visible()
+        page.get_by_role("button", name="Preview changes").click()
+
+    page.goto(urljoin(page.url, "/deploy"))
+    page.get_by_label("Stack", exact=True).fill("blog")
+    page.get_by_label("Resolve image tags").uncheck()
+    preview(8080)
+    rejection = page.get_by_text("This deploy would be rejected")
+    expect(rejection).to_contain_text(re.compile("8080/tcp is already published by service site"))
+    expect(page.get_by_role("button", name="Deploy blog")).to_be_disabled()
+    preview(8081)
+    expect(page.get_by_role("button", name="Deploy blog")).to_be_enabled()
+    expect(rejection).to_have_count(0)
+
+
+@pytest.fixture
+def overview(manager, page):
+    """The overview. The nodes and the dismissals are reset afterwards."""
+    visit(page, "/")
+    yield page
+    page.evaluate("localStorage.clear()")
+    for node in NODES:
+        manager.note(node, status=node.status, description=node.description)
+
+
+def button(page, name):
+    return page.get_by_role("button", name=name, exact=True)
+
+
+def report_findings(manager, *findings):
+    manager.note(BOREA, description=replace(BOREA.description, findings=findings))
+
+
+def test_a_dismissed_problem_stays_hidden_for_its_user_until_it_is_restored(overview):
+    page, problems = overview, overview.get_by_role("region", name="Problems")
+    expect(problems.get_by_role("link", name="app", exact=True)).to_be_visible()
+    expect(problems.get_by_role("button", name="Dismiss")).to_have_count(1)  # the services have outages
+    check(page, "problems")
+    button(page, "Dismiss cygnus").click()
+    button(page, "Dismiss borea").click()
+    expect(button(page, "Show dismissed problems")).to_be_focused()
+    page.reload()
+    expect(page.get_by_text("2 dismissed problems")).to_be_visible()
+    expect(problems.get_by_role("link", name="cygnus")).to_have_count(0)
+
+    session = page.evaluate("fetch('/api/session').then((response) => response.json())")
+    other_user = session | {"user": session["user"] | {"name": "vic"}}
+    page.route("**/api/session", lambda route: route.fulfill(json=other_user))
+    try:
+        page.reload()
+        expect(button(page, "Dismiss cygnus")).to_be_visible()
+    finally:
+        page.unroute("**/api/session")
+
+    page.reload()
+    button(page, "Show dismissed problems").click()
+    expect(page.get_by_role("region", name="Dismissed").get_by_role("listitem")).to_have_count(2)
+    check(page, "dismissed")
+    button(page, "Undismiss cygnus").click()
+    expect(problems.get_by_role("link", name="cygnus")).to_be_visible()
+    expect(page.get_by_text("1 dismissed problem", exact=True)).to_be_visible()
+
+
+def test_a_dismissed_problem_returns_when_it_gets_worse_but_not_when_its_text_changes(manager, overview):
+    button(overview, "Dismiss borea").click()
+    button(overview, "Show dismissed problems").click()
+    report_findings(manager, replace(FULL, text="the disk /var is 94% full"))
+    expect(overview.get_by_role("region", name="Dismissed")).to_contain_text("94% full")
+    report_findings(manager, replace(FULL, severe=True))
+    expect(button(overview, "Dismiss borea")).to_be_visible()
+
+
+def test_a_dismissed_problem_returns_when_it_recurs_while_another_view_is_open(manager, overview):
+    button(overview, "Dismiss borea").click()
+    overview.get_by_role("navigation").get_by_role("link", name="Nodes").click()
+    row = overview.get_by_role("row").filter(has_text="borea")
+    expect(row).to_contain_text("warning")
+    report_findings(manager)
+    expect(row).to_contain_text("ready")
+    report_findings(manager, FULL)
+    expect(row).to_contain_text("warning")
+    visit(overview, "/")
+    expect(button(overview, "Dismiss borea")).to_be_visible()
+
+
+def test_a_dismissed_problem_returns_when_it_has_a_later_start_time(manager, overview):
+    """The browser does not see the node recover, as if the web UI had been closed at that time."""
+    button(overview, "Dismiss cygnus").click()
+    expect(overview.get_by_text("1 dismissed problem")).to_be_visible()
+    manager.note(CYGNUS, status=replace(CYGNUS.status, since=time.time() + 1))
+    expect(button(overview, "Dismiss cygnus")).to_be_visible()
+
+
+def test_a_dismissal_expires_only_if_the_problem_has_no_start_time(manager, overview):
+    manager.note(CYGNUS, status=replace(CYGNUS.status, since=time.time() - 10 * 86400))
+    expect(overview.get_by_role("region", name="Problems")).to_contain_text("Down for 10 days")
+    button(overview, "Dismiss cygnus").click()
+    button(overview, "Dismiss borea").click()
+    overview.evaluate(
+        """() => {
+            const key = Object.keys(localStorage).find((each) => each.startsWith("dismissed/"));
+            const backdate = (name, value) => (name === "at" ? value - 8 * 86400 : value);
+            localStorage[key] = JSON.stringify(JSON.parse(localStorage[key], backdate));
+        }"""
+    )
+    overview.reload()
+    expect(button(overview, "Dismiss borea")).to_be_visible()
+    expect(overview.get_by_text("1 dismissed problem")).to_be_visible()
+
+
 def test_event_filters_accept_the_parameter_names_of_0_2_0(page):
     page.goto(urljoin(page.url, "/events?trouble=1&people=1"))
     problems, by_users = (page.get_by_role("button", name=name) for name in ("Problems", "By users"))
@@ -223,7 +393,7 @@ def test_event_filters_accept_the_parameter_names_of_0_2_0(page):
     expect(page).to_have_url(re.compile(r"/events\?users=1&problems=1$"))
 
 
-def test_a_viewer_gets_no_forms_or_buttons(page):
+def test_a_viewer_gets_no_forms_or_buttons_that_change_the_cluster(page):
     viewer = {
         "user": {"name": "vic", "role": "viewer"},
         "cluster": {"id": "c", "name": "prod"},
@@ -234,7 +404,7 @@ def test_a_viewer_gets_no_forms_or_buttons(page):
         visit(page, "/")
         expect(page.get_by_role("banner")).to_contain_text("prod")
         expect(page.get_by_role("banner")).to_contain_text("vic")
-        expect(page.get_by_role("region", name="Problems").get_by_role("button")).to_have_count(0)
+        expect(page.get_by_role("region", name="Problems").get_by_role("button")).to_have_text(["Dismiss"])
         for path, role in (("shell", "operator"), ("deploy", "operator"), ("people", "admin")):
             page.goto(f"{page.url.rpartition('/')[0]}/{path}")
             expect(page.get_by_role("main")).to_contain_text(f"You need the {role} role")

@@ -21,6 +21,11 @@ def test_domains_show_their_certificates_traffic_and_problems(tmp_path_factory) 
         ) as page:
             problems = page.get_by_role("region", name="Problems")
             expect(problems).to_contain_text("<b>timeout</b>")
+            expect(problems.get_by_role("button")).to_have_count(1)  # a failed domain cannot be dismissed
+            problems.get_by_role("button", name="Dismiss old.example.com").click()
+            page.reload()
+            expect(page.get_by_text("1 dismissed problem")).to_be_visible()
+            expect(problems).not_to_contain_text("old.example.com")
             problems.get_by_role("link", name="blog.example.com").click()
             shop = page.get_by_role("row").filter(has_text="https://shop.example.com")
             for text in ("Ready", "Test CA", "in 80 days", "1,200 requests", "3 server errors, 12 ms"):

@@ -2,6 +2,7 @@
 
 import { fetchJson } from "./api.js";
 import { cluster } from "./cluster.js";
+import { pruneDismissals } from "./dismissed.js";
 import { h } from "./dom.js";
 
 const POLL_INTERVAL = 3000; // milliseconds
@@ -13,13 +14,18 @@ export const hasDomains = () => cluster.all("service").some((service) => service
 /** Returns the domains as web/domains.py describes them. */
 export const domains = () => (hasDomains() ? known : []);
 
+/** Returns the domains that need attention, with a `kind` and an `id` like the other problems. */
+export const domainProblems = () => domains().filter((each) => each.needs_attention).map((each) => ({ ...each, kind: "domain", id: `${each.address} ${each.service}` }));
+
 /** Keeps `domains()` current, and announces it as the kind "domain". Returns a function that stops it. */
 export function followDomains() {
   let lastPoll = 0;
   const poll = async () => {
     if (!hasDomains() || Date.now() - lastPoll < POLL_INTERVAL / 2) return;
     lastPoll = Date.now();
-    known = await fetchJson("GET", "/api/domains").catch(() => known); // main.js reports a lost connection
+    const found = await fetchJson("GET", "/api/domains").catch(() => null); // main.js reports a lost connection
+    known = found ?? known;
+    if (found) pruneDismissals(["domain"], domainProblems);
     cluster.changed("domain");
   };
   const timer = setInterval(poll, POLL_INTERVAL);

@@ -2,6 +2,7 @@
 
 import { fetchJson } from "./api.js";
 import { cluster } from "./cluster.js";
+import { followDismissals } from "./dismissed.js";
 import { h, render } from "./dom.js";
 import { find } from "./find.js";
 import { icon } from "./icons.js";
@@ -36,6 +37,7 @@ async function initialize() {
   sessionStorage.removeItem("tries");
   document.body.classList.add("in");
   if (!token) cluster.start();
+  followDismissals();
   drawFrame();
   await start();
 }

@@ -1,8 +1,9 @@
 // The Overview: current problems, and each node with its tasks.
 
 import { cluster, nameOf } from "./cluster.js";
+import { dismiss, dismissedAmong, restore } from "./dismissed.js";
 import { cached, h } from "./dom.js";
-import { domains, followDomains } from "./domain-status.js";
+import { domainProblems, followDomains } from "./domain-status.js";
 import { follow, usageOfNode } from "./usage.js";
 import { icon } from "./icons.js";
 import { alive, badge, conditionOf, conditionOfNode, linkTo, nodeMeters, plural, shouldRun, stackOf, stacks, stateOf, stateOfNode, updateOf, withCode, withRemedies } from "./parts.js";
@@ -10,6 +11,7 @@ import { go } from "./router.js";
 import { View } from "./view.js";
 
 const MAX_NAMED_TILES = 14; // tiles show names up to this average number of tasks per node
+const MAX_PROBLEMS = 12; // per list, except the list of dismissed problems
 const CARD = { width: 190, height: 60, gap: 8 }; // the minimum size of a node's card without its tiles, in pixels, when tiles are small
 const TILE = 16; // the pitch of small tiles, in pixels
 const STEP = 10; // the number of off-screen nodes whose tasks are drawn per step
@@ -26,7 +28,8 @@ function visibleNodeCount(width, tiles) {
 customElements.define(
   "view-overview",
   class extends View {
-    watches = ["node", "service", "task", "status", "connection", "usage", "domain"];
+    watches = ["node", "service", "task", "status", "connection", "usage", "domain", "dismissal"];
+    #showDismissed = false;
     #marked = "";
     #drawn = 0; // the number of nodes whose tasks are drawn: visible ones first, the others later
 
@@ -101,43 +104,73 @@ customElements.define(
     }
 
     #problems() {
-      const found = cluster.problems();
-      const failing = [...found.filter((each) => !each.minor), ...domains().filter((each) => each.needs_attention)];
-      const minor = found.filter((each) => each.minor);
+      const all = [...cluster.problems(), ...domainProblems()];
+      const dismissed = dismissedAmong(all);
+      const shown = all.filter((each) => !dismissed.includes(each));
+      if (dismissed.length === 0) this.#showDismissed = false;
       return [
-        failing.length === 0 && h("p", { class: "healthy", key: "healthy" }, icon("good"), cluster.all("service").length ? "Everything is healthy." : "The cluster is healthy. Nothing is deployed yet."),
-        this.#list("major", "Problems", failing),
-        this.#list("minor", "Warnings and changes in progress", minor),
+        all.every((each) => each.minor) && h("p", { class: "healthy", key: "healthy" }, icon("good"), cluster.all("service").length ? "Everything is healthy." : "The cluster is healthy. Nothing is deployed yet."),
+        this.#list("major", "Problems", shown.filter((each) => !each.minor)),
+        this.#list("minor", "Warnings and changes in progress", shown.filter((each) => each.minor)),
+        dismissed.length > 0 &&
+          h(
+            "p",
+            { class: "row dismissed-count", key: "dismissed count" },
+            h("span", { class: "muted" }, plural(dismissed.length, "dismissed problem")),
+            h("button", { class: "button quiet", "aria-label": `${this.#showDismissed ? "Hide" : "Show"} dismissed problems`, onclick: this.#toggleDismissed }, this.#showDismissed ? "Hide" : "Show"),
+          ),
+        this.#showDismissed && this.#list("dismissed", "Dismissed", dismissed),
       ];
     }
 
-    #list(tone, label, found) {
+    #toggleDismissed = () => {
+      this.#showDismissed = !this.#showDismissed;
+      this.update();
+    };
+
+    #list(group, label, found) {
       if (found.length === 0) return null;
+      const dismissed = group === "dismissed";
+      const listed = dismissed ? found : found.slice(0, MAX_PROBLEMS);
       return h(
         "section",
-        { class: `problems ${tone}`, key: tone, "aria-label": label },
-        h("ul", {}, found.slice(0, 12).map((each) => (each.url ? this.#domainProblem(each) : this.#problem(each)))),
-        found.length > 12 && h("p", { class: "muted" }, `and ${found.length - 12} more`),
+        { class: `problems ${group}`, key: group, "aria-label": label },
+        h("ul", {}, listed.map((each) => (each.kind === "domain" ? this.#domainProblem(each, dismissed) : this.#problem(each, dismissed)))),
+        found.length > listed.length && h("p", { class: "muted" }, `and ${found.length - listed.length} more`),
       );
     }
 
-    #domainProblem({ address, problem, remedy }) {
-      const details = withRemedies(h("p", { class: "break" }, problem), { advice: remedy ? [remedy] : [] });
-      return h("li", { key: `domain/${address}` }, icon("warn"), h("a", { class: "name", href: "/domains" }, address), h("div", { class: "description" }, details));
+    #domainProblem(domain, dismissed) {
+      const { id, address, problem, remedy } = domain;
+      const details = withRemedies(h("p", { class: "break" }, problem), { advice: remedy ? [remedy] : [] }, this.#dismissButton(domain, address, dismissed));
+      return h("li", { key: `domain/${id}` }, icon("warn"), h("a", { class: "name", href: "/domains" }, address), h("div", { class: "description" }, details));
     }
 
-    #problem(problem) {
+    #problem(problem, dismissed) {
       const { kind, id, summary, advice, minor } = problem;
       const object = cluster.get(kind, id);
       const update = kind === "service" ? updateOf(object) : null;
       const text = minor && update ? `${update.label}: ${update.done} of ${update.total} tasks replaced.` : summary;
+      const remedies = minor && kind === "service" ? { advice: [] } : { ...problem, advice: advice.slice(0, 2) };
       return h(
         "li",
         { key: `${kind}/${id}` },
         icon(minor && kind === "service" ? "restart" : "warn"),
         h("a", { class: "name", href: linkTo[kind](object) }, nameOf(object)),
-        h("div", { class: "description" }, withRemedies(h("p", {}, withCode(text)), minor && kind === "service" ? { advice: [] } : { ...problem, advice: advice.slice(0, 2) })),
+        h("div", { class: "description" }, withRemedies(h("p", {}, withCode(text)), remedies, this.#dismissButton(problem, nameOf(object), dismissed))),
       );
+    }
+
+    /** Returns the Dismiss or Undismiss button; null if the problem cannot be dismissed. */
+    #dismissButton(problem, name, dismissed) {
+      if (!problem.fingerprint) return null;
+      const [label, title, action] = dismissed ? ["Undismiss", "Show this problem again", restore] : ["Dismiss", "Hide this problem until it gets worse or recurs", dismiss];
+      const onclick = () => {
+        action(problem);
+        this.draw(); // this removes the focused button
+        (this.querySelector(".dismissed-count button") ?? this.closest("main")).focus({ preventScroll: true });
+      };
+      return h("button", { class: "button quiet", key: "dismiss", "aria-label": `${label} ${name}`, title, onclick }, label);
     }
 
     #summary(nodes, tasks) {

@@ -200,11 +200,11 @@ export function lastLines(task) {
   return h("last-lines", { own: true, key: "last lines", task });
 }
 
-/** A problem: its `description`, the failed task's last log lines and advice, then the buttons that fix it. */
-export function withRemedies(description, { advice, fixes, logTask: task }) {
+/** A problem: its `description`, the failed task's last log lines and advice, then the buttons that fix it and `extraButton`. */
+export function withRemedies(description, { advice, fixes, logTask: task }, extraButton = null) {
   return [
     h("div", { class: "grow", key: "text" }, description, task && lastLines(task), advice.map((text) => h("p", { class: "advice" }, withCode(text)))),
-    h("div", { class: "row fixes", key: "fixes" }, fixButtons(fixes), task && h("a", { class: "button", key: "logs", href: `/logs?of=${task}` }, icon("logs"), "Full log")),
+    h("div", { class: "row fixes", key: "fixes" }, fixButtons(fixes), task && h("a", { class: "button", key: "logs", href: `/logs?of=${task}` }, icon("logs"), "Full log"), extraButton),
   ];
 }
 

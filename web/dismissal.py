@@ -1,0 +1,78 @@
+"""Decide which problems a user may dismiss from the overview, and describe them so that the browser can tell when a
+dismissed problem has become worse or has recurred. `static/dismissed.js` stores the dismissals.
+
+Outages cannot be dismissed, and neither can changes in progress, which clear by themselves.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from pyswarm.api import Domain
+from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState
+from pyswarm.status.codes import Code
+from pyswarm.status.convergence.progress import Progress
+from pyswarm.status.health import Health
+from pyswarm.status.tasks import lost, running
+from pyswarm.status.up_to_date import Known
+
+
+@dataclass(frozen=True, slots=True)
+class Fingerprint:
+    """Identifies a dismissible problem without its text, which contains changing durations and sizes."""
+
+    causes: Mapping[str, int]
+    """How often each cause occurs. The problem is worse if a count rises or a cause is added."""
+    since: float = 0.0
+    """When the problem began; 0 if that is unknown."""
+
+
+def serialize(fingerprint: Fingerprint | None) -> Mapping[str, object] | None:
+    return None if fingerprint is None else {"causes": dict(fingerprint.causes), "since": fingerprint.since}
+
+
+def for_service(
+    service: Service, tasks: Sequence[Task], progress: Progress, health: Health, known: Known
+) -> Fingerprint | None:
+    """Return the fingerprint of a failing job or a degraded service; None for a service without a running task."""
+    if health.level != "unhealthy":
+        return None
+    if service.spec.cron is not None:
+        # Without a successful run in the task history, `since` advances whenever the oldest failed run is pruned.
+        succeeded = any(task.status.state == TaskState.COMPLETE for task in tasks)
+        return Fingerprint(_count_codes(health.reasons), health.since if succeeded else 0.0)
+    # The reasons are left out because they alternate during a crash loop.
+    causes = {"not converged": progress.desired - progress.running}
+    if progress.verb != "completed":
+        # Unlike `progress.running`, this includes the tasks of the previous spec, which serve during a failed update.
+        serving = sum(running(task) and not lost(known.node(task.node_id)) for task in tasks)
+        if not serving:
+            return None
+        causes["not running"] = max(0, progress.desired - serving)
+    return Fingerprint(causes, health.since)
+
+
+def for_node(node: Node, health: Health) -> Fingerprint:
+    """Return the fingerprint of a node's problem. A node that is down is not an outage in itself: the services that
+    depend on it have problems of their own."""
+    if node.status.state != NodeState.READY:
+        return Fingerprint({Code.NODE_NOT_READY: 1}, health.since)
+    causes = Counter(finding.check for finding in node.description.findings)
+    causes.update(f"{finding.check} severe" for finding in node.description.findings if finding.severe)
+    causes.update(each.code for each in health.reasons if each.code != Code.NODE_UNHEALTHY)
+    return Fingerprint(causes)
+
+
+def for_volume(health: Health) -> Fingerprint:
+    return Fingerprint(_count_codes(health.reasons), health.since)
+
+
+def for_domain(domain: Domain) -> Fingerprint | None:
+    """Return the fingerprint of a domain's warning; None for a failed domain, which is not being served."""
+    return Fingerprint(_count_codes(domain.reasons)) if domain.state == "warning" else None
+
+
+def _count_codes(reasons: Iterable[Reason]) -> Mapping[str, int]:
+    return Counter(each.code for each in reasons)
