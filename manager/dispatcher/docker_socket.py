@@ -48,8 +48,9 @@ class DockerSocket:
         )  # the first message can arrive long after the connection opened
         writers = self._connections.setdefault(node_id, set())
         if len(writers) >= MAX_CONNECTIONS:
+            name = self._controller.state.view.hostname(node_id)
             raise Unavailable(
-                f"node {node_id} has reached its limit of {MAX_CONNECTIONS} connections to the Docker socket"
+                f"node {name} has reached its limit of {MAX_CONNECTIONS} connections to the Docker socket"
             )
         if self._path is None:
             raise Unavailable("this manager does not serve the Docker socket")

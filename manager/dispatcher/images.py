@@ -161,7 +161,7 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
     requesting_tasks = [task for task in tasks if reference in (*images_of(task), _next_image(view, task))]
     if not requesting_tasks:
         raise PermissionDenied(
-            f"refused to copy an image to node {node_id}: none of its tasks needs the image {reference}"
+            f"refused to copy an image to node {view.hostname(node_id)}: none of its tasks needs the image {reference}"
         )
     users: set[str] = set()
     ran_before: set[str] = set()

@@ -306,7 +306,7 @@ async def first_data(conversation: Conversation) -> bytes:
     async for answer in conversation.answers():
         if answer.reply is not None and not _final(answer.reply) and answer.reply.kind == "data":
             return answer.reply.data
-    raise Unavailable(f"the connection to node {conversation.node_id} broke off before it sent any data")
+    raise Unavailable(f"the connection to node {conversation.node_name} was lost before it sent any data")
 
 
 async def _relay(sending: Conversation, receiving: Conversation) -> None:
@@ -317,14 +317,14 @@ async def _relay(sending: Conversation, receiving: Conversation) -> None:
         elif reply is not None and _final(reply):
             await receiving.send(AnswerInput(command=NodeCommand(eof=True)))
             return
-    raise Unavailable(f"the connection to node {sending.node_id} broke off during the volume transfer")
+    raise Unavailable(f"the connection to node {sending.node_name} was lost during the volume transfer")
 
 
 async def result_of(conversation: Conversation) -> Any:
     async for answer in conversation.answers():
         if answer.reply is not None and _final(answer.reply):
             return json.loads(answer.reply.text)
-    raise Unavailable(f"the connection to node {conversation.node_id} broke off before its command finished")
+    raise Unavailable(f"the connection to node {conversation.node_name} was lost before its command finished")
 
 
 def _final(reply: NodeReply) -> bool:

@@ -219,7 +219,7 @@ def resolvers(facts: MachineState) -> Iterator[Finding]:
     all_unresponsive = len(unresponsive) == len(facts.nameservers or ())
     yield Finding(
         check="dns",
-        text=f"{', '.join(unresponsive)} of /etc/resolv.conf {_do_or_does(unresponsive)} not answer: "
+        text=f"no response from nameserver {', '.join(unresponsive)} (listed in /etc/resolv.conf): "
         + (
             "external names cannot be resolved"
             if all_unresponsive
@@ -227,10 +227,6 @@ def resolvers(facts: MachineState) -> Iterator[Finding]:
         ),
         remedy="configure another nameserver in /etc/resolv.conf, or allow UDP port 53 to the current one",
     )
-
-
-def _do_or_does(several: Sequence[str]) -> str:
-    return "does" if len(several) == 1 else "do"
 
 
 def store(facts: MachineState) -> Iterator[Finding]:

@@ -592,7 +592,9 @@ class NetworkManager:
         for network_id in missing:
             reason = self._plan_failures.get(network_id) or self._kernel_failures.get(network_id)
             if reason:
-                raise Unavailable(f"network {network_id} cannot be created on this node: {reason}")
+                table = self._tables.get(network_id)
+                name = table.network.spec.name if table is not None else network_id
+                raise Unavailable(f"network {name} cannot be created on this node: {reason}")
 
     def _attach(self, task: Task, wanted: interfaces.TaskPlan) -> tuple[dns.Sockets, Sequence[BindMount]]:
         client = self._dns.client(task.id)

@@ -60,7 +60,7 @@ def test_a_healthy_machine_has_no_findings() -> None:
         ({"certificate_until": 999 * DAY}, "certificate", True, "expired 24 hours ago"),
         ({"certificate_until": 1_001 * DAY}, "certificate", False, "was not renewed"),
         ({"nameservers": ()}, "dns", False, "has no nameserver"),
-        ({"silent_nameservers": ("10.0.0.1",)}, "dns", False, "does not answer: external names"),
+        ({"silent_nameservers": ("10.0.0.1",)}, "dns", False, "/etc/resolv.conf): external names"),
         ({"store": Store(error="refused")}, "etcd", False, "does not answer: refused"),
         ({"store": Store(leads=False)}, "etcd", False, "no leader"),
         ({"store": Store(size=9 * GIB, quota=10 * GIB)}, "etcd", False, "9GiB of a quota of 10GiB"),
