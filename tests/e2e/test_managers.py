@@ -36,12 +36,19 @@ KNOWN = "from-the-start"
 
 
 @pytest.fixture(scope="module")
-def swarm() -> Iterator[LabCluster]:
+def early_context(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The file of a CLI context that `swarm` exports while m1 is the only manager."""
+    return tmp_path_factory.mktemp("context") / "early"
+
+
+@pytest.fixture(scope="module")
+def swarm(early_context: Path) -> Iterator[LabCluster]:
     assert os.geteuid() == 0, "the end-to-end tests need root"
     cluster = LabCluster("m", 3, 1)
     try:
         cluster.init()
         write(cluster.first, KNOWN)
+        cluster.first.pyswarm("context", "export", "early", str(early_context))
         cluster.lab.join_all()
         yield cluster
         cluster.print_logs()
@@ -223,6 +230,24 @@ def test_the_leaders_machine_dies(swarm: LabCluster, tmp_path: Path) -> None:
     healthy(swarm, "m1", "m2", "m3")
     assert {"before", after} <= configs(dead)
     until(lambda: _state(witness, dead.name) == NodeState.READY, "the restarted node is ready")
+
+
+def test_a_context_learns_of_managers_that_joined_after_its_export(
+    swarm: LabCluster, early_context: Path, tmp_path: Path
+) -> None:
+    laptop, first = swarm.lab.machine("w1"), swarm.first
+    cli = ("env", f"PYSWARM_CONFIG={tmp_path}", sys.executable, "-m", "cli.main")
+    assert laptop.exec(*cli, "context", "import", "early", str(early_context)).returncode == 0
+    assert laptop.exec(*cli, "-c", "early", "node", "ls").returncode == 0
+    first.kill()
+    try:
+        until(lambda: leader(swarm) != first, "another manager is the leader")
+        listed = laptop.exec(*cli, "-c", "early", "node", "ls")
+        assert listed.returncode == 0 and "m2" in listed.stdout, listed.stderr
+    finally:
+        first.start()
+        healthy(swarm, "m1", "m2", "m3")
+    until(lambda: _state(first, first.name) == NodeState.READY, "m1 is ready again")
 
 
 def _written(machine: Machine, name: str) -> str:
