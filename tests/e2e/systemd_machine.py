@@ -86,7 +86,7 @@ class SystemdMachine:
             capture_output=True,
             text=True,
             check=False,
-            timeout=180,
+            timeout=600,  # only ends a hang: `pyswarm upgrade` takes minutes on a busy machine
         )
         if ok and done.returncode:
             raise AssertionError(f"{' '.join(command)}: {done.returncode}\n{done.stdout}{done.stderr}")
