@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
-from pyswarm.objects import Task, Volume, volume_name
-from tests.sim.invariants import MOVED_LABEL, Violated, World, requested_node, show, wanted
+from pyswarm.objects import Task, Volume
+from tests.sim.invariants import MOVED_LABEL, Violated, World, requested_node, show, volume_name, wanted
 
 
 @dataclass(slots=True)

@@ -21,11 +21,8 @@ from pyswarm.objects import (
     Task,
     TaskState,
     Volume,
-    alive,
-    volume_name,
 )
-from pyswarm.specs import update_config
-from pyswarm.validation.constraints import node_matches
+from pyswarm.specs import Mount, PortConfig, UpdateConfig
 
 STOP_TIMEOUT = 60.0
 """The seconds after which a replacement may start although its predecessor has not been reported as stopped."""
@@ -85,6 +82,42 @@ def requested_node(volume: Volume) -> str | None:
     """Return the node that a user last assigned the volume to: "" for any node, None if no user did."""
     label = volume.spec.labels.get(MOVED_LABEL)
     return None if label is None else label.partition("@")[0]
+
+
+def meets_constraints(constraints: Iterable[str], node: Node) -> bool:
+    """Return whether the node meets all placement constraints. Raises NotImplementedError for a key that the simulation
+    does not generate."""
+    for constraint in constraints:
+        operator = "!=" if "!=" in constraint else "=="
+        key, _, value = constraint.partition(operator)
+        if key == "node.hostname":
+            actual = node.description.hostname
+        elif key.startswith("node.labels."):
+            actual = node.spec.labels.get(key.removeprefix("node.labels."), "")
+        else:
+            raise NotImplementedError(f"the invariants cannot evaluate the constraint {constraint!r}")
+        if (actual.lower() == value.lower()) != (operator == "=="):
+            return False
+    return True
+
+
+def volume_name(task: Task, mount: Mount) -> str:
+    """Return the name of the volume that the task mounts, or "" if the mount is not a named volume."""
+    if mount.type != "volume" or not mount.source:
+        return ""
+    return f"{mount.source}.{task.slot}" if task.slot_volumes else mount.source
+
+
+def _or_defaults(config: UpdateConfig | None) -> UpdateConfig:
+    """Return the update or rollback settings, or the documented defaults if the service has none."""
+    return config or UpdateConfig(
+        parallelism=1, order="stop-first", failure_action="pause", max_failure_ratio=0.0
+    )
+
+
+def alive(state: TaskState) -> bool:
+    """Return whether a task in this observed state is running or may still run."""
+    return state < TaskState.COMPLETE
 
 
 def wanted(task: Task) -> bool:
@@ -252,7 +285,8 @@ def _check_placement(old: Task | None, new: Task, world: World) -> None:
     require(schedulable(world, new.node_id), f"assigned to a node that takes no tasks: {show(new)}")
     node = world.nodes[new.node_id]
     require(
-        node_matches(new.spec.placement.constraints, node), f"assigned against its constraints: {show(new)}"
+        meets_constraints(new.spec.placement.constraints, node),
+        f"assigned against its constraints: {show(new)}",
     )
     on_node = [t for t in world.tasks.values() if t.node_id == node.id and _holds_resources(t)]
     limit = new.spec.placement.max_replicas
@@ -350,7 +384,9 @@ def _check_task_counts(service: Service, tasks: list[Task], world: World) -> Non
     if mode.kind == "global":
         on = Counter(t.node_id for t in kept if live(t))
         for node in world.nodes.values():
-            fits = schedulable(world, node.id) and node_matches(service.spec.task.placement.constraints, node)
+            fits = schedulable(world, node.id) and meets_constraints(
+                service.spec.task.placement.constraints, node
+            )
             some = any(t.node_id == node.id for t in kept)
             require(not fits or some, f"{name} has no task on {node.id}")
             require(on[node.id] <= 2, f"{name} has {on[node.id]} tasks on {node.id}")
@@ -409,7 +445,7 @@ def _waits_for_copy(task: Task, world: World) -> bool:
 def _moves_away(task: Task, world: World) -> bool:
     """Whether a start-first service's task stays until its successor elsewhere runs."""
     service = world.services.get(task.service_id)
-    order = update_config(service.spec.update).order if service is not None else ""
+    order = _or_defaults(service.spec.update).order if service is not None else ""
     siblings = (t for t in world.tasks.values() if slot_of(t) == slot_of(task) and t.id != task.id)
     return order == "start-first" and any(live(t) and t.node_id != task.node_id for t in siblings)
 
@@ -451,8 +487,8 @@ def _check_updates(
     before: World, after: World, changed: Mapping[str, tuple[Object | None, Object | None]]
 ) -> None:
     """An update stops a running task only in its turn. At most `parallelism` slots lack a running task because of the
-    update, and with start-first none does before its successor runs. A successor that the update has stopped waiting
-    for still replaces its predecessor later."""
+    update, and with start-first none does unless its two tasks cannot run together. A successor that the update has
+    stopped waiting for still replaces its predecessor later."""
     stopped: dict[str, list[Task]] = defaultdict(list)
     for old, new in changed.values():
         if not isinstance(old, Task) or not isinstance(new, Task) or not live(old) or not running(old):
@@ -468,7 +504,7 @@ def _check_updates(
         status = service.update_status
         if status is None:
             continue
-        config = update_config(
+        config = _or_defaults(
             service.spec.rollback if status.state.startswith("rollback") else service.spec.update
         )
         siblings = by_service[service_id]
@@ -477,7 +513,7 @@ def _check_updates(
             for t in tasks
             if schedulable(after, t.node_id)
             and schedulable(before, t.node_id)
-            and node_matches(service.spec.task.placement.constraints, after.nodes[t.node_id])
+            and meets_constraints(service.spec.task.placement.constraints, after.nodes[t.node_id])
             and not _node_stopped_matching(previous, t.node_id, before, after)
             and not (set(_own_volumes(t, after).values()) - {t.node_id, ""})
             and not (moving & set(_own_volumes(t, after)))
@@ -510,17 +546,91 @@ def _check_updates(
             )
         for old in unreplaced:
             _check_successor_is_prepared(old, siblings)
-        if config.order == "start-first" and status.stop_first is None:
-            raise Violated(
-                f"start-first stopped a task with no successor running: {[show(t) for t in unreplaced]}"
-            )
+            if config.order == "start-first":
+                check_stop_first_fallback(service, old, before, after)
+
+
+def check_stop_first_fallback(service: Service, old: Task, before: World, after: World) -> None:
+    """A start-first update stops the task `old` before its successor runs only if the two cannot run together: a volume
+    allows only one task at a time, or no node has room for the successor. The update's status must report the fallback,
+    but that report justifies nothing: each stop is judged by the state of the cluster."""
+    if not any(_has_exclusive_volume(service, world) for world in (before, after)):
+        nodes = _nodes_with_room(service, old, before, after)
+        require(not nodes, f"start-first stopped {{}} although its successor had room on {nodes}", old)
+    reported = service.update_status is not None and service.update_status.stop_first is not None
+    require(reported, "start-first stopped {} first, and the update's status does not say why", old)
+
+
+def _has_exclusive_volume(service: Service, world: World) -> bool:
+    """Whether each replica has its own volume, or the only replica writes to a volume that is not per-node."""
+    if service.spec.mode.kind != "replicated":
+        return False
+    mounts = [m for m in service.spec.task.container.mounts if m.type == "volume" and m.source]
+    if service.spec.volumes_per_slot:
+        return bool(mounts)
+    per_node = {v.spec.name for v in world.volumes.values() if v.scattered or v.spec.per_node}
+    return service.replicas == 1 and any(not m.read_only and m.source not in per_node for m in mounts)
+
+
+def _nodes_with_room(service: Service, old: Task, before: World, after: World) -> list[str]:
+    """Return the ids of the nodes on which the successor of `old` could have run while `old` kept running.
+
+    One commit holds many decisions, in unknown order. A node therefore counts only if it is eligible both before and
+    after the commit, and has room next to the live tasks of both states. Tasks that were told to stop earlier take no
+    room, because the update can wait for them. The simulation has no fixed addresses and never fills a network, so
+    addresses are not considered."""
+    tasks = {t.id: t for world in (before, after) for t in world.tasks.values() if live(t)}
+    successors = {t.id for t in tasks.values() if slot_of(t) == slot_of(old) and not running(t)}
+    placed = [
+        t.node_id
+        for t in before.tasks.values()
+        if t.id in successors and _holds_resources(t) and t.id in after.tasks and live(after.tasks[t.id])
+    ]
+    others = [t for t in tasks.values() if t.id not in successors and _holds_resources(t)]
+    return placed or [
+        node.id
+        for node in after.nodes.values()
+        if all(_eligible(service, old, node.id, world) for world in (before, after))
+        and _has_room(service, node, [t for t in others if t.node_id == node.id])
+    ]
+
+
+def _eligible(service: Service, old: Task, node_id: str, world: World) -> bool:
+    """Whether the successor of `old` may be placed on the node, whatever else runs there."""
+    spec = service.spec.task
+    if not schedulable(world, node_id):
+        return False
+    if not meets_constraints(spec.placement.constraints, world.nodes[node_id]):
+        return False
+    if service.spec.mode.kind == "global":
+        return node_id == old.node_id
+    names = {volume_name(old, mount) for mount in spec.container.mounts}
+    return all(v.node_id in ("", node_id) for v in world.volumes.values() if v.spec.name in names)
+
+
+def _has_room(service: Service, node: Node, tasks: list[Task]) -> bool:
+    """Whether one more task of the service fits next to the node's `tasks`."""
+    spec, capacity = service.spec.task, node.description.resources
+    reserved = [spec.resources.reservations, *(t.spec.resources.reservations for t in tasks)]
+    taken = {port for t in tasks for port in _host_ports(t.endpoint.ports)}
+    limit = spec.placement.max_replicas
+    return (
+        sum(r.memory for r in reserved) <= capacity.memory
+        and sum(r.nano_cpus for r in reserved) <= capacity.nano_cpus
+        and taken.isdisjoint(_host_ports(service.spec.endpoint.ports))
+        and (not limit or sum(t.service_id == service.id for t in tasks) < limit)
+    )
+
+
+def _host_ports(ports: Iterable[PortConfig]) -> list[tuple[int, str]]:
+    return [(p.published_port, p.protocol) for p in ports if p.publish_mode == "host" and p.published_port]
 
 
 def _node_stopped_matching(service: Service, node_id: str, before: World, after: World) -> bool:
     """Whether this commit changed the node so that it violates the service's constraints. That evicts the node's tasks,
     even if the update then fails and its rollback removes those constraints in the same commit."""
     constraints = service.spec.task.placement.constraints
-    return node_matches(constraints, before.nodes[node_id]) and not node_matches(
+    return meets_constraints(constraints, before.nodes[node_id]) and not meets_constraints(
         constraints, after.nodes[node_id]
     )
 
@@ -553,13 +663,13 @@ def _check_no_stop_without_successor(
             or node is None
             or node != before.nodes.get(new.node_id)
             or not schedulable(after, node.id)
-            or not node_matches(new.spec.placement.constraints, node)
+            or not meets_constraints(new.spec.placement.constraints, node)
             or {*_own_volumes(new, after).values(), "", node.id} != {"", node.id}
             or any(v.move and v.spec.name in _own_volumes(new, after) for v in after.volumes.values())
         ):
             continue
         has_node = any(
-            schedulable(after, n.id) and node_matches(constraints, n) for n in after.nodes.values()
+            schedulable(after, n.id) and meets_constraints(constraints, n) for n in after.nodes.values()
         )
         replaced = any(
             live(t) and running(t) and slot_of(t) == slot_of(new) for t in after.by_service()[service.id]
@@ -596,7 +706,7 @@ def _check_update_failure_ratio(old: Service, new: Service, tasks: list[Task]) -
     before, status = old.update_status, new.update_status
     if status is None or status.state != "completed" or before is None or before.state != "updating":
         return
-    config = update_config(new.spec.update)
+    config = _or_defaults(new.spec.update)
     if config.failure_action == "continue":
         return
     monitor = 5.0 if config.monitor is None else config.monitor
@@ -701,7 +811,7 @@ def _check_service_converged(service: Service, tasks: list[Task], world: World) 
         want = {
             n.id
             for n in world.nodes.values()
-            if schedulable(world, n.id) and node_matches(service.spec.task.placement.constraints, n)
+            if schedulable(world, n.id) and meets_constraints(service.spec.task.placement.constraints, n)
         }
         if max_attempts := service.spec.task.restart.max_attempts:
             want -= {t.node_id for t in tasks if t.restarts >= max_attempts} - {t.node_id for t in up}
@@ -744,6 +854,6 @@ def check_job(service: Service, tasks: list[Task], world: World) -> None:
         want = {
             n.id
             for n in world.nodes.values()
-            if schedulable(world, n.id) and node_matches(service.spec.task.placement.constraints, n)
+            if schedulable(world, n.id) and meets_constraints(service.spec.task.placement.constraints, n)
         }
         require(want <= {t.node_id for t in done}, f"{service.spec.name} has not completed on {want}")

@@ -13,20 +13,21 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from pyswarm.objects import NodeState, Service, Task, TaskState, alive
+from pyswarm.objects import NodeState, Service, Task, TaskState
 from pyswarm.specs import Dependency
 from pyswarm.status.codes import Code
 from pyswarm.status.convergence.deadline import ProgressDeadline
 from pyswarm.status.convergence.progress import assess
 from pyswarm.status.up_to_date import Known
-from pyswarm.validation.constraints import node_matches
 from tests.sim import faults
 from tests.sim.cluster import SimCluster
 from tests.sim.invariants import (
     Violated,
     World,
+    alive,
     check_job,
     live,
+    meets_constraints,
     require,
     running,
     schedulable,
@@ -137,7 +138,7 @@ def _desired_count(service: Service, world: World) -> int:
     if service.spec.mode.kind == "replicated":
         return service.replicas
     constraints = service.spec.task.placement.constraints
-    return sum(schedulable(world, n.id) and node_matches(constraints, n) for n in world.nodes.values())
+    return sum(schedulable(world, n.id) and meets_constraints(constraints, n) for n in world.nodes.values())
 
 
 def _matches_spec(service: Service, tasks: Sequence[Task], world: World) -> bool:
@@ -236,7 +237,9 @@ def _check_slots_filled(service: Service, tasks: Sequence[Task], world: World) -
     else:
         constraints = service.spec.task.placement.constraints
         nodes = {
-            n.id for n in world.nodes.values() if schedulable(world, n.id) and node_matches(constraints, n)
+            n.id
+            for n in world.nodes.values()
+            if schedulable(world, n.id) and meets_constraints(constraints, n)
         }
         missing = nodes - {task.node_id for task in up}
         require(not missing, f"{service.spec.name} is not on {sorted(missing)}")
@@ -288,7 +291,7 @@ def _replaceable(task: Task, service: Service, world: World) -> bool:
     had, wants = task.spec.resources.reservations, service.spec.task.resources.reservations
     return (
         schedulable(world, task.node_id)
-        and node_matches(service.spec.task.placement.constraints, world.nodes[task.node_id])
+        and meets_constraints(service.spec.task.placement.constraints, world.nodes[task.node_id])
         and wants.memory <= had.memory
         and wants.nano_cpus <= had.nano_cpus
     )

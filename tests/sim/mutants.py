@@ -30,12 +30,15 @@ from manager.orchestrator import (
     volume_migration,
 )
 from manager.scheduler import filters, scheduler, volume_affinity
-from manager.state import Reconciler, State
+from manager.state import Reconciler, State, View
 from manager.store import Fence, Store
 from pyswarm.clock import Clock
-from pyswarm.objects import Node, NodeState, Service, Task, TaskState, TaskStatus
+from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState, TaskStatus
 from pyswarm.status import restarts, up_to_date
+from pyswarm.status.codes import Code
 from pyswarm.status.convergence import progress
+from pyswarm.status.reasons import reason
+from pyswarm.status.tasks import running
 from pyswarm.validation.constraints import node_matches
 from tests.sim import cluster
 from tests.sim.history import Outcome, play
@@ -111,6 +114,33 @@ def _replace_at_once(context: slots.ServiceContext, slot: slots.Slot, start_firs
     slots.release(context, slot)
 
 
+def _any_volume(view: View, service: Service) -> str:
+    """Treat every volume as one that only one task may use, even if it is read-only or replicas already share it."""
+    del view
+    return next((mount.source for mount in service.spec.task.container.mounts), "")
+
+
+_unplaced_successor = update._unplaced_successor
+"""The real function, for the mutant that wraps it."""
+
+
+def _starting_successor(context: slots.ServiceContext, slot: slots.Slot) -> Task | None:
+    """Treat a start-first successor that already has a node as one that found no room."""
+    starting = (t for t in slot.live if t.rollout == "replacing" and context.clean(t) and not running(t))
+    return next(starting, None) if context.starts_first else _unplaced_successor(context, slot)
+
+
+class _NoRoomForTwo(capacity.CapacityCheck):
+    """Never finds room for a successor while its predecessor runs."""
+
+    def reason_after_stop(self, slot: slots.Slot) -> Reason | None:
+        return None if self.fits_in_place(slot) else super().reason_while_running(slot)
+
+    def reason_while_running(self, slot: slots.Slot) -> Reason | None:
+        del slot
+        return reason(Code.INSUFFICIENT_MEMORY)
+
+
 def _reap_unless_preparing(task: Task) -> bool:
     return task.status.state != TaskState.PREPARING
 
@@ -137,6 +167,11 @@ MUTANTS: dict[str, Bug] = {
     "slot numbers in use are given again": _set(replicated, "new_slots", _remove_too_many),
     "an update ignores its parallelism": _set(update, "_in_flight", _always(None)),
     "start-first stops the old task at once": _set(update, "_replace", _replace_at_once),
+    "start-first falls back to stop-first for a shared volume": _set(slots, "exclusive_volume", _any_volume),
+    "start-first falls back to stop-first although a node has room": _both(
+        _set(update, "_unplaced_successor", _starting_successor),
+        _set(update, "CapacityCheck", _NoRoomForTwo),
+    ),
     "stop-first stops the old task before the new one has its image": _set(
         update, "_prepares_early", _always(False)
     ),
@@ -199,6 +234,8 @@ KNOWN_SEEDS: dict[str, int] = {
     "a successor waits for nodes that are down": 444,
     "a volume waits for the node that it was to move to": 15,
     "a returning node's healthy tasks are restarted": 45,
+    "start-first falls back to stop-first for a shared volume": 25,
+    "start-first falls back to stop-first although a node has room": 19,
 }
 """Bugs that few histories find, each with a seed that did. That seed is tried first. If it no longer finds the bug,
 because the managers have changed, all other seeds are tried."""
