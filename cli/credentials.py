@@ -94,7 +94,9 @@ def find(server: str) -> Login:
         except NotFound:
             return Login()
         except ValueError:
-            raise Invalid(f"docker-credential-{helper} get did not print a login as JSON") from None
+            raise Invalid(
+                f"cannot read the registry login: `docker-credential-{helper} get` did not print valid JSON"
+            ) from None
         if response.get("Username") == "<token>":
             return Login(token=response.get("Secret", ""))
         return Login(username=response.get("Username", ""), password=response.get("Secret", ""))

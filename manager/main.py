@@ -200,7 +200,7 @@ class Manager:
         except Unavailable as error:
             if not other_managers(self._config) or self._force_new_cluster_marker.exists():
                 raise
-            log.warning("%s", error)
+            log.warning("this manager is not ready, but continues to start: %s", error)
 
     async def _watch_membership(self) -> None:
         """Keep checking that this manager is still a Raft member, and raise MemberRemoved if not. The check is needed
@@ -319,7 +319,7 @@ class Manager:
     def _lock(self, cluster: Cluster) -> None:
         key = self._authority.unlock_key(cluster) if cluster.spec.autolock else ""
         if self._vault.follow(self._sealer, key):
-            log.info("this manager's keys on disk are %s", "locked" if key else "no longer locked")
+            log.info("autolock: this manager's keys on disk are %s encrypted", "now" if key else "no longer")
 
     async def _use_certificate(self, tls: TLS) -> None:
         """Start using a new TLS certificate or new trusted root CAs.

@@ -128,7 +128,7 @@ class Background:
         self._working.discard(task)
         error = None if task.cancelled() else task.exception()
         if isinstance(error, PyswarmError):
-            log.debug("%s: %s", task.get_name(), error)
+            log.debug("%s failed: %s", task.get_name(), error)
         elif error is not None:
             log.error("%s failed", task.get_name(), exc_info=error)
 

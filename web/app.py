@@ -135,7 +135,7 @@ def _add_sessions(app: web.Application, auth: Authenticator, clock: Clock) -> No
 
     async def sign_in(request: web.Request) -> web.StreamResponse:
         if not 0 < (request.content_length or 0) <= MAX_SIGN_IN:
-            raise PermissionDenied(f"a sign-in request must have between 1 and {MAX_SIGN_IN} bytes")
+            raise PermissionDenied(f"the sign-in request is empty or larger than {MAX_SIGN_IN} bytes")
         given = read_object(await request.read())
         if not all(isinstance(value, str) for value in given.values()):
             raise PermissionDenied("the name and password must be strings")

@@ -73,7 +73,7 @@ def read(body: Mapping[str, Any]) -> Submission:
     if not isinstance(files, dict) or not files:
         raise Invalid("no file was uploaded")
     if len(cast("dict[str, Any]", files)) > MAX_FILES:
-        raise Invalid(f"more than {MAX_FILES} files: use `pyswarm stack deploy` instead")
+        raise Invalid(f"cannot upload more than {MAX_FILES} files: use `pyswarm stack deploy` instead")
     found = {_name(name): _content(name, value) for name, value in cast("dict[str, Any]", files).items()}
     if sum(map(len, found.values())) > MAX_BYTES:
         raise Invalid(f"the files are larger than {MAX_BYTES >> 20} MiB in total")

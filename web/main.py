@@ -145,7 +145,7 @@ def main(arguments: Sequence[str]) -> int:
     raise_file_limit()
     kind, _, descriptor = page.partition("=")
     if kind != "page":
-        raise Fatal(f"{page!r} is not a listening socket: expected page=FD")
+        raise Fatal(f"invalid argument {page!r}: expected page=FD, the file descriptor of a listening socket")
     listening = socket.socket(fileno=int(descriptor))
     listening.setblocking(False)
     return telemetry.exit_code(lambda: asyncio.run(serve(nodeconfig.load(Path(state)), control, listening)))

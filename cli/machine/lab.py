@@ -556,7 +556,7 @@ def _check_machine() -> None:
         raise Invalid("this needs root, because a lab is made of namespaces, mounts and containers: use sudo")
     for program, package in _PROGRAMS.items():
         if shutil.which(program) is None:
-            raise MissingProgram(program, package, "the lab's machines are made with it")
+            raise MissingProgram(program, package, "needed to create the lab's machines")
 
 
 def _checked_private_dirs(paths: Sequence[str], lab: Path) -> tuple[str, ...]:
@@ -573,11 +573,13 @@ def _check_sizes(managers: int, workers: int, subnet: str) -> None:
     if managers < 1:
         raise Invalid("a cluster needs at least one manager")
     if managers + workers > MAX_MACHINES:
-        raise Invalid(f"{managers + workers} machines are too many: a lab has up to {MAX_MACHINES}")
+        raise Invalid(f"{managers + workers} machines are too many: a lab can have at most {MAX_MACHINES}")
     try:
         network = ipaddress.IPv4Network(subnet)
     except ValueError as error:
-        raise Invalid(f"subnet {subnet}: {error}: write it as {DEFAULT_SUBNET}") from None
+        raise Invalid(
+            f"invalid subnet {subnet}: {error}: use CIDR format, such as {DEFAULT_SUBNET}"
+        ) from None
     if network.num_addresses < managers + workers + 3:
         raise Invalid(f"subnet {subnet} has no room for {managers + workers} machines")
 
@@ -589,7 +591,7 @@ def _call(*command: str) -> str:
     """Run a program and return its output. Raises Fatal with its error if it fails."""
     result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     if result.returncode:
-        raise Fatal(f"{' '.join(command)}: {result.stderr.strip() or result.stdout.strip()}")
+        raise Fatal(f"`{' '.join(command)}` failed: {result.stderr.strip() or result.stdout.strip()}")
     return result.stdout
 
 

@@ -219,7 +219,7 @@ def _reference(text: str, kind: str) -> FileReference:
         else:
             raise Invalid(f"invalid field in {kind} request: {key}")
     if not found.get("source_name"):
-        raise Invalid(f"source is required in {kind} {text!r}")
+        raise Invalid(f"invalid {kind} {text!r}: source is required: add source=NAME")
     found.setdefault("target", found["source_name"])
     return FileReference(**found)
 
@@ -249,7 +249,7 @@ def network(text: str) -> NetworkAttachmentSpec:
         else:
             raise Invalid(f"invalid field key {key!r} in network {text!r}")
     if not target:
-        raise Invalid(f"name is required in network {text!r}")
+        raise Invalid(f"invalid network {text!r}: name is required: add name=NETWORK")
     return NetworkAttachmentSpec(
         target=target,
         aliases=tuple(aliases),
@@ -326,7 +326,7 @@ def _paired(
     if len(target) == 1 and len(published) > 1:
         raise Invalid(f"invalid published port {text!r}: a range needs a target range of the same length")
     if len(published) != len(target):
-        raise Invalid(f"invalid ranges in port {text!r}: they differ in length")
+        raise Invalid(f"invalid ranges in port {text!r}: the published and target ranges differ in length")
     return tuple(
         PortConfig(target_port=inner, published_port=outer, **shared)
         for outer, inner in zip(published, target, strict=True)

@@ -26,7 +26,9 @@ def arguments(options: Mapping[str, str], exporter: str, exported: Mapping[str, 
             f"the output {exporter!r} is not supported: a build always produces an image in the cluster"
         )
     if options.get("requestid"):
-        raise Invalid(f"{options['requestid']} is not supported: this builder can only build images")
+        raise Invalid(
+            f"the BuildKit request {options['requestid']} is not supported: this builder can only build images"
+        )
     if "," in options.get("platform", ""):
         raise Invalid("multi-platform builds are not supported: build each platform separately")
     contexts = dict(_with_prefix(options, "context:"))

@@ -26,7 +26,7 @@ async def df(call: Call) -> web.Response:
     wanted = call.texts("type") or list(KINDS)
     unknown = sorted(set(wanted) - set(KINDS))
     if unknown:
-        raise Invalid(f"unknown object type: {unknown[0]}: one of {', '.join(KINDS)}")
+        raise Invalid(f"unknown object type: {unknown[0]}: choose one of {', '.join(KINDS)}")
     client = call.client
     used = await node_client.ask(client, DiskUse())
     node_id = call.backend.config.node_id

@@ -37,7 +37,7 @@ def _parse_text(text: str) -> Platform:
         return Platform(first, normal_architecture(architecture), variant)
     if normal_architecture(first) not in _ARCHITECTURES:
         raise Invalid(
-            f'invalid platform "{text}": unknown operating system or architecture: write linux/arm64'
+            f'invalid platform "{text}": unknown operating system or architecture: use OS/ARCH, such as linux/arm64'
         )
     return Platform("linux", normal_architecture(first))
 

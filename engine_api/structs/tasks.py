@@ -299,7 +299,8 @@ def read_task_spec(value: object, base: TaskSpec, where: str) -> TaskSpec:
     refuse(body, where, _UNSUPPORTED)
     if as_text(body.get("Runtime"), f"{where}.Runtime") not in ("", "container"):
         raise Invalid(
-            f"{where}.Runtime: {body['Runtime']!r}: services can only run containers: omit this field"
+            f"{where}.Runtime: {body['Runtime']!r} is not supported, because services can only run containers: "
+            "omit this field"
         )
     container = read_container(body.get("ContainerSpec"), base.container, f"{where}.ContainerSpec")
     task = replace(

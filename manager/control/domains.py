@@ -47,8 +47,8 @@ def _check_managers(view: View, spec: ServiceSpec) -> None:
         if node.role == "manager" and not supports_domains(node):
             raise Conflict(
                 f"service {spec.name}: manager {view.hostname(node.id)} runs pyswarm "
-                f"{node.description.engine_version}, and no domain would be served while it is the leader: "
-                "run `pyswarm upgrade` first"
+                f"{node.description.engine_version}, which does not support domains; none would be served "
+                "while that manager is the leader: run `pyswarm upgrade` first"
             )
 
 

@@ -37,14 +37,14 @@ class ChannelService:
     async def add(self, request: AddChannelRequest, peer: Peer) -> Empty:
         for name in (request.name, *request.stacks):
             if not _NAME.fullmatch(name):
-                shown = (
+                problem = (
                     "the channel's name must come before its URL"
                     if "://" in name
                     else f"invalid name: {name[:80]!r}"
                 )
-                raise Invalid(f"{shown}: use at most 63 letters, digits, - and _")
+                raise Invalid(f"{problem}: use at most 63 letters, digits, - and _")
         if len(request.stacks) > MAX_STACKS:
-            raise Invalid(f"a channel can be limited to at most {MAX_STACKS} stacks")
+            raise Invalid(f"a notification channel can list at most {MAX_STACKS} stacks")
         if len(request.url) > MAX_URL or not request.url.isprintable():
             raise Invalid(f"a channel's URL must be one line of at most {MAX_URL} characters")
         channel = Channel(

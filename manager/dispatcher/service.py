@@ -471,7 +471,10 @@ class Dispatcher:
         try:
             deltas.put_nowait(delta)
         except asyncio.QueueFull:
-            log.warning("node %s is not reading its assignments: closing its stream", node_id)
+            log.warning(
+                "node %s is not reading its task assignments fast enough: closing its assignment stream",
+                node_id,
+            )
             abort_stream(deltas)
 
     # ------------------------------------------------------------------------------ status

@@ -75,7 +75,7 @@ def served_certificate(config: NodeConfig, *, mutual: bool) -> grpc.ServerCreden
         try:
             key, cert, root = config.cert("node.key"), config.cert("node.pem"), config.cert("ca.pem")
         except PyswarmError as error:
-            log.error("%s", error)
+            log.error("cannot load this manager's TLS certificate: %s", error)
             return None
         if (cert, root) == served:
             return None

@@ -66,7 +66,8 @@ def check_data(previous: str, version: Version) -> None:
     if version[1] > last[1] + 1:
         raise Fatal(
             f"this manager's data is from etcd {version_text(last)}, and etcd must be upgraded one minor version at "
-            f"a time: install {last[0]}.{last[1] + 1} before {version_text(version)}"
+            f"a time: install {last[0]}.{last[1] + 1} before {version_text(version)}, and start the manager with "
+            "each version in turn"
         )
 
 

@@ -222,7 +222,9 @@ class Pulls:
         store, image = self._library.store, self._library.get(image_id)
         listed = (store.raw_config(image).get("rootfs") or {}).get("diff_ids") or []
         if [layer.digest for layer in store.layers_of(image)] != listed:
-            raise Invalid(f"the received image is not the image {reference}: it has other layers")
+            raise Invalid(
+                f"the received image is not the image {reference}: its layers do not match its configuration"
+            )
 
     async def _download(self, reference: str, download: Download) -> Mapping[str, bytes]:
         """Receive an image's files and return its manifests. An interrupted transfer is resumed."""

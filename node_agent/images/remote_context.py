@@ -94,7 +94,7 @@ async def _check_out(repository: str, ref: str, git: Callable[..., Awaitable[Non
 async def _git(directory: Path, access: RegistryAccess, *arguments: str) -> None:
     program = shutil.which("git")
     if program is None:
-        raise MissingProgram("git", "git", "it fetches this build's context")
+        raise MissingProgram("git", "git", "needed to fetch the build context")
     environment = {**os.environ, **access.environment(), "GIT_TERMINAL_PROMPT": "0"}
     async with spawn(program, *arguments, cwd=directory, env=environment, umask=0o022, group=True) as process:
         _, errors = await process.communicate()

@@ -389,7 +389,9 @@ def _load() -> ctypes.CDLL:
     try:
         library = ctypes.CDLL("libnftables.so.1")
     except OSError:
-        raise MissingProgram("libnftables.so.1", "libnftables1", "it loads the nftables rules") from None
+        raise MissingProgram(
+            "libnftables.so.1", "libnftables1", "needed to load the nftables rules"
+        ) from None
     library.nft_ctx_new.restype = ctypes.c_void_p
     library.nft_ctx_new.argtypes = [ctypes.c_uint32]
     for name, result in (

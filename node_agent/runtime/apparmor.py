@@ -109,7 +109,9 @@ def load(facts: HostSupport) -> str:
         check=False,
     )
     if done.returncode:
-        log.error("containers run without an AppArmor profile: it cannot be loaded: %s", done.stderr.strip())
+        log.error(
+            "cannot load the default AppArmor profile, so containers run without it: %s", done.stderr.strip()
+        )
         return ""
     return NAME
 

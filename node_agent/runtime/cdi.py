@@ -111,7 +111,7 @@ def _edits(holder: Json) -> Json:
         for entry in edits.get(kind) or ():
             for name in needed:
                 if not isinstance(entry[name], str):
-                    raise Invalid(f"{kind}: {name} is not a string: {entry[name]!r}")
+                    raise Invalid(f"containerEdits.{kind}: {name} is not a string: {entry[name]!r}")
     return edits
 
 
@@ -209,7 +209,7 @@ def inject(config: Json, devices: Sequence[Device], find_device: Callable[[str],
 
 def _apply(config: Json, edits: Json, name: str, find_device: Callable[[str], DeviceNode | None]) -> None:
     if unknown := sorted(key for key, value in edits.items() if value and key not in _SUPPORTED):
-        raise Invalid(f"devices: {name} needs {', '.join(unknown)}, which is not supported")
+        raise Invalid(f"devices: the CDI spec of {name} uses {', '.join(unknown)}, which is not supported")
     process = config["process"]
     env = {entry.partition("=")[0]: entry for entry in (*process["env"], *(edits.get("env") or ()))}
     process["env"] = list(env.values())

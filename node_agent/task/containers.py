@@ -105,7 +105,7 @@ class Containers:
         self._worker.started(task)
         program = shutil.which("ps")
         if program is None:
-            raise MissingProgram("ps", "procps", "it shows the processes")
+            raise MissingProgram("ps", "procps", "needed to list a container's processes")
         try:
             ps_args = shlex.split(arguments)
         except ValueError as error:

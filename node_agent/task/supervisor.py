@@ -651,7 +651,7 @@ class Supervisor:
         """Run the pre_stop hooks while the container is alive. A failing hook does not prevent the stop."""
         for number, hook in enumerate(self.task.spec.container.pre_stop):
             if not waiter.done() and (error := await self.hook(hook, f"pre_stop[{number}]")):
-                _log.warning("task %s: %s", self.id, error)
+                _log.warning("task %s: stopping it despite a failed hook: %s", self.id, error)
 
     # ------------------------------------------------------------------------------------ stop
 

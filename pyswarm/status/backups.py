@@ -52,7 +52,7 @@ def choose_group(backups: Mapping[str, Sequence[Backup]], named: str, wanted: st
     chosen = choose_backup(complete if wanted == LATEST and complete else backups[named], wanted)
     if missing := [name for name, volume_backups in by_time.items() if chosen["time"] not in volume_backups]:
         raise NotFound(
-            f"{', '.join(missing)} has no backup from the same moment as backup {chosen['id'][:8]} of "
+            f"volume {', '.join(missing)} has no backup from the same moment as backup {chosen['id'][:8]} of "
             f"{named}: choose another backup, or restore only this volume with `pyswarm volume restore "
             f"--only {named}`"
         )

@@ -91,7 +91,7 @@ def basic_auth_users(data: bytes) -> Mapping[str, str]:
         found = _USER.fullmatch(line.strip())
         if found is None:
             raise Invalid(
-                f"line {number} is not `user:hash` with a bcrypt hash of cost 10 or less, or a SHA-crypt hash: "
+                f"line {number} is not `user:hash` with a supported hash (bcrypt of cost 10 or less, or SHA-crypt): "
                 "create it with `htpasswd -nB USER` or `openssl passwd -6`"
             )
         users[found[1]] = found[2]

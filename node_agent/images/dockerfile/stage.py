@@ -93,8 +93,8 @@ class Stage:
         )
         if "\n" in word:
             raise Invalid(
-                "outside of RUN, a variable whose value has several lines can only be substituted unchanged: "
-                "modify the value in a RUN step"
+                "a variable with a multi-line value cannot be modified (as in ${NAME#prefix}) outside of RUN: "
+                "use plain ${NAME}, or modify the value in a RUN step"
             )
         return f"{word}${{PYSWARM_{short_digest(value)}}}"
 
