@@ -172,7 +172,9 @@ def parse_device(text: str) -> dict[str, str]:
     if not source:
         raise ShortSyntaxError(f'"{shown(text)}" names no device')
     if not permissions or any(char not in "rwm" for char in permissions):
-        raise ShortSyntaxError(f'permissions "{shown(permissions)}" are not made of r, w and m')
+        raise ShortSyntaxError(
+            f'device permissions "{shown(permissions)}" must consist of the letters r, w and m'
+        )
     return {"source": source, "target": target, "permissions": permissions}
 
 
@@ -182,10 +184,10 @@ def parse_host(text: str) -> tuple[str, list[str]]:
     if not equals:
         name, colon, address = text.partition(":")
         if not colon:
-            raise ShortSyntaxError(f'"{shown(text)}" is not name=address')
+            raise ShortSyntaxError(f'"{shown(text)}" is not in the form name=address')
     addresses = address.split(",")
     if not name or not all(addresses):
-        raise ShortSyntaxError(f'"{shown(text)}" is not name=address')
+        raise ShortSyntaxError(f'"{shown(text)}" is not in the form name=address')
     return name, [bare_address(each) for each in addresses]
 
 

@@ -41,7 +41,7 @@ async def serve(
         await _wait_for_client(sockets)
         if await _run(module, arguments, descriptors):
             log.error(
-                "the server process %s has failed: it is started again when the next client connects", module
+                "the server process %s has failed; it will be restarted when the next client connects", module
             )
             await asyncio.sleep(RESTART_DELAY)
 

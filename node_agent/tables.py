@@ -53,7 +53,7 @@ class Tables:
             table = self.networks.get(change.network_id)
             if table is None:
                 raise Unavailable(
-                    f"received a change to network {change.network_id}, which this node does not know"
+                    f"the manager sent an update for network {change.network_id}, which this node does not know"
                 )
             self.networks[change.network_id] = changed_table(table, change)
         for network_id in assignments.removed_networks:

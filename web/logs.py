@@ -77,7 +77,7 @@ async def _logs_request(call: Call) -> LogsRequest:
     """
     services, tasks = await chosen(call.client, call.texts("of"))
     if call.texts("of") and not services and not tasks:
-        raise Invalid("no service, task or stack with that name has logs")
+        raise Invalid("cannot show logs: found no service, task or stack with that name")
     return LogsRequest(
         services=tuple(service.id for service in services), tasks=tuple(task.id for task in tasks)
     )

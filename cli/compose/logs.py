@@ -144,9 +144,8 @@ async def logs(
             if container.task.slot == index
         )
         if not tasks:
-            raise NotFound(
-                f"no such container: {names[0] if names else scope.name} has no container with index {index}"
-            )
+            service_or_project = names[0] if names else scope.name
+            raise NotFound(f"no such container: {service_or_project} has no container with index {index}")
     request = LogsRequest(
         services=() if tasks else tuple(service.id for service in services),
         tasks=tasks,

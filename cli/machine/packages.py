@@ -48,11 +48,13 @@ def resolve(sources: Sequence[str], scratch: Path) -> Packages:
     versions = {version for file in files if (version := version_of(file.name))}
     if len(versions) != 1:
         problem = (
-            f"have the versions {', '.join(sorted(versions))}" if versions else "are not pyswarm packages"
+            f"the packages have versions {', '.join(sorted(versions))}"
+            if versions
+            else "the files are not pyswarm packages"
         )
         raise Invalid(
-            f"{', '.join(sources)} {problem}: pass packages of one version, "
-            "with the file names that they were built with"
+            f"cannot install {', '.join(sources)}: {problem}; pass packages of one version, "
+            "with their original file names"
         )
     return Packages(versions.pop(), files)
 

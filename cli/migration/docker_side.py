@@ -261,5 +261,7 @@ async def _poll_until_empty(
     deadline = asyncio.get_running_loop().time() + seconds
     while names := await remaining():
         if asyncio.get_running_loop().time() > deadline:
-            raise Unavailable(f"Docker has not {state} {', '.join(names)} after {seconds:g} s")
+            raise Unavailable(
+                f"timed out after {seconds:g} s waiting for {', '.join(names)} to be {state} in Docker"
+            )
         await asyncio.sleep(POLL)

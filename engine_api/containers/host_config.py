@@ -405,7 +405,7 @@ def _port(name: str, published: str, address: str) -> PortConfig:
         if not number.isdecimal() or len(number) > 5 or int(number) > 65535:
             raise Invalid(f'invalid port specification: "{number}": write a number up to 65535')
     if protocol not in ("", "tcp", "udp", "sctp"):
-        raise Invalid(f"invalid port {name}: the protocol is tcp, udp or sctp")
+        raise Invalid(f"invalid port {name}: the protocol must be tcp, udp or sctp")
     return PortConfig(
         target_port=int(target),
         published_port=int(published or "0"),

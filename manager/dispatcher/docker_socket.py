@@ -109,5 +109,5 @@ def check(view: View, node_id: str) -> None:
         for task in view.tasks_of_node(node_id)
     ):
         raise PermissionDenied(
-            "access to the managers' Docker socket is denied: no task on this node mounts Docker's socket"
+            "access to the managers' Docker socket is denied: no task on this node mounts the Docker socket"
         )

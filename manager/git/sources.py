@@ -54,8 +54,8 @@ def credentials(view: View, builder: Builder, source: GitSource, now: float) -> 
         access.authorize_stack(view, DeployRequest(stack=stack))
     except PermissionDenied:
         raise PermissionDenied(
-            f"{source.author}, who connected the repository, may no longer deploy stack {stack}: connect it again "
-            "with `pyswarm stack deploy --git`"
+            f"{source.author}, who connected the repository, may no longer deploy stack {stack}: as a user who may "
+            "deploy the stack, reconnect the repository with `pyswarm stack deploy --git`"
         ) from None
     if not name:
         return b""

@@ -56,7 +56,7 @@ async def find_etcd() -> tuple[str, Version]:
     if path is None:
         raise MissingProgram("etcd", "etcd-server", "the managers store the cluster's state in etcd")
     if shutil.which("setpriv") is None:
-        raise MissingProgram("setpriv", "util-linux", "setpriv makes etcd exit together with the manager")
+        raise MissingProgram("setpriv", "util-linux", "it is needed to stop etcd when the manager exits")
     async with spawn(path, "--version", stderr=asyncio.subprocess.STDOUT) as process:
         output, _ = await process.communicate()
     version = parse_version(output.decode(errors="replace"))
@@ -174,7 +174,7 @@ class EtcdProcess:
                     return
                 await asyncio.sleep(0.03)
         raise Unavailable(
-            f"etcd does not answer {deadline.elapsed:.0f} s after its restart; {self._log_hint()}"
+            f"etcd does not answer, although it was restarted {deadline.elapsed:.0f} s ago; {self._log_hint()}"
         )
 
     def set_revoked(self, serials: Iterable[str], now: float) -> None:

@@ -170,7 +170,7 @@ class EtcdStore:
             if self._renames(answer, changes, steps, fence):
                 renamed = await self._stored_names(changes)
         raise StaleWrite(
-            "the commit kept conflicting with concurrent changes: read the objects again and retry"
+            "the write to the cluster's state kept conflicting with concurrent changes: try again"
         )
 
     async def _send(self, request: pb.TxnRequest, fence: Fence | None) -> pb.TxnResponse:

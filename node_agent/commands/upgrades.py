@@ -127,7 +127,7 @@ class Upgrades:
                     "upgrade"
                 )
         if not names:
-            raise Invalid("the upgrade request names no packages to install")
+            raise Invalid("the upgrade request lists no packages to install")
         return [str(self._incoming / name) for name in names]
 
 

@@ -83,7 +83,7 @@ def _archive(layer: Layer) -> Generator[bytes]:
                 directory, _, base = f"{root}{name}".rpartition("/")
                 path = f"{real_directory(directory)}/{base}"
                 if not path.startswith(root) or not stat.S_ISREG(os.lstat(path).st_mode):
-                    raise ValueError(f"{name} is not a file of the layer")
+                    raise ValueError(f"{name} is not a regular file inside the image layer")
                 yield from _contents(path, entry["size"])
 
 

@@ -73,7 +73,7 @@ class Mirrors:
         """
         if not _NAME.fullmatch(name):
             raise Invalid(
-                f"mirror: invalid id {name!r} for the node's copy of the build context: use 32 hexadecimal digits"
+                f"invalid build context id {name!r} in the argument `mirror`: use 32 hexadecimal digits"
             )
         self.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         async with self._using(name) as mirror:
@@ -123,7 +123,9 @@ class Mirrors:
             parts[number], size = part, size + len(part)
             changed.add(number)
             if size > MAX_ENTRIES:
-                raise Invalid(f"a synchronised build context cannot have more than {MAX_ENTRIES} files")
+                raise Invalid(
+                    f"the build context has more than {MAX_ENTRIES} files: exclude some in .dockerignore"
+                )
         if not changed:
             await send(b"")
             await anext(messages)

@@ -110,8 +110,8 @@ def matching_packages(files: Sequence[str], installation: Installed) -> Sequence
         )
     if installation.kind == "deb":
         raise Unpackable(
-            "the node has pyswarm as a Debian package, which a wheel cannot replace: build a package with "
-            "`make deb`"
+            "pyswarm is installed on the node as a Debian package, and a wheel cannot replace it: "
+            "build a package with `make deb`"
         )
     raise Unpackable(
         f"the node runs pyswarm from a checkout: pass a Debian package, or update {installation.place} with git"

@@ -44,6 +44,7 @@ def _key(word: str) -> int:
         return ord(control.upper()) & 0x1F
     if len(name) != 1 or not name.isascii():
         raise Invalid(
-            f"unknown key {word!r} in --detach-keys: write a letter, or ctrl- and one of a-z @[\\]^_"
+            f"unknown key {word!r} in --detach-keys: use a single character or ctrl-KEY, "
+            "where KEY is a-z, @, [, \\, ], ^ or _"
         )
     return ord(name)

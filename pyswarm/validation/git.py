@@ -27,7 +27,10 @@ def check_settings(settings: GitSettings) -> None:
     """Raise Invalid for settings that cannot work, or that lead outside the repository."""
     texts = (settings.url, settings.ref, settings.path, settings.secret, *settings.files, *settings.profiles)
     if sum(map(len, texts)) > MAX_TEXT or not all(text.isprintable() for text in texts):
-        raise Invalid(f"the git settings must be printable text of at most {MAX_TEXT} characters in all")
+        raise Invalid(
+            f"the git URL, ref, paths, secret name and profiles must be printable text, "
+            f"and at most {MAX_TEXT} characters in total"
+        )
     _check_url(settings.url)
     if uses_ssh(settings.url) and not settings.secret:
         raise Invalid(
