@@ -135,11 +135,11 @@ def pools(
     """Build one IPAM pool per subnet, with the range, gateway and auxiliary addresses inside it. Raises Invalid for an
     address outside all subnets."""
     found = [_subnet(text) for text in subnets]
-    for index, remove_one in enumerate(found):
+    for index, subnet in enumerate(found):
         for other in found[index + 1 :]:
-            if remove_one.version == other.version and remove_one.overlaps(other):
+            if subnet.version == other.version and subnet.overlaps(other):
                 raise Invalid(
-                    f"multiple overlapping subnet configuration is not supported: {remove_one} and {other}"
+                    f"multiple overlapping subnet configuration is not supported: {subnet} and {other}"
                 )
 
     def pool_for(network: _Subnet, kind: str, text: str) -> int:

@@ -197,7 +197,7 @@ class Session:
         if self.yes:
             return
         if not sys.stdin.isatty():
-            raise Invalid(f"{question} Cannot ask without a terminal: add --yes")
+            raise Invalid(f"cannot ask {question!r} without a terminal: add --yes to confirm")
         click.confirm(question, abort=True)
 
 

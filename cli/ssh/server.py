@@ -101,7 +101,7 @@ def log_in(address: Address, ask_password: AskPassword) -> Server:
     words = (found.stdout.splitlines() or [""])[-1].split()
     if found.returncode or len(words) < 2 or words[0] not in ("root", "none", "sudo", "password"):
         output = (found.stderr + found.stdout).strip()
-        raise PermissionDenied(f"{address} does not let this login run commands: {output}")
+        raise PermissionDenied(f"{address}: the SSH user cannot run commands there: {output}")
     method, login, ip = words[0], words[1], "".join(words[4:5])
     if method == "none":
         raise PermissionDenied(f"{address}: {login} is not root, and sudo is not installed: log in as root")

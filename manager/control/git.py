@@ -142,8 +142,8 @@ class GitService:
         source = await self.controller.read(lambda view: view.get(GitSource, request.stack))
         if source is None or not _signed(request, self.builder.unseal(source.webhook_key)):
             raise PermissionDenied(
-                "the webhook's signature is wrong, or this stack has no repository: `pyswarm stack git webhook STACK` "
-                "prints the secret"
+                "the webhook's signature is wrong, or this stack has no repository: sign the request with the "
+                "secret that `pyswarm stack git webhook STACK` prints"
             )
         self.follower.check_soon(request.stack)
         return Empty()

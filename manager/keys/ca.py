@@ -128,7 +128,9 @@ class Authority:
         result has no private key if an external CA holds that key."""
         if not request.cert:
             if request.key or request.external_cas:
-                raise Invalid("the CA's certificate is also required: specify it with --ca-cert FILE")
+                raise Invalid(
+                    "--ca-key and --external-ca also need the CA's certificate: specify it with --ca-cert FILE"
+                )
             return pki.create_root(now)
         root = pki.KeyPair(pki.bundle([request.cert]).encode(), request.key.encode())
         if request.key:
@@ -137,7 +139,7 @@ class Authority:
             pki.check_root_certificate(root.cert, now)
         else:
             raise Invalid(
-                "the CA's key (--ca-key FILE) or an external CA that signs with it (--external-ca) is also required"
+                "--ca-cert also needs the CA's private key (--ca-key FILE) or an external CA (--external-ca)"
             )
         return root
 
@@ -328,7 +330,9 @@ class CAService:
             answer = await self._sign(cluster, request.csr, node)
             if answer is not None:
                 return answer
-        raise Conflict(f"the record of node {node_id} keeps being changed concurrently: try again")
+        raise Conflict(
+            f"cannot issue a certificate for node {node_id}: other requests keep changing the node; try again"
+        )
 
     async def _check_etcd(self, version: str) -> None:
         """Raise Conflict if a joining manager's etcd `version` is incompatible with the versions on the existing
@@ -352,7 +356,9 @@ class CAService:
             answer = await self._sign(cluster, request.csr, node)
             if answer is not None:
                 return answer
-        raise Conflict(f"the record of node {peer.node_id} keeps being changed concurrently: try again")
+        raise Conflict(
+            f"cannot renew the certificate of node {peer.node_id}: other requests keep changing the node; try again"
+        )
 
     async def _cluster(self) -> Cluster:
         found = (await self._store.list("cluster")).objects

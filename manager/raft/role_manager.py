@@ -231,7 +231,7 @@ class RoleManager:
             return True  # it was already removed: check again
         except (Unavailable, Conflict) as error:
             if str(error) != self._wait_reason:
-                log.info("%s", error)
+                log.info("cannot add or remove a manager yet, will retry: %s", error)
             self._wait_reason = str(error)
             return False
         self._wait_reason = ""

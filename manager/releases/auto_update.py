@@ -118,7 +118,7 @@ class ImageUpdater:
                 try:
                     wait = await self._round()
                 except (Unavailable, Conflict) as error:
-                    log.warning("image updates could not be stored: %s", error)
+                    log.warning("could not save the result of checking for new images: %s", error)
                     wait = RETRY_DELAY
                 except Exception:  # an unexpected response from a registry must not stop the leader
                     log.exception("checking for new images failed unexpectedly")

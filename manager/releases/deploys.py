@@ -104,8 +104,8 @@ def _with_kept_value(view: View, builder: Builder, spec: SecretSpec) -> SecretSp
     )
     if kept is None or stack_of(kept) != stack or builder.content(kept) not in past_values:
         raise Invalid(
-            f"secret {spec.name}: its file holds the placeholder that `stack export` writes, and this stack has no "
-            "such secret: put the secret's value in the file"
+            f"secret {spec.name}: its file contains a placeholder from `stack export` instead of a value, and "
+            "this stack has no such secret to take the value from: put the secret's value in the file"
         )
     return replace(spec, data=builder.content(kept))
 
@@ -260,16 +260,16 @@ def _refuse_removed_files(view: View, target: StackRevision, content: RevisionCo
 
     An external secret or config does not count as removed if it was recreated under the same name, because that is how
     users change its value."""
-    problems = [
+    removed_objects = [
         f"{type(each).__name__.lower()} {each.spec.name}"
         for each in (*content.secrets, *content.configs)
         if view.get(type(each), each.id) is None
         and (STACK_LABEL in each.spec.labels or view.by_name(type(each), each.spec.name) is None)
     ]
-    if problems:
+    if removed_objects:
         raise Invalid(
             f"stack {target.stack}: revision {target.number} cannot be restored, because it needs the removed "
-            f"{', '.join(problems)}: choose another revision, or deploy its files again"
+            f"{', '.join(removed_objects)}: choose another revision, or deploy its files again"
         )
 
 

@@ -136,7 +136,8 @@ async def _await_response(answer: Awaitable[T]) -> T:
         if task is not None and task.cancelling():
             raise
         raise Unavailable(
-            "the call to etcd was interrupted, because the client switched to new endpoints or a new certificate"
+            "the call to etcd was interrupted, because this manager switched to new etcd addresses or a new "
+            "certificate"
         ) from None
 
 
@@ -179,7 +180,7 @@ class _Endpoint:
         """Raise Unavailable if the channel is closed. Call this before each use."""
         if self.closed:
             raise Unavailable(
-                "the connection to etcd was closed, because the client switched to new endpoints or a new "
+                "the connection to etcd was closed, because this manager switched to new etcd addresses or a new "
                 "certificate"
             )
 

@@ -354,7 +354,7 @@ def _secrets(request: BuildImage, private: Path) -> Iterator[str]:
             source = private / str(number)
             source.write_bytes(value.encode(errors="surrogateescape"))
         elif not source.is_file():
-            raise Invalid(f"build.secrets[{number}]: secret {name}: no file {source}")
+            raise Invalid(f"build.secrets[{number}]: there is no file {source} for secret {name}")
         yield f"--secret=id={name},src={source}"
 
 

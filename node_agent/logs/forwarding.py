@@ -62,7 +62,7 @@ class Forwarder:
                 return
             except (OSError, PyswarmError) as error:
                 if not logged:
-                    log.warning("cannot forward the log of %s to its server: %s", task.name, error)
+                    log.warning("cannot forward the log of task %s to the log server: %s", task.name, error)
                 logged = True
                 await asyncio.sleep(RETRY)
                 if not self._paths.log(task.id).exists():

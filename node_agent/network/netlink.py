@@ -217,7 +217,11 @@ class Socket:
                 if reply_kind == _NLMSG_DONE:
                     return replies, torn
                 if reply_kind == _NLMSG_ERROR:
-                    raise NetlinkError(_errno(payload), _ext_ack(flags, payload), f"dump {kind}")
+                    raise NetlinkError(
+                        _errno(payload),
+                        _ext_ack(flags, payload),
+                        f"cannot list the kernel's network objects (netlink message type {kind})",
+                    )
                 replies.append(payload)
 
     def ask(self, message: Message) -> bytes:

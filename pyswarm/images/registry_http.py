@@ -111,7 +111,11 @@ class _Redirects(urllib.request.HTTPRedirectHandler):
     ) -> urllib.request.Request | None:
         if not newurl.startswith(("https://", "http://")):
             raise urllib.error.HTTPError(
-                newurl, code, f"a redirect to {newurl!r}, which is not an HTTP or HTTPS URL", headers, fp
+                newurl,
+                code,
+                f"the registry redirected to {newurl!r}, which is not an HTTP or HTTPS URL",
+                headers,
+                fp,
             )
         following = super().redirect_request(req, fp, code, msg, headers, newurl)
         if following is None:
@@ -284,8 +288,8 @@ class RegistryHost:
             )
         if self._credentials and not self._unverified and not realm.startswith("https://"):
             raise Unavailable(
-                f"registry {self.host} wants its login sent to {realm}, unencrypted: the credentials were "
-                "not sent. To allow it, run `pyswarm node update --insecure-registry-add HOST NODE`"
+                f"registry {self.host} asks for a login at {realm}, which is unencrypted: the credentials were "
+                "not sent. To send them anyway, run `pyswarm node update --insecure-registry-add HOST NODE`"
             )
         query = {"service": parameters.get("service", ""), **({"scope": scope} if scope else {})}
         _, body = self._open(self._token_request(realm, query))

@@ -68,7 +68,7 @@ def effective(
     for name in added:
         if name != "ALL" and name not in available:
             raise Invalid(
-                f"cap_add: the node agent does not hold the capability {name} itself, so no container can have it"
+                f"cap_add: cannot give the container the capability {name}: the node agent itself runs without it"
             )
     if "ALL" in added:
         return _ordered((_KNOWN & available) - dropped)

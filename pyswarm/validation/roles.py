@@ -24,7 +24,9 @@ def grants(texts: Iterable[str]) -> tuple[Grant, ...]:
             )
         names = [stack.strip() for stack in stacks.split(",")] if equals else [""]
         if equals and not all(names):
-            raise Invalid(f"role {text!r}: name the stacks, or omit the = for all stacks")
+            raise Invalid(
+                f"role {text!r} has an empty stack name: write {name}=shop,blog, or only {name} for all stacks"
+            )
         found |= {Grant(role=ROLES[ROLES.index(name)], stack=stack): None for stack in names}
     return tuple(found)
 

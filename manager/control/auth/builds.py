@@ -56,8 +56,8 @@ def _authorize_tag(access: Access, view: View, tag: str) -> None:
     owners = [stack for stack in stack_names if name.startswith((f"{stack}-", f"{stack}_"))]
     if max(owners, key=len, default="") not in stacks:  # shop-admin-web belongs to shop-admin, not to shop
         raise PermissionDenied(
-            f"{access.name} may not build {tag}: name it {stacks[0]}-NAME, without a registry and without "
-            "another stack's prefix, or leave out the service's `image`"
+            f"{access.name} may not build {tag}: name it {stacks[0]}-NAME (with no registry, and not beginning "
+            "with another stack's name), or remove `image` from the service to get the default name"
         )
     for service in view.services():
         task = service.spec.task

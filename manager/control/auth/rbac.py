@@ -260,10 +260,10 @@ class Access:
         if not self.may("operator"):
             _authorize_references(view, after.spec, stack_of(after))
 
-    def _refuse(self, action: str, reasons: list[str]) -> None:
+    def _refuse(self, subject: str, reasons: list[str]) -> None:
         if reasons:
             raise PermissionDenied(
-                f"{action} needs more access to its node than {self.name} may grant ({', '.join(reasons)}): "
+                f"{subject} needs more access to its node than {self.name} may grant ({', '.join(reasons)}): "
                 "this requires the admin role"
             )
 
@@ -295,21 +295,25 @@ def _authorize_owners(spec: ServiceSpec, used: Iterable[Object], stack: str) -> 
 
 def _authorize_references(view: View, spec: ServiceSpec, stack: str) -> None:
     """Raise PermissionDenied if a service uses objects outside its stack."""
-    refused, container = f"service {spec.name} may not use", spec.task.container
+    container = spec.task.container
     _authorize_owners(spec, _used(view, spec), stack)
     for name in _unknown_volumes(view, spec):
         if not name.startswith(f"{stack}_"):
             raise PermissionDenied(
-                f"{refused} volume {name}: names in stack {stack} must begin with {stack}_"
+                f"service {spec.name} may not use volume {name}: names in stack {stack} must begin with {stack}_"
             )
     for labels in (mount.volume_labels for mount in container.mounts):
         if labels.get(STACK_LABEL, stack) != stack or SLOT_OF_LABEL in labels:
-            raise PermissionDenied(f"{refused} labels that assign a volume to another owner")
+            raise PermissionDenied(
+                f"service {spec.name} may not use labels that assign a volume to another stack or to a replica"
+            )
     # A link passes on the other container's environment
     for link in container.links if spec.standalone else ():
         other = view.service_named(link.partition(":")[0])
         if other is None or stack_of(other) != stack:
-            raise PermissionDenied(f"{refused} the link {link}: stack {stack} has no such container")
+            raise PermissionDenied(
+                f"service {spec.name} may not use the link {link}: stack {stack} has no such container"
+            )
 
 
 def access_of(view: View, peer: Peer, now: float) -> Access:

@@ -180,6 +180,8 @@ def _sysctls(context: Context) -> dict[str, str]:
         values["kernel.domainname"] = spec.domainname
     for name, value in spec.sysctls.items():
         if name.startswith("net.") and launch.netns is None:
-            raise Invalid(f"sysctls.{name}: the container uses the host's network: set it on the host")
+            raise Invalid(
+                f"sysctls.{name}: cannot be set for a container that uses the host's network: set it on the host"
+            )
         values[name] = value
     return values
