@@ -49,7 +49,7 @@ def check(request: web.Request, hosts: Hosts) -> None:
     except ValueError:
         name = ""
     if not hosts(name):
-        raise PermissionDenied(f"the web UI is not served under the name {host!r}")
+        raise PermissionDenied(f"the web UI does not accept requests for the host name {host!r}")
     if not request.path.startswith("/api/"):
         return
     site = request.headers.get("Sec-Fetch-Site", "same-origin")

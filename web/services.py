@@ -71,7 +71,10 @@ async def stop(call: Call) -> web.StreamResponse:
     """Stop the service's tasks. They are not replaced until the service is started."""
     found = await call.get_object(Service)
     if found.spec.mode.kind != "replicated":
-        raise Invalid(f"{found.spec.name} is {found.spec.mode.kind}: only replicated services can be stopped")
+        raise Invalid(
+            f"service {found.spec.name} is in {found.spec.mode.kind} mode: "
+            "only replicated services can be stopped"
+        )
     return await _change(call, found, replace(found.spec, stopped=True))
 
 

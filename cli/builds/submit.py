@@ -135,7 +135,10 @@ def _agent(entry: str) -> str:
     id, _, paths = entry.partition("=")
     paths = paths or os.environ.get("SSH_AUTH_SOCK", "")
     if not paths:
-        raise Invalid(f"ssh {id}: SSH_AUTH_SOCK is not set: start ssh-agent, or specify a key with {id}=FILE")
+        raise Invalid(
+            f"the build needs the SSH key {id!r}, but SSH_AUTH_SOCK is not set: "
+            f"start ssh-agent, or specify a key with {id}=FILE"
+        )
     return f"{id}={','.join(str(Path(path).expanduser().absolute()) for path in paths.split(','))}"
 
 

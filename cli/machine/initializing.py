@@ -296,7 +296,7 @@ def _cluster_spec(options: InitOptions) -> ClusterSpec:
         if network.prefixlen > options.default_addr_pool_mask_length:
             raise Invalid(
                 f"--default-addr-pool {pool} holds no subnet of /{options.default_addr_pool_mask_length}: "
-                "use a larger pool or a longer --default-addr-pool-mask-length"
+                "use a larger pool or increase --default-addr-pool-mask-length"
             )
     spec = ClusterSpec(
         labels=options.labels,
@@ -411,12 +411,14 @@ def address_of(text: str) -> str:
             raise Invalid(f"{text}: nodes reach each other only over IPv4: specify an IPv4 address")
         if address.is_unspecified or address.is_multicast:
             raise Invalid(
-                f"{text} is not an address that other nodes can reach: specify one of this machine's"
+                f"{text} is not an address that other nodes can reach: specify an IP address of this machine"
             )
         return str(address)
     found = interface_addresses().get(text)
     if not found:
-        raise Invalid(f"{text!r} is neither an IP address nor an interface of this machine that has one")
+        raise Invalid(
+            f"{text!r} is neither an IP address nor an interface with an IPv4 address on this machine"
+        )
     if len(found) > 1:
         raise Invalid(f"interface {text} has several addresses ({', '.join(found)}): specify one of them")
     return found[0]
@@ -479,10 +481,10 @@ def check_ports(config: NodeConfig) -> None:
         if any(_port_in_use(address, port, "--listen-addr") for address in listening)
     ]
     if in_use:
-        subject = f"port {in_use[0]} is" if len(in_use) == 1 else f"ports {', '.join(map(str, in_use))} are"
+        ports_are = f"port {in_use[0]} is" if len(in_use) == 1 else f"ports {', '.join(map(str, in_use))} are"
         raise Conflict(
-            f"{subject} in use by another program: see `ss -ltnp`, stop it, or choose "
-            "other ports (--listen-addr for joining, --api-port, --etcd-client-port, --etcd-peer-port)"
+            f"{ports_are} in use by another program: stop that program (see `ss -ltnp`), or choose "
+            "other ports with --listen-addr, --api-port, --etcd-client-port and --etcd-peer-port"
         )
     for address, flag in ((config.metrics_addr, "--metrics-addr"), (config.docker_addr, "--docker-addr")):
         if address and _port_in_use(*split_port(address), flag):
@@ -498,7 +500,7 @@ def _port_in_use(address: str, port: int, flag: str) -> bool:
             probe.bind((address, port))
         except OSError as error:
             if error.errno == errno.EADDRNOTAVAIL:
-                raise Invalid(f"{address} is not an address of this machine ({flag})") from None
+                raise Invalid(f"invalid {flag}: {address} is not an address of this machine") from None
             return True
     return False
 

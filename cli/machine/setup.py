@@ -60,7 +60,7 @@ def setup(check: bool, yes: bool) -> int:
     if check:
         return 1
     if os.geteuid() != 0:
-        raise Invalid("installing them needs root: try again with sudo")
+        raise Invalid("installing the missing packages needs root: try again with sudo")
     if not yes:
         click.confirm("Install them with apt?", default=True, abort=True)
     install()

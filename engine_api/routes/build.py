@@ -177,7 +177,7 @@ def _json(call: Call, name: str) -> Any:
     try:
         return json.loads(text) if text else None
     except (ValueError, RecursionError):
-        raise Invalid(f"{name} must be JSON, not {text!r}") from None
+        raise Invalid(f"query parameter {name} must be JSON, not {text!r}") from None
 
 
 async def prune(call: Call) -> web.Response:

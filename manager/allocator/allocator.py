@@ -379,15 +379,16 @@ class Allocator:
         holder = self.ledger.port_holder(port, exclude=service.id)
         if holder is None and not same_number:
             return
-        label = f"port {port.published_port}/{port.protocol}"
+        port_name = f"{port.published_port}/{port.protocol}"
         if holder is not None:
             other = work.service(holder)
             raise _AllocationBlocked(
-                f"{label} is already published by service {other.spec.name if other is not None else holder}"
+                f"port {port_name} is already published by service "
+                f"{other.spec.name if other is not None else holder}"
             )
         if not all(on_different_addresses(other_port, port) for other_port in same_number):
             raise _AllocationBlocked(
-                f"service {service.spec.name} publishes {label} twice: remove one of the two entries"
+                f"service {service.spec.name} publishes port {port_name} twice: remove one of the two entries"
             )
 
     # ------------------------------------------------------------------------------------------------ tasks

@@ -149,7 +149,7 @@ def _name_contains(obj: Object, value: str, view: View) -> bool:
 
 def _one_of(key: str, value: str, known: Sequence[str]) -> None:
     if value not in known:
-        raise Invalid(f"invalid filter '{key}={value}': one of {', '.join(known)}")
+        raise Invalid(f"invalid filter '{key}={value}': use one of {', '.join(known)}")
 
 
 def _mode(obj: Object, value: str, view: View) -> bool:
@@ -180,7 +180,7 @@ def _node_state(obj: Object, value: str, view: View) -> bool:
     del view
     if value.upper() not in NodeState.__members__:
         known = ", ".join(state.name.lower() for state in NodeState)
-        raise Invalid(f"unknown state {value!r}: one of {known}")
+        raise Invalid(f"unknown state {value!r}: use one of {known}")
     return isinstance(obj, Node) and obj.status.state == NodeState[value.upper()]
 
 
@@ -211,7 +211,7 @@ def _desired_state(obj: Object, value: str, view: View) -> bool:
     del view
     if value.upper() not in TaskState.__members__:
         known = ", ".join(state.name.lower() for state in TaskState)
-        raise Invalid(f"unknown desired-state {value!r}: one of {known}")
+        raise Invalid(f"unknown desired-state {value!r}: use one of {known}")
     if not isinstance(obj, Task):
         return False
     wanted = TaskState[value.upper()]
@@ -351,8 +351,10 @@ def check_filters(kind: Kind, filters: Sequence[Filter]) -> None:
     """Raise Invalid for a filter key that the kind does not support."""
     for item in filters:
         if not has_filter(kind, item.key):
-            known = f"one of {', '.join(_FILTERS[kind])}" if _FILTERS[kind] else "they cannot be filtered"
-            raise Invalid(f"invalid filter {item.key!r} for {kind}s: {known}")
+            advice = (
+                f"use one of {', '.join(_FILTERS[kind])}" if _FILTERS[kind] else "they cannot be filtered"
+            )
+            raise Invalid(f"invalid filter {item.key!r} for {kind}s: {advice}")
 
 
 def select(view: View, kind: Kind, filters: Sequence[Filter]) -> list[Object]:

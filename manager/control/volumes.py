@@ -131,16 +131,20 @@ def restore_volume(
             f"volume {name} cannot be restored: no node can run its services; specify a node with --node"
         )
     in_use = tx.view.is_ready(volume.node_id) and users(tx.view, name, volume.node_id)
-    refused = f"volume {name} cannot be restored on node {to.description.hostname}"
+    hostname = to.description.hostname
     if reason := node_reason((), to):
-        raise Conflict(f"{refused}: the node is {reason}; specify another node with --node")
+        raise Conflict(
+            f"volume {name} cannot be restored on node {hostname}: the node is {reason}; "
+            "specify another node with --node"
+        )
     # After the loss of all machines no node may fit the services, but restoring the data comes first
     if eligible and to not in eligible:
         raise Conflict(
-            f"{refused}: the volume's services may not run there; they can run on {eligible[0].description.hostname}"
+            f"volume {name} cannot be restored on node {hostname}: "
+            f"the volume's services may not run there; they can run on {eligible[0].description.hostname}"
         )
     if in_use and to.id != volume.node_id and (reason := stranded_service(tx.view, group, to)):
-        raise Conflict(f"{refused}: {reason}")
+        raise Conflict(f"volume {name} cannot be restored on node {hostname}: {reason}")
     # A group always fetches first, so that no volume is replaced unless all backups are there.
     phase = "copying" if len(group) > 1 or (in_use and not in_final_sync(volume)) else "stopping"
     move = VolumeMove(to=to.id, group=volume.id, phase=phase, since=tx.now, snapshot=snapshot)

@@ -211,7 +211,7 @@ class GitFollower:
         else:
             result = await self._run_job(source, subject, directory / "files")
         if result.outcome == "interrupted":
-            raise GitFailed(f"commit {commit[:7]} could not be deployed this time: {result.error}")
+            raise GitFailed(f"the deployment of commit {commit[:7]} was interrupted: {result.error}")
         await self._change(source, partial(_with_result, source.attempt, subject, result))
 
     async def _run_job(self, source: GitSource, subject: str, checkout: Path) -> GitJobResult:

@@ -76,7 +76,7 @@ class Watcher:
         except (Unavailable, Conflict) as error:
             log.warning("notifications could not be stored: %s", error)
         except Exception:  # a bug here must not stop the leader
-            log.exception("the scan for notifications failed unexpectedly")
+            log.exception("checking the cluster for events that need a notification failed unexpectedly")
 
     async def _report_problems(self) -> None:
         found, incidents = await self.controller.read(

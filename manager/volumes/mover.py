@@ -117,7 +117,7 @@ class VolumeMover(VolumeWork):
                     return await self._copy_live(copy, volume, move)
                 return await self._copy_final(copy, volume, move)
         except Unavailable as error:  # the reconciler aborts the move if a node stays down
-            log.info("volume %s: the transfer was interrupted: %s", copy.name, error)
+            log.info("copying volume %s to another node was interrupted, will retry: %s", copy.name, error)
             await asyncio.sleep(RETRY_DELAY)
             return move
         except PyswarmError as error:

@@ -58,7 +58,9 @@ def _isolation(request: BuildImage) -> Sequence[str]:
     shm = [f"--shm-size={request.shm_size}"] if request.shm_size else []
     unknown = sorted(set(request.limits) - set(LIMITS))
     if unknown:
-        raise Invalid(f"build.limits: unknown {', '.join(unknown)}: use one of {', '.join(LIMITS)}")
+        raise Invalid(
+            f"build.limits: unknown resource limit {', '.join(unknown)}: use one of {', '.join(LIMITS)}"
+        )
     limits = [
         f"--{name}={value}"
         for name, values in sorted(request.limits.items())

@@ -98,7 +98,7 @@ class MirrorUpdate:
         rest = memoryview(message)
         while rest:
             if self._complete == len(self.wanted) or len(rest) < FRAME.size:
-                raise Invalid("the files of the build context do not match its listing")
+                raise Invalid("the uploaded files do not match the client's listing of the build context")
             path, end = self.wanted[self._complete], FRAME.size + FRAME.unpack_from(rest)[0]
             data, rest = rest[FRAME.size : end], rest[end:]
             if self._file is None:
@@ -115,7 +115,7 @@ class MirrorUpdate:
         """Create the new symbolic and hard links, and set file modes and modification times. Returns the listing of the
         files that are now on disk."""
         if self._complete < len(self.wanted):
-            raise Invalid("the files of the build context do not match its listing")
+            raise Invalid("the uploaded files do not match the client's listing of the build context")
         new = self._new
         for path in self._created:
             if new[path].kind == "symlink":
@@ -150,7 +150,9 @@ def _is_reusable(old: Entry, new: Entry) -> bool:
 
 def _check_tree(listing: Listing) -> None:
     if len(listing) > MAX_ENTRIES:
-        raise Invalid(f"a synchronised build context cannot have more than {MAX_ENTRIES} files")
+        raise Invalid(
+            f"the build context cannot have more than {MAX_ENTRIES} files: exclude some with .dockerignore"
+        )
     directories = {"", *(path for path, entry in listing.items() if entry.kind == "directory")}
     for path, entry in listing.items():
         if path.rpartition("/")[0] not in directories:

@@ -198,7 +198,8 @@ def _check_descriptor_reserve(listener: socket.socket) -> socket.socket:
     if is_scarce(listener.fileno()):
         listener.close()
         raise OSError(
-            errno.EMFILE, ("the agent's limit of open files is too low to listen on this and further ports")
+            errno.EMFILE,
+            "cannot listen on more ports: the agent is close to its limit of open files (ulimit -n)",
         )
     return listener
 

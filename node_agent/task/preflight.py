@@ -31,9 +31,7 @@ async def run(context: NodeContext, successor: Task, report: Callable[[Preflight
     except PyswarmError as refusal:
         error = reason(external.start_error(str(refusal)), detail=refusal)
     except Exception as crash:  # any error fails only this successor
-        _log.exception(
-            "task %s: the check whether it could start (preflight) failed unexpectedly", successor.id
-        )
+        _log.exception("unexpected error while checking whether task %s can start", successor.id)
         error = reason(Code.AGENT_ERROR, step="preflight", detail=repr(crash))
     report(PreflightResult(task_id=successor.id, error=error))
 

@@ -131,7 +131,9 @@ class Trash:
                 self._directory.mkdir(mode=0o700, exist_ok=True)
                 home.rename(self._directory / entry.id)
         except OSError as error:
-            log.warning("volume %s cannot be moved to the trash and is deleted: %s", name, error)
+            log.warning(
+                "volume %s cannot be moved to the trash, so it is deleted permanently: %s", name, error
+            )
             self._store.remove(name)
 
     def entries(self) -> list[TrashEntry]:
@@ -195,7 +197,12 @@ class Trash:
     def _evict(self, entry: TrashEntry, reason: str) -> None:
         with suppress(NotFound):  # restored or deleted meanwhile
             self.delete(entry.id)
-            log.warning("deleted %s (%s) from the trash: %s", entry.id, entry.origin or entry.name, reason)
+            log.warning(
+                "permanently deleted entry %s (%s) from the volume trash: %s",
+                entry.id,
+                entry.origin or entry.name,
+                reason,
+            )
 
     def _unmeasured(self) -> list[TrashEntry]:
         return [entry for id in self._names() if _ID.match(id) and (entry := self._read(id)) is not None]

@@ -72,7 +72,7 @@ async def ask(
                 say(reply.text)
             elif reply.kind == "result":
                 return json.loads(reply.text)
-    raise AssertionError("every reply stream ends with a result or an error")
+    raise AssertionError("the node's reply ended without a result or an error")
 
 
 async def ask_streaming(
@@ -86,7 +86,7 @@ async def ask_streaming(
                 write(reply.data)
             elif reply.kind == "result":
                 return json.loads(reply.text)
-    raise AssertionError("every reply stream ends with a result or an error")
+    raise AssertionError("the node's reply ended without a result or an error")
 
 
 async def converse(
@@ -129,7 +129,7 @@ async def converse(
                     say(reply.text)
                 elif reply.kind == "result":
                     return json.loads(reply.text)
-        raise AssertionError("every reply stream ends with a result or an error")
+        raise AssertionError("the node's reply ended without a result or an error")
 
     async with run_concurrently(read_output(), send_input()) as (reading, sending):
         await until_first(reading, sending)
@@ -231,7 +231,7 @@ def unpacked(text: str) -> Task:
     try:
         return wire.from_bytes(Task, base64.b64decode(text))
     except (ValueError, DecodeError):
-        raise Invalid("the command's argument `container` is not a valid encoded task") from None
+        raise Invalid("cannot decode the container specification in the request to this node") from None
 
 
 async def chosen(client: Client, name: str) -> str:

@@ -111,7 +111,7 @@ def without_loop(work: Coroutine[Any, Any, T]) -> T:
         work.send(None)
     except StopIteration as done:
         return done.value
-    raise AssertionError("a read-only command may await only unary calls")
+    raise AssertionError("a coroutine that runs without an event loop tried to wait for asynchronous I/O")
 
 
 class _Connection:
@@ -227,7 +227,7 @@ def _fields(block: bytes) -> dict[str, str]:
     try:
         return dict(_literal_headers(block))
     except IndexError:
-        raise NotUnderstood("truncated HTTP/2 headers") from None
+        raise NotUnderstood("the manager's response has truncated HTTP/2 headers") from None
 
 
 def _literal_headers(block: bytes) -> Iterator[tuple[str, str]]:
@@ -240,7 +240,9 @@ def _literal_headers(block: bytes) -> Iterator[tuple[str, str]]:
         if first & 0x80:  # name and value by reference
             number, at = _number(block, at, 7)
             if number > 61:
-                raise NotUnderstood("an HTTP/2 header refers to the dynamic table, which is not supported")
+                raise NotUnderstood(
+                    "cannot read the manager's response: its HTTP/2 headers use unsupported compression"
+                )
             continue
         if first & 0xE0 == 0x20:  # a table size update
             _, at = _number(block, at, 5)
@@ -271,6 +273,8 @@ def _number(block: bytes, at: int, bits: int) -> tuple[int, int]:
 
 def _string(block: bytes, at: int) -> tuple[str, int]:
     if block[at] & 0x80:
-        raise NotUnderstood("a Huffman-coded HTTP/2 header, which is not supported")
+        raise NotUnderstood(
+            "cannot read the manager's response: Huffman-coded HTTP/2 headers are not supported"
+        )
     size, at = _number(block, at, 7)
     return block[at : at + size].decode("latin-1"), at + size

@@ -149,7 +149,7 @@ def parse(text: str, time_zone: str = "") -> Schedule:
         any_weekday=words[4][0] in "*?",
     )
     if schedule.next_after(0.0) is None:
-        raise Invalid(f"schedule {text!r} names a day that no month has")
+        raise Invalid(f"schedule {text!r} would never run: it names a day that no month has")
     return schedule
 
 
@@ -189,7 +189,7 @@ def _values(text: str, word: str, spec: _Field) -> frozenset[int]:
             low = _number(text, span, spec, spec.low, spec.high)
             high = spec.high if slash else low
         if low > high:
-            raise Invalid(f"schedule {text!r}: {spec.name} {part!r} ends before it begins")
+            raise Invalid(f"schedule {text!r}: the {spec.name} range {part!r} ends before it begins")
         values.update(range(low, high + 1, step))
     return frozenset(values)
 

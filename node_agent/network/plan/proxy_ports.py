@@ -30,7 +30,8 @@ def assign(known: Mapping[Endpoint, int], wanted: Collection[Endpoint]) -> dict[
     """
     if len(wanted) > _COUNT:
         raise Unavailable(
-            f"the domains route to {len(wanted)} task ports, but the HTTP proxy supports at most {_COUNT}"
+            f"the HTTP proxy supports at most {_COUNT} backends (one for each task and port), "
+            f"but the services with domains need {len(wanted)}"
         )
     ports = {endpoint: port for endpoint, port in known.items() if endpoint in wanted}
     used, last = set(ports.values()), next(reversed(list(known.values())), _FIRST - 1)
