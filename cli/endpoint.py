@@ -65,14 +65,14 @@ class Endpoint:
                 "`pyswarm context create` and select it with --context, or use ssh://user@host"
             )
         if synchronous:
-            raise NotUnderstood("the synchronous client does not support TLS: use the asynchronous client")
+            raise NotUnderstood(f"cannot connect to {self._host} with TLS in synchronous mode")
         return Client(grpc_target([*rest.split(","), *self._known.managers]), tls=self._tls)
 
     async def _connect_over_ssh(self, synchronous: bool) -> Client:
         from cli.ssh.tunnel import Tunnel
 
         if synchronous and self._tls is not None:
-            raise NotUnderstood("the synchronous client does not support TLS: use the asynchronous client")
+            raise NotUnderstood(f"cannot connect to {self._host} with TLS in synchronous mode")
         addresses = ssh_candidates(self._host, self._known)
         self._tried_first = addresses[0]
         self._tunnel = Tunnel(addresses, tls=self._tls, verify=self._verify)
@@ -98,7 +98,9 @@ class Endpoint:
 
         with contextlib.closing(tunnel):
             if without_loop(cluster_id()) != self._known.cluster:
-                raise Unavailable(f"{address} belongs to another cluster than the context {self._context!r}")
+                raise Unavailable(
+                    f"{address} belongs to another cluster, not to the cluster of context {self._context!r}"
+                )
 
     def close(self) -> None:
         if self._tunnel is not None:

@@ -483,7 +483,7 @@ class Worker:
             if name in names and supervisor.running:
                 return supervisor
         raise Invalid(
-            f"{mode}: cannot share that namespace, because no such task runs on this node; place both "
+            f"{mode}: cannot share that namespace, because its container is not running on this node: place both "
             "services on one node and add `depends_on`"
         )
 
@@ -561,9 +561,9 @@ class Worker:
     async def _repair_network(self) -> None:
         try:
             for drift in await self._network.repair():
-                _log.warning("the node's network state had drifted; corrected %s", drift)
+                _log.warning("repaired an unexpected change to this node's network configuration: %s", drift)
         except (PyswarmError, OSError):
-            _log.exception("cannot check the network for drift")
+            _log.exception("cannot check or repair this node's network configuration")
 
     async def release_images(self) -> None:
         """Immediately unmount the images that no task on this node uses."""

@@ -299,8 +299,9 @@ class Cutover:
                 return ()
             if restarted:
                 raise Conflict(
-                    f"Docker runs {', '.join(restarted)} again, so both sides may have new data: stop it in Docker "
-                    "to copy pyswarm's data back, or add --discard-changes to keep Docker's"
+                    f"Docker runs {', '.join(restarted)} again, so both Docker and pyswarm may have new data. "
+                    "To copy pyswarm's data back, stop it in Docker first. "
+                    "To keep Docker's data, add --discard-changes"
                 )
             await self._check_homes()
             changed = await self._changed_volumes()
@@ -345,8 +346,8 @@ class Cutover:
             if home not in ("", self._record.engine(volume.node).node_id):
                 host = (await self._client.get(Node, home)).description.hostname
                 raise Conflict(
-                    f"volume {volume.name} is now on {host}, and Docker's is on {volume.node}: run `pyswarm volume "
-                    f"move {volume.name} {volume.node}`"
+                    f"volume {volume.name} is now on node {host}, but the original Docker volume is on node "
+                    f"{volume.node}: first run `pyswarm volume move {volume.name} {volume.node}`"
                 )
 
     async def _changed_volumes(self, volumes: Sequence[VolumeCopy] | None = None) -> list[VolumeCopy]:

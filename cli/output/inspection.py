@@ -68,7 +68,7 @@ async def inspect(
     """Print each object as JSON, through the template `format`, or in human-friendly form with `pretty`. Errors are
     raised after the objects that were found are printed."""
     if pretty is not None and format:
-        raise Invalid("--format is incompatible with human friendly format")
+        raise Invalid("--format is incompatible with the human-friendly format of --pretty")
     found, errors = await gather(refs, fetch)
     if pretty is not None:
         click.echo("\n".join(pretty(each) for each in found), nl=False)

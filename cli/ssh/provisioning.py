@@ -360,7 +360,7 @@ def _provision(
     finally:
         pool.shutdown(cancel_futures=True)
     if failed := [error for error in errors if error is not None]:
-        raise BaseExceptionGroup("servers failed", failed)
+        raise BaseExceptionGroup("the installation failed on one or more servers", failed)
 
 
 def _advise_on_firewalls(jobs: Sequence[_Job], request: Request, needed: Sequence[str]) -> None:

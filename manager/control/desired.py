@@ -323,7 +323,8 @@ def update_labels(
     if not same:
         kind_name = type(obj).__name__.lower()
         raise Invalid(
-            f"{kind_name} {obj.spec.name}: only updates to Labels are allowed: create a new one for new content"
+            f"{kind_name} {obj.spec.name}: only updates to Labels are allowed: "
+            f"to change the content, create a new {kind_name}"
         )
     changed = replace(obj, spec=replace(obj.spec, labels=labels))
     tx.put(changed)

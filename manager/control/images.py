@@ -119,8 +119,8 @@ class Images:
         ]:
             raise Invalid(
                 "\n".join(problems)
-                + "\nNothing was changed, so the running tasks are kept. Specify an image that exists. "
-                "(On the command line, --no-resolve-image or --resolve-image never skips this check.)"
+                + "\nNothing was changed, so the running tasks are kept. Specify an image that exists, "
+                "or skip this check with `--no-resolve-image` or `--resolve-image=never`"
             )
 
     async def _found_on_any_node(self, key: Key, node_ids: Sequence[str]) -> bool:
@@ -301,6 +301,6 @@ def _refuse_unsupported_platforms(specs: Sequence[ServiceSpec], nodes: Iterable[
         raise Invalid(
             "\n".join(problems)
             + f"\nNothing was changed, because the cluster's nodes are {', '.join(available)}. Build the "
-            "image for that platform. To run it under emulation, skip this check with --no-resolve-image or "
-            "--resolve-image never"
+            "image for that platform. To run it under emulation, skip this check with `--no-resolve-image` or "
+            "`--resolve-image=never`"
         )

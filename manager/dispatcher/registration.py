@@ -72,7 +72,7 @@ def check(request: SessionRequest) -> None:
     if len(wire.to_bytes(request)) > MAX_BYTES:
         problems.append(f"description: the node's description has more than {MAX_BYTES} bytes")
     if problems:
-        raise Invalid("registration: " + "; ".join(problems))
+        raise Invalid("invalid node registration: " + "; ".join(problems))
 
 
 def _address(name: str, text: str) -> list[str]:
@@ -121,7 +121,7 @@ def sanitized(status: TaskStatus) -> TaskStatus:
     finite."""
     times = (status.timestamp, status.started_at, status.finished_at, status.running_since)
     if not all(map(math.isfinite, times)):
-        raise Invalid("a task's status has a time that is not a finite number")
+        raise Invalid("invalid task status: a timestamp is not a finite number")
     if status.reason is not None and not _storable(status.reason):
         status = replace(status, reason=None)
     if status.preflight is not None:

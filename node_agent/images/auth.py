@@ -23,9 +23,9 @@ def decode_header(value: str) -> Credentials:
         padded = value + "=" * (-len(value) % 4)
         data: Any = json.loads(base64.b64decode(padded, altchars=b"-_", validate=True))
     except ValueError as error:
-        raise Invalid("registry_auth is not base64-encoded JSON, like an X-Registry-Auth header") from error
+        raise Invalid("the registry credentials (X-Registry-Auth) are not base64-encoded JSON") from error
     if not isinstance(data, dict):
-        raise Invalid("registry_auth is not a JSON object as in X-Registry-Auth")
+        raise Invalid("the registry credentials (X-Registry-Auth) are not a JSON object")
     return _from_entry(cast("Mapping[str, Any]", data))
 
 

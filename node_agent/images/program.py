@@ -87,7 +87,7 @@ class Buildah:
     def _argv(self, command: str, arguments: Sequence[str]) -> Sequence[str]:
         program = shutil.which("buildah")
         if program is None:
-            raise MissingProgram("buildah", "buildah", "it keeps the images")
+            raise MissingProgram("buildah", "buildah", "pyswarm needs it to store images")
         flags = [f"--root={self.root}", f"--runroot={self.runroot}", "--storage-driver=overlay"]
         policy = self._policy() if command in ("pull", "push", "build", "from") else ()
         runtime = self._runtime() if "--isolation=oci" in arguments else ()
@@ -98,7 +98,7 @@ class Buildah:
         may not work with the machine's cgroup setup."""
         runc = shutil.which("runc")
         if runc is None:
-            raise MissingProgram("runc", "runc", "it runs the steps of this build")
+            raise MissingProgram("runc", "runc", "pyswarm needs it to run the steps of this build")
         return (f"--runtime={runc}",)
 
     def _policy(self) -> Sequence[str]:

@@ -103,7 +103,7 @@ def _unix(path: str, kinds: Sequence[socket.SocketKind]) -> socket.socket:
                 raise
         else:
             return connection
-    raise AssertionError("at least one socket type is tried")
+    raise AssertionError("unreachable: the list of socket types to try is never empty")
 
 
 def _text(line: LogLine) -> str:

@@ -130,7 +130,7 @@ class Proxy:
             return
         for problem in report.problems:
             if problem not in self._report.problems:
-                _log.warning("domains are not fully served on this node: %s", problem)
+                _log.warning("the reverse proxy on this node may not serve all domains: %s", problem)
         self._report = report
         self._reported.set()
         self._reported = asyncio.Event()

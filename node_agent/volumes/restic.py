@@ -64,7 +64,7 @@ class Repository:
             found[name] = value
         if not any(name.startswith("RESTIC_PASSWORD") for name in found):
             raise Invalid(
-                "the backup's secret has no RESTIC_PASSWORD: add it, because restic encrypts the backups with it"
+                "the backup's secret has no RESTIC_PASSWORD: add the password that restic encrypts the backups with"
             )
         return {**found, "RESTIC_REPOSITORY": self.to, "RESTIC_CACHE_DIR": str(cache)}
 
@@ -73,7 +73,7 @@ async def run_restic(repository: Repository, cache: Path, directory: Path, *argu
     """Run restic and return its standard output. Raises Invalid if restic fails or stops making progress."""
     program = shutil.which("restic")
     if program is None:
-        raise MissingProgram("restic", "restic", "it makes the backups of volumes")
+        raise MissingProgram("restic", "restic", "pyswarm needs it to back up volumes")
     environment = repository.environment(cache)
     async with spawn(program, "--quiet", *arguments, cwd=directory, env=environment) as process:
         try:

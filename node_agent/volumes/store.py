@@ -259,10 +259,10 @@ def _check_options(volume: LocalVolume) -> None:
     for key in volume.options:
         if key not in ("type", "device", "o"):
             raise Invalid(
-                f"volume {volume.name}: unknown option {key!r}: the local driver has type, device and o"
+                f"volume {volume.name}: unknown option {key!r}: the local driver accepts `type`, `device` and `o`"
             )
     if volume.options.get("o") and not volume.options.get("device"):
-        raise Invalid(f"volume {volume.name}: option `o` needs `device`")
+        raise Invalid(f"volume {volume.name}: the driver option `o` also requires the option `device`")
 
 
 def _is_mounted(data: Path) -> bool:

@@ -100,7 +100,7 @@ async def restart_after_thread_exhaustion() -> None:
             refused = True
         else:
             if refused:
-                log.warning("processes can be started again: restarting this daemon")
+                log.warning("the machine can start new processes again: restarting this daemon")
                 os._exit(os.EX_TEMPFAIL)
 
 

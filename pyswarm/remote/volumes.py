@@ -113,7 +113,6 @@ async def arrived(client: Client, volume: Volume, say: Callable[[str], object] =
         await client.wait_for_change(("type", "volume"))
         current = await client.get(Volume, current.id)
     if current.trouble or current.move is not None or current.node_id != requested.to or current.started_from:
-        name = f"volume {current.spec.name}"
         why = f"another change to the volume interrupted it; see `pyswarm why {current.spec.name}`"
         if failure := move_failure(current):
             why = (
@@ -121,7 +120,9 @@ async def arrived(client: Client, volume: Volume, say: Callable[[str], object] =
                 if failure.argument("volume") == current.spec.name
                 else failure.text
             )
-        raise Conflict(f"{name} {'was not restored' if requested.snapshot else 'was not moved'}: {why}")
+        raise Conflict(
+            f"volume {current.spec.name} was not {'restored' if requested.snapshot else 'moved'}: {why}"
+        )
 
 
 if not TYPE_CHECKING:  # a module-level __getattr__ would hide misspelled imports from the type checker

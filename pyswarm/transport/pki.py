@@ -611,10 +611,10 @@ def parse_token(text: str) -> JoinToken:
     """Parse a join token. Raises Invalid with the problem, never quoting the secret."""
     parts = text.strip().split("-")
     if parts[0] != _TOKEN_PREFIX or len(parts) != 4:
-        raise Invalid("not a join token: it has the form SWMTKN-1-<digest>-<secret>; copy the whole token")
+        raise Invalid("not a join token: expected SWMTKN-1-<digest>-<secret>; copy the whole token")
     _, version, digest, secret = parts
     if version != _TOKEN_VERSION:
-        raise Invalid(f"the join token is of version {version!r}: this pyswarm knows version 1 only")
+        raise Invalid(f"the join token has the unsupported version {version!r}: only version 1 is supported")
     if len(digest) != _DIGEST_LENGTH or len(secret) != _SECRET_LENGTH:
         raise Invalid("the join token is cut short or damaged: copy the whole token")
     if not re.fullmatch("[0-9a-z]*", digest + secret):

@@ -242,7 +242,7 @@ async def _abort(context: grpc.aio.ServicerContext[Any, Any], error: Exception, 
             code, name = status, cls.__name__
             break
     else:
-        log.error("%s failed", method.path, exc_info=error)
+        log.error("the RPC %s failed unexpectedly", method.path, exc_info=error)
     text = str(error) if isinstance(error, PyswarmError) else f"{type(error).__name__}: {error}"
     metadata = [(CLASS_KEY, name)]
     if kind := errors.kind_name(error):
@@ -531,7 +531,7 @@ def _run_sync(coroutine: Coroutine[Any, Any, Any]) -> Any:
         coroutine.send(None)
     except StopIteration as done:
         return done.value
-    raise AssertionError("the coroutine suspended")
+    raise AssertionError("a coroutine tried to suspend, but it is running without an event loop")
 
 
 @dataclass(frozen=True, slots=True)

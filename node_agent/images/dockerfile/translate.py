@@ -143,7 +143,9 @@ class _Translator:
     def _start_stage(self, start: Instruction, name: str) -> Stage:
         base = expand(start.words[0], self._globals, start.escape)
         if not base:
-            raise Invalid(f"{start.text}: the base image's name is empty: give the argument a value")
+            raise Invalid(
+                f"{start.text}: the base image's name is empty: set the build argument that it uses"
+            )
         flags = [expand(flag, self._globals, start.escape) for flag in start.flags]
         platforms = [flag.removeprefix("--platform=") for flag in flags if flag.startswith("--platform=")]
         if len(platforms) < len(flags):
@@ -172,7 +174,7 @@ class _Translator:
         number = self._find(name, len(self.stages) - 1)
         if number is not None and number not in self._needed:
             raise Invalid(
-                f"an ONBUILD trigger of a base image reads from the stage {name}: that is not supported"
+                f"--from={name} is not supported in a base image's ONBUILD trigger: the build skips that stage"
             )
         if number is not None:
             return stage_name(number), number
