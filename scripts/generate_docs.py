@@ -164,7 +164,7 @@ def python_reference() -> str:
         [
             "All classes in these modules are public:",
             table(("Module", "Contents"), modules),
-            "So are these classes and functions:",
+            "These classes and functions are also public:",
             table(("Name", "Purpose"), names),
             "`Client` has these public methods:",
             table(("Method", "Purpose"), methods),

@@ -53,7 +53,7 @@ def parse_tail(text: str) -> int:
     "-n", "--tail", default="all", help="Number of lines to show from the end of the logs of each task."
 )
 @click.option("-t", "--timestamps", is_flag=True, help="Show timestamps.")
-@click.option("--until", default="", help="Show logs before timestamp or relative time.")
+@click.option("--until", default="", help="Show logs before a timestamp or a relative time (42m).")
 @connected
 async def logs(
     client: Client,

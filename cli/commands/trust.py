@@ -146,7 +146,7 @@ async def ca(
             "--external-ca": external_ca,
         }
         if names := [name for name, value in given.items() if value]:
-            raise click.UsageError(f"{', '.join(names)} needs --rotate")
+            raise click.UsageError(f"using {' and '.join(names)} needs --rotate")
         click.echo(await _root(client), nl=False)
         return
     await client.rotate_ca(

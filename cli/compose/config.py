@@ -31,7 +31,7 @@ _LISTS = ("services", "images", "volumes", "networks", "models", "profiles", "va
     "--format",
     type=click.Choice(("yaml", "json", "table")),
     default=None,
-    help="Output format: yaml or json; table is for --variables.",
+    help="Output format: yaml or json, or table with --variables.",
 )
 @click.option("-o", "--output", default="", help="Save to file (default to stdout).")
 @click.option("-q", "--quiet", is_flag=True, help="Only validate, print nothing.")

@@ -51,7 +51,7 @@ def _service(text: str) -> tuple[str, str] | None:
 @click.command(cls=ComposeCommand)
 @click.option("--all", "everything", is_flag=True, help="Copy into all containers of the service.")
 @click.option("-a", "--archive", is_flag=True, help="Archive mode (copy all uid/gid information).")
-@click.option("-L", "--follow-link", is_flag=True, help="Always follow symbol link in SRC_PATH.")
+@click.option("-L", "--follow-link", is_flag=True, help="Always follow a symbolic link in SRC_PATH.")
 @click.option("--index", type=int, default=0, help="Index of the container if service has multiple replicas.")
 @click.argument("source", metavar="[SERVICE:]SRC_PATH|-")
 @click.argument("target", metavar="[SERVICE:]DEST_PATH|-")

@@ -113,10 +113,10 @@ class LogFollower:
 @click.option("--index", type=int, default=0, help="Index of the container if service has multiple replicas.")
 @click.option("--no-color", is_flag=True, help="Produce monochrome output.")
 @click.option("--no-log-prefix", is_flag=True, help="Don't print prefix in logs.")
-@click.option("--since", default="", help="Show logs since timestamp or relative (42m).")
+@click.option("--since", default="", help="Show logs since a timestamp or a relative time (42m).")
 @click.option("-n", "--tail", default="all", help="Number of lines to show for each container.")
 @click.option("-t", "--timestamps", is_flag=True, help="Show timestamps.")
-@click.option("--until", default="", help="Show logs before timestamp or relative.")
+@click.option("--until", default="", help="Show logs before a timestamp or a relative time (42m).")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project()
 async def logs(

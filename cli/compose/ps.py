@@ -305,7 +305,9 @@ async def volumes(scope: Scope, format: str, quiet: bool, names: tuple[str, ...]
 
 
 @click.command(cls=ComposeCommand)
-@click.option("--down-project", is_flag=True, help="Drop the project when the first container stops.")
+@click.option(
+    "--down-project", is_flag=True, help="Run `down` on the project when the first container stops."
+)
 @click.argument("names", nargs=-1, required=True, metavar="SERVICE...")
 @in_project()
 async def wait(scope: Scope, down_project: bool, names: tuple[str, ...]) -> int:

@@ -207,7 +207,11 @@ def mount(spec: Json, source: str) -> str | Entry:
 
 
 def file_reference(key: str, file: Json) -> str | Entry:
-    """Return an entry of a service's `secrets` or `configs`."""
+    """Build one entry of a Compose service's `secrets` or `configs` list.
+
+    `key` names the secret or config in the Compose file. `file` is Swarm's JSON for the mounted file: its name, owner
+    and mode. If those are all defaults, the result is the short syntax, which is just `key`.
+    """
     entry = present(
         source=key,
         target=_unless_default(file["Name"], key),

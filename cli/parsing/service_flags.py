@@ -48,10 +48,17 @@ class _List:
     """A repeatable flag: `--NAME` for create, `--NAME-add` and `--NAME-rm` for update."""
 
     name: str
-    help: str
+    item: str
+    """What one value of the flag is, for help texts: `a DNS option`."""
     short: str = ""
     of: Kind | None = None
     """The kind of object that the flag's values name, for shell completion."""
+    syntax: str = ""
+    """The format of a value that is added, for help texts."""
+
+    @property
+    def add_help(self) -> str:
+        return f"Add {self.item}" + (f" ({self.syntax})" if self.syntax else "")
 
     def option(self, *names: str, help: str) -> Callable[[Any], Any]:
         """Return the click option for one form of this flag: `--NAME`, `--NAME-add` or `--NAME-rm`."""
@@ -61,25 +68,25 @@ class _List:
 
 
 LISTS = (
-    _List("config", "Specify configurations to expose to the service", of="config"),
-    _List("constraint", "Placement constraints"),
-    _List("container-label", "Container labels"),
-    _List("dns", "Set custom DNS servers"),
-    _List("dns-option", "Set DNS options"),
-    _List("dns-search", "Set custom DNS search domains"),
-    _List("domain", "Serve over HTTPS at a domain (HOST[/PATH][,port=N][,OPTION=VALUE...])"),
-    _List("env", "Set environment variables", "-e"),
-    _List("generic-resource", "User defined resources"),
-    _List("group", "Set one or more supplementary user groups for the container"),
-    _List("host", "Set one or more custom host-to-IP mappings (host:ip)"),
-    _List("label", "Service labels", "-l"),
-    _List("mount", "Attach a filesystem mount to the service"),
-    _List("network", "Network attachments", of="network"),
-    _List("placement-pref", "Add a placement preference"),
-    _List("publish", "Publish a port as a node port", "-p"),
-    _List("secret", "Specify secrets to expose to the service", of="secret"),
-    _List("sysctl", "Sysctl options"),
-    _List("ulimit", "Ulimit options"),
+    _List("config", "a config that is mounted in the containers", of="config"),
+    _List("constraint", "a placement constraint"),
+    _List("container-label", "a container label"),
+    _List("dns", "a custom DNS server"),
+    _List("dns-option", "a DNS option"),
+    _List("dns-search", "a DNS search domain"),
+    _List("domain", "a domain that is served over HTTPS", syntax="HOST[/PATH][,port=N][,OPTION=VALUE...]"),
+    _List("env", "an environment variable", "-e"),
+    _List("generic-resource", "a reservation of a user-defined resource, such as a GPU"),
+    _List("group", "a supplementary group of the container's user"),
+    _List("host", "an entry in the containers' /etc/hosts", syntax="host:ip"),
+    _List("label", "a service label", "-l"),
+    _List("mount", "a volume, bind or tmpfs mount"),
+    _List("network", "a network attachment", of="network"),
+    _List("placement-pref", "a placement preference"),
+    _List("publish", "a published port", "-p"),
+    _List("secret", "a secret that is mounted in the containers", of="secret"),
+    _List("sysctl", "a kernel parameter (sysctl)"),
+    _List("ulimit", "a resource limit (ulimit)"),
 )
 
 
@@ -104,7 +111,7 @@ def _scalars() -> list[Callable[[Command], Command]]:
             option(
                 f"--{kind}-max-failure-ratio",
                 type=float,
-                help=f"Failure rate to tolerate during a {kind} (default 0)",
+                help=f"Failure rate to tolerate during {kind}s (default 0)",
             ),
             option(
                 f"--{kind}-monitor",
@@ -114,12 +121,12 @@ def _scalars() -> list[Callable[[Command], Command]]:
             option(
                 f"--{kind}-order",
                 type=click.Choice(("start-first", "stop-first")),
-                help=f"Order of a {kind} (default stop-first)",
+                help=f"Whether {kind}s first stop the old task or start the new one (default stop-first)",
             ),
             option(
                 f"--{kind}-parallelism",
                 type=_COUNT,
-                help=f"Maximum number of tasks in a {kind} at the same time, 0 for all (default 1)",
+                help=f"Maximum number of tasks that {kind}s replace at the same time, 0 for all (default 1)",
             ),
         ]
     return [
@@ -202,7 +209,7 @@ def create_options(command: Command) -> Command:
             *([each.short] if each.short else []),
             f"--{each.name}",
             f"{each.name.replace('-', '_')}_add",
-            help=each.help,
+            help=each.add_help,
         )
         for each in LISTS
     ]
@@ -219,8 +226,8 @@ def update_options(command: Command) -> Command:
     lists: list[Callable[[Any], Any]] = []
     for each in LISTS:
         aliases = ("--domain",) if each.name == "domain" else ()
-        lists.append(each.option(f"--{each.name}-add", *aliases, help=f"Add: {each.help}"))
-        lists.append(each.option(f"--{each.name}-rm", help=f"Remove: {each.help}"))
+        lists.append(each.option(f"--{each.name}-add", *aliases, help=each.add_help))
+        lists.append(each.option(f"--{each.name}-rm", help=f"Remove {each.item}"))
     extra = [
         click.option("--args", help="Service command args"),
         click.option("--force", is_flag=True, help="Force update even if no changes require it"),

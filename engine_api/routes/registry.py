@@ -285,7 +285,7 @@ def _search_filter(name: str, value: str) -> Callable[[Mapping[str, Any]], bool]
         return lambda found: int(found.get("star_count") or 0) >= int(value)
     if name in ("is-official", "is-automated") and value in ("true", "1", "false", "0"):
         return lambda found: bool(found.get(name.replace("-", "_"))) == (value in ("true", "1"))
-    raise Invalid(f"invalid filter '{name}={value}': one of is-automated, is-official, stars")
+    raise Invalid(f"invalid filter '{name}={value}': use one of is-automated, is-official, stars")
 
 
 async def login(call: Call) -> web.Response:

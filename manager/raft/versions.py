@@ -41,7 +41,7 @@ def version_text(version: Version) -> str:
 
 def check_version(version: Version) -> None:
     """Raise Fatal for a version that is unsupported or can lose data."""
-    fix = "install etcd 3.4.21 or a later 3.4, or 3.5.6 or later (`apt-get install etcd-server`)"
+    fix = "install etcd 3.4.21 or a later 3.4, or 3.5.6 or a later 3.x (`apt-get install etcd-server`)"
     for _, why in faults("etcd", version):
         raise Fatal(f"etcd {version_text(version)} is not safe to use with pyswarm: {why}: {fix}")
     if version >= (4, 0, 0):

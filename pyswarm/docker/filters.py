@@ -15,7 +15,7 @@ def by_key(pairs: Iterable[tuple[str, str]], known: Collection[str] = ()) -> Fil
     found: dict[str, list[str]] = {}
     for key, value in pairs:
         if known and key not in known:
-            raise Invalid(f"invalid filter '{key}': one of {', '.join(known)}")
+            raise Invalid(f"invalid filter '{key}': use one of {', '.join(known)}")
         found.setdefault(key, []).append(value)
     return found
 

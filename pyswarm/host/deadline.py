@@ -32,8 +32,9 @@ class IdleDeadline:
     def __init__(
         self, seconds: float, busy: Callable[[], bool], clock: Callable[[], float] = time.monotonic
     ) -> None:
-        """Start the deadline. The function `busy` returns whether the watched processes are working right now, as
-        `any_busy` does."""
+        """Start a timeout for waiting on other processes. It counts `seconds` down only while they are idle.
+
+        `busy` is called to find out whether any of them is using, or waiting for, a CPU or a disk."""
         self._busy = busy
         self._clock = clock
         self._left = seconds

@@ -163,7 +163,7 @@ def test_help_lists_each_command_once(capsys: pytest.CaptureFixture[str]) -> Non
         (["kill", "nope"], 1, "No such task or service: nope"),
         (["network", "connect", "a", "b"], 1, "use `pyswarm service update --network-add`"),
         (["volume", "create", "--group", "x", "v"], 1, "--group is not supported"),
-        (["image", "prune", "--filter", "x=1"], 1, "invalid filter 'x': one of label, label!, until"),
+        (["image", "prune", "--filter", "x=1"], 1, "invalid filter 'x': use one of label, label!, until"),
         (
             ["stack", "deploy", "-c", "/no/one.yml", "x"],
             1,

@@ -94,7 +94,7 @@ def test_before_and_since_filters() -> None:
 
 
 def test_unknown_filters_are_refused() -> None:
-    with pytest.raises(Invalid, match="invalid filter 'colour': one of ancestor"):
+    with pytest.raises(Invalid, match="invalid filter 'colour': use one of ancestor"):
         container_filters.check([("colour", "red")])
     for pair in (("status", "asleep"), ("health", "poor")):
         with pytest.raises(Invalid, match=f"invalid filter '{pair[0]}={pair[1]}'"):
