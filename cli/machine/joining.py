@@ -125,9 +125,8 @@ def _wait_registered(config: NodeConfig) -> None:
 async def _request_admission(
     host: str, port: int, token: pki.JoinToken, options: JoinOptions, advertise: str
 ) -> Admission:
-    leaf = await asyncio.to_thread(_certificate_of, host, port)
     target = f"dns:///{host}:{port}"
-    ca = cast("RootCAResponse", await _call(target, leaf.encode(), "CA.GetRootCA", Empty())).cert
+    ca = await _fetch_root_ca(target, host, port)
     pki.check_trust(token, ca)
     key = pki.new_key()
     request = IssueRequest(
@@ -147,6 +146,23 @@ async def _request_admission(
     return Admission(response, ca, key)
 
 
+async def _fetch_root_ca(target: str, host: str, port: int) -> str:
+    """Return the root CA certificate that the manager reports. The caller must verify it against the join token.
+
+    gRPC cannot skip verification, so a first connection fetches the manager's own certificate and the call trusts that.
+    Each retry fetches the certificate again, because the manager may have renewed it between the two connections.
+    """
+    deadline = time.monotonic() + TIMEOUT
+    while True:
+        leaf = await asyncio.to_thread(_certificate_of, host, port)
+        try:
+            return cast("RootCAResponse", await _call(target, leaf.encode(), "CA.GetRootCA", Empty())).cert
+        except Unavailable:
+            if time.monotonic() > deadline:
+                raise
+        await asyncio.sleep(RETRY)
+
+
 async def _etcd_version() -> str:
     """Return the version of the installed etcd; "" if there is no usable one, which is fine for a worker."""
     try:
@@ -163,7 +179,7 @@ async def _request_certificate(target: str, ca: bytes, request: IssueRequest) ->
     deadline = time.monotonic() + TIMEOUT
     while True:
         try:
-            return cast("IssueResponse", await _call(target, ca, "CA.Issue", request, wait=False))
+            return cast("IssueResponse", await _call(target, ca, "CA.Issue", request))
         except Untrusted:
             raise
         except Unavailable:
@@ -182,13 +198,11 @@ def _certificate_of(host: str, port: int) -> str:
         ) from None
 
 
-async def _call(
-    target: str, ca: bytes, method: str, request: object, *, wait: bool = True
-) -> RootCAResponse | IssueResponse:
-    """Make one call. With `wait`, wait for the connection instead of failing immediately."""
+async def _call(target: str, ca: bytes, method: str, request: object) -> RootCAResponse | IssueResponse:
+    """Make one call on a new connection. Raises Unavailable immediately if the connection fails."""
     opened = channel(target, tls=TLS(ca=ca))
     try:
-        return await Stub(opened, TIMEOUT).unary(method, request, wait=wait)
+        return await Stub(opened, TIMEOUT).unary(method, request, wait=False)
     finally:
         await opened.close(None)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ssl
 import time
 
 import grpc
@@ -74,3 +75,17 @@ async def test_a_machine_that_is_refused_does_not_ask_again() -> None:
     with pytest.raises(PermissionDenied, match="invalid join token"):
         await admitted(manager)
     assert len(manager.asked) == 1
+
+
+async def test_a_machine_joins_while_the_manager_renews_its_certificate(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The manager presents another certificate on the first connection than on the later ones."""
+    previous = [pki.issue(ROOT, Subject("m1", "manager", "c1"), time.time()).cert.decode()]
+    fetch = ssl.get_server_certificate
+    monkeypatch.setattr(
+        ssl,
+        "get_server_certificate",
+        lambda *args, **kwargs: previous.pop() if previous else fetch(*args, **kwargs),
+    )
+    assert (await admitted(Manager())).node_id == "n1"
