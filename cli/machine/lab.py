@@ -302,13 +302,13 @@ class Lab:
             for number, name in enumerate(names)
         )
 
-    def machine(self, ref: str) -> Machine:
+    def machine(self, which: str) -> Machine:
         """Return a machine by name, address or position in `lab ls`. Raises NotFound, listing the machines."""
         for number, machine in enumerate(self.machines):
-            if ref in (machine.name, str(number + 1), machine.address):
+            if which in (machine.name, str(number + 1), machine.address):
                 return machine
         names = ", ".join(machine.name for machine in self.machines)
-        raise NotFound(f"no such machine: {ref}: the lab has {names}")
+        raise NotFound(f"no such machine: {which}: the lab has {names}")
 
     # ------------------------------------------------------------------------------ up and down
 

@@ -121,16 +121,14 @@ def cluster(obj: Cluster, *, join_tokens: tuple[str, str] | None = None) -> Stru
     )
 
 
-def info(
-    found: InfoResponse, local_node: Node | None, state: str = "active", *, manager: bool = True
-) -> Struct:
+def info(found: InfoResponse, own: Node | None, state: str = "active", *, manager: bool = True) -> Struct:
     """Return the cluster-related fields of the response to `GET /info`.
 
-    `found` is a manager's description of the cluster, and `local_node` is that manager's node. `state` is the value for
+    `found` is a manager's description of the cluster, and `own` is that manager's node. `state` is the value for
     Docker's `LocalNodeState` field. If this machine cannot reach a manager, `state` is "inactive" or "locked", or
     "active" on a worker.
     """
-    description = local_node.description if local_node else NodeDescription()
+    description = own.description if own else NodeDescription()
     swarm = Struct(
         {
             "NodeID": found.node_id,
