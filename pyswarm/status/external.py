@@ -15,7 +15,7 @@ MANIFEST_UNKNOWN = "manifest unknown"
 Docker's clients match on it."""
 _DISK_FULL = "no space left on device"
 _DENIED = re.compile(r"unauthorized|authentication required|(?<!permission )denied")
-_EXEC = re.compile(r'(exec: ".*?": |executable file )(?P<error>.*)', re.DOTALL)
+_EXEC = re.compile(r'(exec: ".*?": |\bexec /\S*: |executable file )(?P<error>.*)', re.DOTALL)
 """How runc (Go's `exec.Error`) and crun report a command that they cannot run."""
 
 
