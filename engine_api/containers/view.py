@@ -497,7 +497,9 @@ def exit_code(status: TaskStatus) -> int:
     error = task_error(status)
     if error is None or status.started_at or not terminal(status.state):
         return 0
-    return {Code.COMMAND_NOT_FOUND: 127, Code.COMMAND_NOT_EXECUTABLE: 126}.get(error.code, 128)
+    if error.code == Code.COMMAND_NOT_FOUND:
+        return 127
+    return 126 if error.code == Code.COMMAND_NOT_EXECUTABLE else 128
 
 
 # ----------------------------------------------------------------------------------------- resource usage
