@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import ssl
 import time
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import cast
 
@@ -153,14 +154,16 @@ async def _fetch_root_ca(target: str, host: str, port: int) -> str:
     Each retry fetches the certificate again, because the manager may have renewed it between the two connections.
     """
     deadline = time.monotonic() + TIMEOUT
+    leaf = await asyncio.to_thread(_certificate_of, host, port)
     while True:
-        leaf = await asyncio.to_thread(_certificate_of, host, port)
         try:
             return cast("RootCAResponse", await _call(target, leaf.encode(), "CA.GetRootCA", Empty())).cert
         except Unavailable:
             if time.monotonic() > deadline:
                 raise
         await asyncio.sleep(RETRY)
+        with suppress(Unavailable):  # the manager may be restarting
+            leaf = await asyncio.to_thread(_certificate_of, host, port)
 
 
 async def _etcd_version() -> str:

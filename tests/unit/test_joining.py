@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import ssl
 import time
 
@@ -88,4 +89,20 @@ async def test_a_machine_joins_while_the_manager_renews_its_certificate(
         "get_server_certificate",
         lambda *args, **kwargs: previous.pop() if previous else fetch(*args, **kwargs),
     )
+    assert (await admitted(Manager())).node_id == "n1"
+
+
+async def test_a_machine_joins_if_the_manager_is_briefly_unreachable_after_the_first_connection(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    previous = pki.issue(ROOT, Subject("m1", "manager", "c1"), time.time()).cert.decode()
+    fetch, attempts = ssl.get_server_certificate, itertools.count(1)
+
+    def certificate(address, timeout):
+        attempt = next(attempts)
+        if attempt == 2:
+            raise ConnectionRefusedError
+        return previous if attempt == 1 else fetch(address, timeout=timeout)
+
+    monkeypatch.setattr(ssl, "get_server_certificate", certificate)
     assert (await admitted(Manager())).node_id == "n1"
