@@ -37,7 +37,7 @@ from node_agent.network.fabric_changes import (
 )
 from node_agent.network.fabric_reading import Actual, read_actual
 from node_agent.network.host import load_bridge_filter, raise_neighbour_limits
-from node_agent.network.host_side import TRANSIT_INDEX, HostSide
+from node_agent.network.host_side import HostSide
 from node_agent.network.plan.addresses import Node, veth_name
 from node_agent.network.plan.interfaces import Interface, TaskPlan
 from node_agent.network.plan.overlay import EMPTY_PLAN, NetworkPlan, local_plan, sorted_peers, tunnel_mtu
@@ -154,8 +154,8 @@ class Fabric:
             self._write_tables(Plans())
             self._make_network(self._local)
 
-    def _join(self) -> None:
-        self._host.join(self._path, self._open_handles.route, self._open_handles.descriptor)
+    def _join(self) -> bool:
+        return self._host.join(self._path, self._open_handles.route, self._open_handles.descriptor)
 
     def close(self) -> None:
         """Wait for the current operation, then close all sockets. The kernel's state is kept."""
@@ -319,7 +319,9 @@ class Fabric:
             except PyswarmError as exc:
                 failed[network_id] = str(exc)
         if old.ports is not new.ports:
-            self._open_handles.route.run(alias_changes(old.ports.aliases, new.ports.aliases))
+            self._open_handles.route.run(
+                alias_changes(self._host.transit_index, old.ports.aliases, new.ports.aliases)
+            )
         self._open_handles.nft.run(rule_changes(old, new))
         self._host.change(old.ports, new.ports)
         for network_id in sorted(old.networks):
@@ -425,7 +427,7 @@ class Fabric:
         """Read the kernel's links, addresses, and neighbour and forwarding entries, and make them match
         `wanted`. Returns what was corrected, and the networks that could not be created, with the reason.
         """
-        self._join()
+        fixed = ["link to the host"] if self._join() else []
         route = self._open_handles.route
         links = {link.index: link for link in route.links()}
         plans = wanted.networks.values()
@@ -434,7 +436,7 @@ class Fabric:
             i for i, link in sorted(links.items()) if link.kind in ("bridge", "vxlan") and i not in ours
         ]
         route.run(link_messages.link_delete(index=index) for index in unplanned)
-        fixed = [f"link {links[index].name}" for index in unplanned]
+        fixed += [f"link {links[index].name}" for index in unplanned]
         created, failed = self._connect(wanted.networks)
         fixed += ["tunnel to the nodes of encrypted networks"] if created else []
         actual = read_actual(route)
@@ -444,10 +446,9 @@ class Fabric:
             except PyswarmError as exc:
                 failed[network_id] = str(exc)
         fixed += self._reattach_veths(veths)
-        aliases = [
-            cidr for index, cidr in actual.addresses if index == TRANSIT_INDEX and cidr.endswith("/32")
-        ]
-        route.run(alias_changes(frozenset(aliases), wanted.ports.aliases))
+        transit = self._host.transit_index
+        aliases = [cidr for index, cidr in actual.addresses if index == transit and cidr.endswith("/32")]
+        route.run(alias_changes(transit, frozenset(aliases), wanted.ports.aliases))
         return fixed, failed
 
     def _reattach_veths(self, veths: Mapping[str, int]) -> Sequence[str]:
@@ -530,7 +531,7 @@ class Fabric:
         with contextlib.closing(netlink.Socket()) as inner:
             self._create_veths(task_id, plan)
             # Assign the addresses last, because their presence marks the namespace as complete.
-            inner.run(task_messages(replace(plan, interfaces=_with_actual_indexes(plan.interfaces))))
+            inner.run(task_messages(_by_index(plan.interfaces)))
         return dns.open_sockets()
 
     def _create_veths(self, task_id: str, plan: TaskPlan) -> None:
@@ -552,7 +553,6 @@ class Fabric:
                 names = [veth_name(task_id, position) for position in range(len(plan.interfaces))]
                 self._open_handles.route.run(link_messages.link_delete(name=name) for name in names)
                 self._open_handles.route.run(pairs)
-            # Create macvlan and ipvlan links after the veths, whose indexes are fixed and must still be free.
             self._host.join_lans(plan.interfaces, descriptor)
 
     def reconnect(
@@ -586,7 +586,7 @@ class Fabric:
                         self._open_handles.route.run(task_veth(task_id, position, link, descriptor))
                 self._host.join_lans(new.values(), descriptor)
             with contextlib.closing(netlink.Socket()) as inner:
-                inner.run(task_messages(TaskPlan(interfaces=_with_actual_indexes(new.values()))))
+                inner.run(task_messages(_by_index(new.values())))
                 inner.run(
                     [
                         route_messages.route(
@@ -619,9 +619,9 @@ class Fabric:
         return namespaces.run_in(path, dns.open_sockets)
 
 
-def _with_actual_indexes(interfaces: Iterable[Interface]) -> tuple[Interface, ...]:
-    """Return the interfaces with the indexes that the kernel gave them in the calling thread's namespace."""
-    return tuple(replace(interface, index=socket.if_nametoindex(interface.name)) for interface in interfaces)
+def _by_index(interfaces: Iterable[Interface]) -> dict[int, Interface]:
+    """Return the interfaces keyed by the indexes that the kernel gave them in the calling thread's namespace."""
+    return {socket.if_nametoindex(interface.name): interface for interface in interfaces}
 
 
 def _create_handles() -> _NamespaceHandles:

@@ -8,9 +8,9 @@ from dataclasses import replace
 
 from node_agent.network import link_messages, netlink, nft, route_messages
 from node_agent.network.conntrack_cleanup import Plans, changed_networks
-from node_agent.network.host_side import RULE_PRIORITY, TRANSIT_INDEX
+from node_agent.network.host_side import RULE_PRIORITY
 from node_agent.network.plan.addresses import veth_name
-from node_agent.network.plan.interfaces import Interface, TaskPlan
+from node_agent.network.plan.interfaces import Interface
 from node_agent.network.plan.overlay import NetworkPlan, Peer, sorted_peers
 from node_agent.network.plan.rules import Ruleset, merge
 
@@ -118,9 +118,10 @@ def peer_rule(peer: Peer, *, delete: bool = False) -> netlink.Message:
     return route_messages.rule(mark=peer.mark, table=peer.mark, priority=RULE_PRIORITY, delete=delete)
 
 
-def alias_changes(old: frozenset[str], new: frozenset[str]) -> list[netlink.Message]:
-    added = [route_messages.address(TRANSIT_INDEX, cidr) for cidr in sorted(new - old)]
-    return added + [route_messages.address(TRANSIT_INDEX, cidr, delete=True) for cidr in sorted(old - new)]
+def alias_changes(index: int, old: frozenset[str], new: frozenset[str]) -> list[netlink.Message]:
+    """Return the messages that change the extra addresses of the link to the host, whose interface index is `index`."""
+    added = [route_messages.address(index, cidr) for cidr in sorted(new - old)]
+    return added + [route_messages.address(index, cidr, delete=True) for cidr in sorted(old - new)]
 
 
 def task_veth(task_id: str, position: int, interface: Interface, descriptor: int) -> list[netlink.Message]:
@@ -130,26 +131,24 @@ def task_veth(task_id: str, position: int, interface: Interface, descriptor: int
         interface.name,
         peer_netns=descriptor,
         peer_mac=interface.mac,
-        peer_index=interface.index,
         mtu=interface.mtu,
         master=interface.bridge_index,
     )
     return [pair, link_messages.hairpin(name)]
 
 
-def task_messages(plan: TaskPlan) -> list[netlink.Message]:
-    """Return the messages that configure a task's namespace once its links exist."""
+def task_messages(interfaces: Mapping[int, Interface]) -> list[netlink.Message]:
+    """Return the messages that configure a task's namespace once its links exist. `interfaces` is keyed by the
+    interface index in that namespace."""
     messages = [link_messages.link_up(1)]
-    for interface in plan.interfaces:
-        messages.append(link_messages.link_up(interface.index))
-        messages += [route_messages.address(interface.index, cidr) for cidr in interface.addresses]
-    for interface in plan.interfaces:
+    for index, interface in interfaces.items():
+        messages.append(link_messages.link_up(index))
+        messages += [route_messages.address(index, cidr) for cidr in interface.addresses]
+    for index, interface in interfaces.items():
         for gateway in interface.gateways:
-            messages.append(route_messages.route("default", gateway=gateway, index=interface.index))
+            messages.append(route_messages.route("default", gateway=gateway, index=index))
         for address, gateway in interface.source_gateways:
-            table = _SOURCE_TABLE + interface.index
-            messages.append(
-                route_messages.route("default", gateway=gateway, index=interface.index, table=table)
-            )
+            table = _SOURCE_TABLE + index
+            messages.append(route_messages.route("default", gateway=gateway, index=index, table=table))
             messages.append(route_messages.rule(source=address, table=table, priority=RULE_PRIORITY))
     return messages

@@ -22,8 +22,6 @@ from node_agent.network.plan.rules import TRANSIT, TRANSIT_MARK
 from pyswarm.errors import Unavailable
 from pyswarm.validation.lan_networks import MODES
 
-TRANSIT_INDEX = 2
-"""The interface index of the transit veth's end in the overlay namespace."""
 RULE_PRIORITY = 100
 DEFAULT_MTU = 1500
 _LINK_LOCAL = ("fe80:", "169.254.")
@@ -48,6 +46,8 @@ class HostSide:
         self._nft = nft.Nft()
         self.route = netlink.Socket()
         self.tracked = TrackedConnections()
+        self.transit_index = 0
+        """The interface index of the veth pair's end in the overlay namespace. `join` sets it."""
 
     def close(self) -> None:
         self.route.close()
@@ -114,9 +114,9 @@ class HostSide:
 
     # ------------------------------------------------------------------------------------ the transit
 
-    def join(self, fabric: Path, inner: netlink.Socket, descriptor: int) -> None:
+    def join(self, fabric: Path, inner: netlink.Socket, descriptor: int) -> bool:
         """Create the veth pair between the host and the overlay namespace, with its addresses, routes and
-        rules. Idempotent.
+        rules. Idempotent. Returns whether the pair had to be created.
 
         `inner` is a netlink socket in the overlay namespace; `fabric` and `descriptor` are that namespace's
         path and descriptor.
@@ -126,33 +126,33 @@ class HostSide:
             self.route.run([link_messages.link_delete(name=self._link)])
             inner.run([link_messages.link_delete(name=TRANSIT)])
             outside.pop(self._link, None)
-        if self._link not in outside:
+        missing = self._link not in outside
+        if missing:
             mtu = self._node.underlay_mtu
-            pair = link_messages.veth(
-                self._link, TRANSIT, peer_netns=descriptor, peer_index=TRANSIT_INDEX, mtu=mtu
-            )
-            self.route.run([pair])
+            self.route.run([link_messages.veth(self._link, TRANSIT, peer_netns=descriptor, mtu=mtu)])
             outside = {link.name: link for link in self.route.links()}
+        self.transit_index = next(link.index for link in inner.links() if link.name == TRANSIT)
         host = self._node.host_address
         index = outside[self._link].index
         if outside[self._link].mtu != self._node.underlay_mtu:
             self.route.run([link_messages.link_mtu(index, self._node.underlay_mtu)])
-            inner.run([link_messages.link_mtu(TRANSIT_INDEX, self._node.underlay_mtu)])
+            inner.run([link_messages.link_mtu(self.transit_index, self._node.underlay_mtu)])
         self.route.run([link_messages.link_up(index), route_messages.address(index, f"{host}/24")])
         namespaces.write_sysctls({f"net/ipv4/conf/{self._link}/route_localnet": "1"})
         firewalls.allow_link(self._nft, self._link)
         inner.run(
             [
                 link_messages.link_up(1),
-                link_messages.link_up(TRANSIT_INDEX),
-                route_messages.address(TRANSIT_INDEX, f"{self._node.fabric_address}/24"),
-                route_messages.route("default", gateway=host, index=TRANSIT_INDEX),
-                route_messages.route("default", gateway=host, index=TRANSIT_INDEX, table=TRANSIT_MARK),
+                link_messages.link_up(self.transit_index),
+                route_messages.address(self.transit_index, f"{self._node.fabric_address}/24"),
+                route_messages.route("default", gateway=host, index=self.transit_index),
+                route_messages.route("default", gateway=host, index=self.transit_index, table=TRANSIT_MARK),
                 route_messages.rule(mark=TRANSIT_MARK, table=TRANSIT_MARK, priority=RULE_PRIORITY),
             ]
         )
         if self._forwarding6.on:
             self._join6(index, fabric, inner)
+        return missing
 
     def _join6(self, index: int, fabric: Path, inner: netlink.Socket) -> None:
         """Configure IPv6 on the link between the host and the overlay namespace. `index` is that of the host's end."""
@@ -163,8 +163,8 @@ class HostSide:
         self.route.run([route_messages.address(index, f"{host}/{TRANSIT6_PREFIX}")])
         inner.run(
             [
-                route_messages.address(TRANSIT_INDEX, f"{peer}/{TRANSIT6_PREFIX}"),
-                route_messages.route("default", gateway=host, index=TRANSIT_INDEX),
+                route_messages.address(self.transit_index, f"{peer}/{TRANSIT6_PREFIX}"),
+                route_messages.route("default", gateway=host, index=self.transit_index),
             ]
         )
 

@@ -118,15 +118,14 @@ def veth(
     mtu: int,
     master: int = 0,
     peer_mac: str = "",
-    peer_index: int = 0,
 ) -> Message:
     """Return the netlink message that creates a veth pair.
 
     The end `name` is created in the netlink socket's namespace, attached to the bridge `master`, and brought up. The
     end `peer` is created in the namespace `peer_netns`. It stays down, because the kernel refuses to bring it up
-    (ENOTCONN) before the other end exists.
+    (ENOTCONN) before the other end exists. The kernel chooses both interface indexes, so look them up by name.
     """
-    other = LINK.pack(0, 0, 0, peer_index, 0, 0) + attr(3, name_bytes(peer)) + attr(28, u32(peer_netns))
+    other = LINK.pack(0, 0, 0, 0, 0, 0) + attr(3, name_bytes(peer)) + attr(28, u32(peer_netns))
     other += attr(4, u32(mtu)) + _QUEUES
     if peer_mac:
         other += attr(1, mac_bytes(peer_mac))

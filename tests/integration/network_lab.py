@@ -197,9 +197,7 @@ def _plug(switch: netlink.Socket, name: str, addr: str) -> None:
     exist."""
     descriptor = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
     try:
-        switch.run(
-            [link_messages.veth(name, "eth0", peer_netns=descriptor, mtu=1500, master=100, peer_index=2)]
-        )
+        switch.run([link_messages.veth(name, "eth0", peer_netns=descriptor, mtu=1500, master=100)])
     finally:
         os.close(descriptor)
     strict = {f"net/ipv4/conf/{which}/rp_filter": "1" for which in ("all", "default")}

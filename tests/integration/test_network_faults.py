@@ -131,7 +131,7 @@ def _second_lan(machine: Machine) -> None:
 
     def plug() -> None:
         with contextlib.closing(netlink.Socket()) as route:
-            route.run([link_messages.veth("eth1", "eth0", peer_netns=descriptor, mtu=1500, peer_index=2)])
+            route.run([link_messages.veth("eth1", "eth0", peer_netns=descriptor, mtu=1500)])
             index = next(link.index for link in route.links() if link.name == "eth1")
             route.run([route_messages.address(index, "10.78.0.1/24")])
 

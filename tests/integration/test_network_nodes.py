@@ -260,6 +260,42 @@ async def test_drift_is_repaired(lab: Lab) -> None:
         assert lab.in_outside(lambda: tcp(two.addr)) == f"client {OUTSIDE}"
 
 
+@pytest.mark.parametrize("agent", ["running", "stopped"])
+async def test_a_deleted_link_to_the_host_is_recreated(lab: Lab, agent: str) -> None:
+    """The new link has another interface index than the deleted one."""
+    machine = lab.machines[0]
+    ingress = Net("ingress", 4096, "10.0.0.0/24", ingress=True, node_addrs=(machine.addr,))
+    net = Net("n1", 4097, "10.0.1.0/24")
+    for network in (net, ingress):
+        network.member("web", "web", machine, 10)
+    web = task("web", net, ingress)
+    everything = (tables(net, ingress), [ingress_port(ingress, 8080, ["web"])], by_id(web))
+    await machine.call("apply", *everything)
+    await machine.call("attach", web)
+    server = lab.in_outside(lambda: Echo("outside"))
+    lab.on_close(server.close)
+
+    def delete_link() -> None:
+        _delete(socket.if_nametoindex("pst-up"))
+
+    if agent == "running":
+        machine.inside(delete_link)
+        assert "link to the host" in await machine.call("repair")
+    else:
+        machine.kill()
+        machine.inside(delete_link)
+        await machine.start()
+        await machine.call("apply", *everything)
+    assert await machine.call("repair") == []
+    with echo(machine, "web"):
+        assert machine.in_task("web", lambda: tcp(OUTSIDE)) == f"outside {machine.addr}"
+        assert lab.in_outside(lambda: tcp(machine.addr, 8080)) == f"web {OUTSIDE}"
+        assert machine.inside(lambda: tcp("127.0.0.1", 8080)).startswith("web ")
+    machine.inside(delete_link)
+    await machine.call("stop", remove=True)
+    assert machine.inside(_host_tables) == ""
+
+
 async def test_networks_move_to_another_port(lab: Lab) -> None:
     one, two = lab.machines
     net = Net("n1", 4097, "10.0.1.0/24")

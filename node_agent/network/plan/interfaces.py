@@ -29,7 +29,6 @@ class Interface:
     """One veth of a task."""
 
     name: str
-    index: int
     bridge_index: int
     mac: str
     mtu: int
@@ -96,7 +95,6 @@ def plan_task(
             planned,
             addresses=(*planned.addresses, *(a for a in link_local if network.spec.enable_ipv6 or is_v4(a))),
             name=requested.interface_name or next(names),
-            index=position + 2,
         )
         interfaces.append(interface)
     return TaskPlan(
@@ -114,7 +112,7 @@ def _interface(
     *,
     answers_ports: bool,
 ) -> Interface:
-    """Plan the interface for one network attachment, without its name and index.
+    """Plan the interface for one network attachment, without its name.
 
     `default_routes` lists the address families whose default route uses this interface (True for IPv4, False for
     IPv6). If `answers_ports` is true, packets whose source is one of this interface's addresses are routed through
@@ -127,7 +125,6 @@ def _interface(
         source_gateways = tuple((address, v4_gateways[0]) for address in v4_addresses(addresses))
     return Interface(
         name="",
-        index=0,
         bridge_index=plan.index,
         mac=attachment.mac_address or (task_mac(addresses[0]) if addresses else ""),
         mtu=plan.mtu,
@@ -142,7 +139,6 @@ def _local_task(address: str, plans: Mapping[str, NetworkPlan]) -> TaskPlan:
     plan = plans[""]
     interface = Interface(
         name="eth0",
-        index=2,
         bridge_index=plan.index,
         mac=task_mac(address),
         mtu=plan.mtu,
@@ -187,14 +183,16 @@ def _has_default_route(network: Network, *, v4: bool) -> bool:
 
 
 def links(task: Task, plan: TaskPlan, order: Sequence[str]) -> Mapping[int, Interface]:
-    """Return the interfaces of a running task whose networks have changed, keyed by position (0 for eth0). `order`
-    lists the network id at each position.
+    """Return the planned interfaces of a running task, keyed by position: 0 for eth0, 1 for eth1 and so on.
+
+    `order` lists the id of the network at each position. It can differ from the order of `task.networks`, because an
+    interface keeps its position when the task is connected to, or disconnected from, another network.
     """
     found: dict[int, Interface] = {}
     for attachment, interface in zip(task.networks, plan.interfaces, strict=True):
         position = order.index(attachment.network_id)
         name = attachment_spec(task, attachment.network_id).interface_name or f"eth{position}"
-        found[position] = replace(interface, name=name, index=position + 2)
+        found[position] = replace(interface, name=name)
     return found
 
 
