@@ -1,4 +1,4 @@
-"""Confines a project from a git repository to that repository's files."""
+"""Prevents a Compose project that is deployed from a git checkout from reading files outside that checkout."""
 
 from __future__ import annotations
 

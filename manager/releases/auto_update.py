@@ -192,12 +192,12 @@ class ImageUpdater:
                 error[:1000] != (stored.trouble if stored else "")
                 and not 0 < self._failures[id] <= SILENT_RETRIES
             ):
-                log.warning(
-                    "checking service %s of stack %s for a new image %s",
-                    id,
-                    stack,
-                    f"failed: {error}" if error else "works again",
-                )
+                if error:
+                    log.warning(
+                        "cannot check for a new image for service %s of stack %s: %s", id, stack, error
+                    )
+                else:
+                    log.info("the check for a new image for service %s of stack %s works again", id, stack)
                 await self.controller.submit(partial(_record_error, id, error[:1000]))
 
     def _update(self, stack: str, moved: Sequence[tuple[Service, ServiceSpec]], tx: Transaction) -> None:
