@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from tests import ssh_connections
 from tests.e2e.cluster import until
 from tests.e2e.systemd_machine import SystemdMachine
 
@@ -168,12 +169,7 @@ class Site:
 
     def cut_connections(self) -> int:
         """Close the laptop's SSH connections, and return their number."""
-        sockets = [*self.home.glob("pyswarm-ssh-*/" + "?" * 40)]
-        for socket in sockets:
-            subprocess.run(
-                ["ssh", "-F", "none", "-S", socket, "-O", "exit", "unused"], capture_output=True, check=False
-            )
-        return len(sockets)
+        return ssh_connections.close_all(self.home)
 
     def get(self, url: str) -> str:
         return self.run("curl", "--silent", "--max-time", "3", url, code=None).strip()

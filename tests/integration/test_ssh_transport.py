@@ -18,6 +18,7 @@ import pytest
 
 from pyswarm.objects import Cluster, ManagerStatus, Node, NodeDescription
 from pyswarm.specs import NodeSpec
+from tests import ssh_connections
 from tests.e2e.cluster import until
 from tests.unit.cli_manager import CliManager
 
@@ -56,7 +57,7 @@ class Servers:
             f"IdentityFile {directory}/user\nUserKnownHostsFile {directory}/known_hosts\nHostKeyAlias server\n"
             "BatchMode yes\nRemoteCommand tmux\nRequestTTY force\n"
         )
-        stack.callback(self.disconnect)
+        stack.callback(ssh_connections.close_all, directory)
 
     def url(self, number: int) -> str:
         return f"ssh://root@127.0.0.{number}:{self.port}"
@@ -89,12 +90,6 @@ class Servers:
 
     def logins(self, number: int) -> int:
         return (self.directory / f"run{number}/log").read_text().count("Accepted publickey")
-
-    def disconnect(self) -> None:
-        for path in self.directory.glob("pyswarm-ssh-*/" + "?" * 40):
-            subprocess.run(
-                ["ssh", "-F", "none", "-S", path, "-O", "exit", "unused"], capture_output=True, check=False
-            )
 
     def pyswarm(self, *arguments: str, code: int = 0) -> subprocess.CompletedProcess[str]:
         environment = {

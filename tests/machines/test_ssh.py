@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from tests import ssh_connections
 from tests.machines import images, registry
 from tests.machines.cluster import SITE, Cluster
 from tests.machines.debian import CHECKOUT, DEBIAN_12, DEBIAN_13
@@ -64,8 +65,7 @@ class Laptop:
         return done.stdout
 
     def close_connections(self) -> None:
-        for socket in self.home.glob("pyswarm-ssh-*/*"):
-            subprocess.run(["ssh", "-F", "none", "-S", socket, "-O", "exit", "unused"], capture_output=True)
+        ssh_connections.close_all(self.home)
 
 
 @pytest.fixture(scope="module")
