@@ -75,13 +75,13 @@ def test_alerts_are_silent_on_a_healthy_cluster_and_fire_for_faults(shared: Clus
             "container metrics are exported",
         )
         healthy = measured(shared)
-        assert firing(healthy, tmp_path) == set()
+        assert firing(healthy, tmp_path) == set(), shared.cli("doctor", ok=False)
         shared.cli(
             "service", "create", "-d", "--name", "mon-no", "--constraint", "node.labels.x==1", "busybox"
         )
         assert firing(measured(shared), tmp_path) == {"ServiceReplicasMissing"}
     finally:
-        shared.cli("service", "rm", "mon", "mon-once", "mon-no")
+        shared.cli("service", "rm", "mon", "mon-once", "mon-no", ok=False)  # the last may not exist yet
     limit = _one(healthy, "container_spec_memory_limit_bytes", 'swarm_service_name="mon"')
     finding = 'pyswarm_node_findings{node_name="a",check="disk",severe="true"}'
     for alert, changes in {
