@@ -1,5 +1,5 @@
-"""Compares two revisions (recorded deploys) of a stack. It lists the changes that deploying one over the other would
-make, and shows the changes to their Compose files as unified diffs. It does no I/O.
+"""Compares two revisions (recorded deploys) of a stack. It converts their specs into inputs for the deploy planner,
+which lists the changes, and shows the changes to their files as unified diffs. It does no I/O.
 """
 
 from __future__ import annotations

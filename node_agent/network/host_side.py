@@ -122,7 +122,8 @@ class HostSide:
         path and descriptor.
         """
         outside = {link.name: link for link in self.route.links()}
-        if (self._link in outside) != (TRANSIT in {link.name for link in inner.links()}):
+        inside = {link.name: link for link in inner.links()}
+        if (self._link in outside) != (TRANSIT in inside):
             self.route.run([link_messages.link_delete(name=self._link)])
             inner.run([link_messages.link_delete(name=TRANSIT)])
             outside.pop(self._link, None)
@@ -131,7 +132,8 @@ class HostSide:
             mtu = self._node.underlay_mtu
             self.route.run([link_messages.veth(self._link, TRANSIT, peer_netns=descriptor, mtu=mtu)])
             outside = {link.name: link for link in self.route.links()}
-        self.transit_index = next(link.index for link in inner.links() if link.name == TRANSIT)
+            inside = {link.name: link for link in inner.links()}
+        self.transit_index = inside[TRANSIT].index
         host = self._node.host_address
         index = outside[self._link].index
         if outside[self._link].mtu != self._node.underlay_mtu:

@@ -69,6 +69,7 @@ def firing(samples: Samples, directory: Path) -> set[str]:
 def test_alerts_are_silent_on_a_healthy_cluster_and_fire_for_faults(shared: Cluster, tmp_path: Path) -> None:
     shared.cli("service", "create", "--name", "mon", "--limit-memory", "64m", "busybox", *SLEEPER)
     shared.cli("service", "create", "--name", "mon-once", "--restart-condition", "none", "busybox", "true")
+    services = ["mon", "mon-once"]
     try:
         until(
             lambda: any(s.startswith("container_last_seen") for s in measured(shared)),
@@ -79,9 +80,10 @@ def test_alerts_are_silent_on_a_healthy_cluster_and_fire_for_faults(shared: Clus
         shared.cli(
             "service", "create", "-d", "--name", "mon-no", "--constraint", "node.labels.x==1", "busybox"
         )
+        services.append("mon-no")
         assert firing(measured(shared), tmp_path) == {"ServiceReplicasMissing"}
     finally:
-        shared.cli("service", "rm", "mon", "mon-once", "mon-no", ok=False)  # the last may not exist yet
+        shared.cli("service", "rm", *services)
     limit = _one(healthy, "container_spec_memory_limit_bytes", 'swarm_service_name="mon"')
     finding = 'pyswarm_node_findings{node_name="a",check="disk",severe="true"}'
     for alert, changes in {
