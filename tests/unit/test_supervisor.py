@@ -99,7 +99,7 @@ def test_a_daemon_that_runs_already_is_adopted(node: Node) -> None:
     command = [sys.executable, "-m", "fakedaemon", str(node.state)]
     process = subprocess.Popen(command, start_new_session=True)
     try:
-        until(lambda: holder(node.run / "agent.lock") == process.pid)
+        until(lambda: node.starts == [process.pid])  # it records its start after it has taken the lock
         node.supervise()
         until(lambda: node.daemon.pid)
         assert node.daemon.pid == process.pid
