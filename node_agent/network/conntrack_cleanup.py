@@ -60,6 +60,8 @@ class StaleConnections:
     def __init__(self) -> None:
         self._targets: dict[tuple[str, int], frozenset[str]] = {}
         """Maps a UDP destination, as (address, port or 0 for any port), to the backends that are still valid for it."""
+        self._senders: set[tuple[str, int]] = set()
+        """The backends that were removed from a published UDP port, as (address, published port)."""
         self._ports: set[int] = set()
         """The host's UDP ports whose destination has changed."""
         self._gone: set[str] = set()
@@ -76,6 +78,7 @@ class StaleConnections:
         connections itself.
         """
         self._targets.update(_changed_targets(old, new))
+        self._senders.update(_removed_backends(old.ports, new.ports))
         before, after = _host_ports(old.ports), _host_ports(new.ports)
         self._ports.update(
             port for port in before.keys() | after.keys() if before.get(port) != after.get(port)
@@ -92,11 +95,15 @@ class StaleConnections:
         network changes.
         """
         targets, self._targets = self._targets, {}
+        senders, self._senders = self._senders, set()
         ports, self._ports = self._ports, set()
         gone, self._gone = sorted(self._gone), set()
         for family in sorted({family_of(key[0]) for key in targets}):
             found = fabric.table.connections(_UDP, family)
-            fabric.table.delete([c for c in found if _is_stale(targets, c)])
+            outbound = [c for c in found if (c.source, c.source_port) in senders]
+            fabric.table.delete([c for c in found if _is_stale(targets, c)] + outbound)
+            if outbound:
+                _delete_on_host(host.table, family, outbound)
         if ports:
             found = host.table.connections(_UDP)
             host.table.delete([c for c in found if c.destination_port in ports])
@@ -110,6 +117,13 @@ class StaleConnections:
             for connection in found:
                 if connection.open:
                     _reset(connection, fabric, host)
+
+
+def _delete_on_host(table: Conntrack, family: int, outbound: Iterable[Connection]) -> None:
+    """Delete the host's entries for these outbound UDP flows, whose source address differs there."""
+    flows = {(c.source_port, c.destination, c.destination_port) for c in outbound}
+    found = table.connections(_UDP, family)
+    table.delete([c for c in found if (c.source_port, c.destination, c.destination_port) in flows])
 
 
 def _answered_by(table: Conntrack, family: int, addresses: Collection[str]) -> list[Connection]:
@@ -141,6 +155,20 @@ def _changed_targets(old: Plans, new: Plans) -> dict[tuple[str, int], frozenset[
             if key[1] == "udp" and old.ports.targets.get(key) != new.ports.targets.get(key):
                 found[key[0], key[2]] = frozenset(new.ports.targets.get(key, ()))
     return found
+
+
+def _removed_backends(old: PortPlan, new: PortPlan) -> Iterator[tuple[str, int]]:
+    """Yield (address, published port) for each backend that no longer serves a published UDP port.
+
+    An outbound flow from that address and port is stale: the peer's packets to the published port count as its
+    replies, and would keep reaching the removed backend.
+    """
+    if old is new:
+        return
+    for key, backends in old.targets.items():
+        _, protocol, port = key
+        if protocol == "udp" and backends != (remaining := new.targets.get(key, ())):
+            yield from ((address, port) for address in set(backends).difference(remaining))
 
 
 def _is_stale(targets: Mapping[tuple[str, int], frozenset[str]], connection: Connection) -> bool:

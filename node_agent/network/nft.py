@@ -42,6 +42,8 @@ def fabric_base(node: Node) -> str:
     - If an external client's address lies in the subnet of the task that it connects to, it is masqueraded as the
       bridge's address, because the task's replies would not reach the client otherwise.
     - A network's gateway address leads to the host, as with Docker's bridges.
+    - Only a current backend keeps a published UDP port as the source port of an outbound flow. The peer's packets to
+      that port count as replies to such a flow, so they bypass load balancing.
 
     The rules that most packets match come first, because each rule that a packet has to pass lowers the request
     rate of a keep-alive connection.
@@ -62,6 +64,8 @@ table ip {FABRIC_TABLE} {{
   set ingress {{ type ifname; }}
   set outgoing {{ type ipv4_addr; }}
   set managers {{ type ipv4_addr . inet_service; }}
+  set udp_ports {{ type inet_service; }}
+  set udp_backends {{ type ipv4_addr; }}
 {_RESET_CHAIN}
   chain mark_connections {{
     type filter hook prerouting priority -150; policy accept;
@@ -102,6 +106,7 @@ table ip {FABRIC_TABLE} {{
     ct status dnat oifname . ip saddr . ip daddr @own masquerade
     {from_proxy} oifname . ip daddr . ip daddr != @own snat to {node.proxy_source}
     ct mark != 0 oifname . ip saddr @subnets masquerade
+    oifname "{TRANSIT}" udp sport @udp_ports ip saddr != @udp_backends masquerade random
     oifname "{TRANSIT}" ip saddr != {node.fabric_address} masquerade
   }}
 }}
@@ -123,6 +128,8 @@ table ip6 {FABRIC_TABLE} {{
   set same {{ type ifname . ifname; }}
   set egress {{ type ifname; }}
   set managers {{ type ipv6_addr . inet_service; }}
+  set udp_ports {{ type inet_service; }}
+  set udp_backends {{ type ipv6_addr; }}
 {_RESET_CHAIN}
   chain translate {{
     type nat hook prerouting priority -100; policy accept;
@@ -150,6 +157,7 @@ table ip6 {FABRIC_TABLE} {{
   chain hide {{
     type nat hook postrouting priority 100; policy accept;
     ct status dnat oifname . ip6 saddr . ip6 daddr @own masquerade
+    oifname "{TRANSIT}" udp sport @udp_ports ip6 saddr != @udp_backends masquerade random
     oifname "{TRANSIT}" masquerade
   }}
 }}

@@ -251,6 +251,43 @@ async def test_a_range_of_ports(lab: Lab, shift: int) -> None:
     assert await there.call("repair") == []
 
 
+@pytest.mark.parametrize("bound", [False, True], ids=["all addresses", "one address"])
+@pytest.mark.parametrize("when", ["before", "after"])
+async def test_a_removed_backend_cannot_keep_a_udp_client_by_sending_to_it(
+    lab: Lab, when: str, bound: bool
+) -> None:
+    machine = lab.machines[0]
+    ingress = _ingress(lab)
+    for number in (1, 2):
+        ingress.member(f"web{number}", "web", machine, 10 + number)
+    tasks = [task("web1", ingress), task("web2", ingress)]
+
+    async def balance_to(target: str) -> None:
+        ports = [ingress_port(ingress, 80, [target], protocol="udp", host_ip=machine.addr if bound else "")]
+        await machine.call("apply", tables(ingress), ports, by_id(*tasks))
+
+    await balance_to("web1")
+    await machine.call("attach_many", tasks)
+    published = (machine.addr, 80)
+    with (
+        echo(machine, "web1") as web1,
+        echo(machine, "web2"),
+        lab.in_outside(_udp_client) as client,
+        lab.in_outside(_udp_client) as other,
+    ):
+        client.bind((OUTSIDE, 0))
+        assert _ask(other, published) == f"web1 {OUTSIDE}"
+        if when == "before":
+            web1.udp.sendto(b"first", client.getsockname())
+            assert client.recvfrom(100) == (b"first", published)  # a backend keeps its source port
+        await balance_to("web2")
+        until(lambda: _ask(other, published) == f"web2 {OUTSIDE}")  # the stale entries have been deleted
+        if when == "after":
+            web1.udp.sendto(b"late", client.getsockname())
+            assert client.recv(100) == b"late"
+        until(lambda: _ask(client, published) == f"web2 {OUTSIDE}", 10)
+
+
 def _udp_client() -> socket.socket:
     client = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     client.settimeout(1)

@@ -191,6 +191,7 @@ def plan_ports(
                 "frontends": frontends,
                 "arrivals": dict(answers),
                 "outgoing": dict.fromkeys(outgoing, ""),
+                **_udp_sets(allowed),
             },
         ),
         aliases=frozenset(f"{address}/32" for address in alias.values()),
@@ -224,9 +225,18 @@ def _plan_ports6(
     chains, frontends = _forwarding(groups)
     return (
         Ruleset(elements={"ports": ports}),
-        Ruleset(chains=chains, elements={"frontends": frontends}),
+        Ruleset(chains=chains, elements={"frontends": frontends, **_udp_sets(allowed)}),
         allowed,
     )
+
+
+def _udp_sets(targets: Mapping[tuple[str, str, int], tuple[str, ...]]) -> dict[str, dict[str, str]]:
+    """Return the nftables sets of the published UDP ports and of their backends. `targets` is as in `PortPlan`."""
+    udp = [(port, backends) for (_, protocol, port), backends in targets.items() if protocol == "udp"]
+    return {
+        "udp_ports": {str(port): "" for port, _ in udp},
+        "udp_backends": {address: "" for _, backends in udp for address in backends},
+    }
 
 
 def _forwarding(groups: _Groups) -> tuple[dict[str, tuple[str, ...]], dict[str, str]]:
