@@ -46,8 +46,8 @@ def open_web_ui(environment: Mapping[str, str], directory: Path) -> Iterator[Pag
             expect.set_options(timeout=TIMEOUT_MS)
             page = context.new_page()
             errors: list[str] = []
-            page.on("pageerror", lambda error: errors.append(str(error)))
-            page.on("console", lambda message: errors.append(message.text) if _is_error(message) else None)
+            context.on("weberror", lambda error: errors.append(str(error.error)))
+            context.on("console", lambda message: errors.append(message.text) if _is_error(message) else None)
             page.goto(address)
             yield page
             chromium.close()

@@ -130,6 +130,15 @@ def manager(tmp_path_factory):
 def page(manager, tmp_path_factory):
     with open_web_ui({"PYSWARM_RUN_DIR": str(manager.run_dir)}, tmp_path_factory.mktemp("browser")) as page:
         yield page
+        assert "[native code]" in page.evaluate("String(WebSocket)"), "mock WebSockets only in a `tab`"
+
+
+@pytest.fixture
+def tab(page):
+    """A page for one test that mocks WebSockets. Playwright never removes its mock, whose `readyState` stays OPEN
+    while the real socket closes, so later tests would send on closing sockets."""
+    with page.context.new_page() as tab:
+        yield tab
 
 
 def test_a_crash_loop_shows_its_duration_and_last_log_lines(page):
@@ -205,7 +214,7 @@ def test_an_invalid_log_search_is_reported(page):
     expect(page.get_by_role("alert")).to_contain_text("not a valid regular expression")
 
 
-def test_a_log_search_ignores_the_answer_to_the_previous_search(page):
+def test_a_log_search_ignores_the_answer_to_the_previous_search(page, tab):
     def answer(route, text, before):
         route.fulfill(
             json={
@@ -226,18 +235,15 @@ def test_a_log_search_ignores_the_answer_to_the_previous_search(page):
         else:
             answer(route, "second search", before=None)
 
-    page.route("**/api/logs?*", respond)
+    tab.route("**/api/logs?*", respond)
     # The simulated agents end the live stream immediately, and a disconnected view loads no older lines.
-    page.route_web_socket(re.compile(r"/api/logs/follow\?.*of=db"), lambda socket: None)
-    try:
-        page.goto(re.sub(r"^(\w+://[^/]+).*", r"\1/logs?of=db&find=first", page.url))
-        until(lambda: page.wait_for_timeout(20) or held, "older lines are requested")
-        page.get_by_label("Search the logs").fill("second")
-        expect(page).to_have_url(re.compile("find=second"))
-        answer(held[0], "first search, older", before=None)
-        expect(page.get_by_role("listbox", name="Lines")).to_contain_text("second search")
-    finally:
-        page.unroute("**/api/logs?*")
+    tab.route_web_socket(re.compile(r"/api/logs/follow\?.*of=db"), lambda socket: None)
+    tab.goto(urljoin(page.url, "/logs?of=db&find=first"))
+    until(lambda: tab.wait_for_timeout(20) or held, "older lines are requested")
+    tab.get_by_label("Search the logs").fill("second")
+    expect(tab).to_have_url(re.compile("find=second"))
+    answer(held[0], "first search, older", before=None)
+    expect(tab.get_by_role("listbox", name="Lines")).to_contain_text("second search")
 
 
 def test_the_logs_of_a_service_on_a_dead_node_are_reported_as_unavailable(page):
