@@ -78,6 +78,8 @@ def _global(process: Process) -> str:
   group {process.group}
   chroot {JAIL}
   stats socket unix@{process.socket} mode 600 level admin expose-fd listeners
+  # The agent keeps a connection open during a reload, to read the last counters.
+  stats timeout 2m
   log fd@{process.log_descriptor} len 8192 format raw local0 info
   noreuseport
   fd-hard-limit 131072

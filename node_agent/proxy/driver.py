@@ -8,14 +8,15 @@ from __future__ import annotations
 import logging
 import os
 import ssl
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Generator, Iterable, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 
 from node_agent.network import port_owners
 from node_agent.proxy import layout
 from node_agent.proxy.commands import commands
 from node_agent.proxy.config import FRONTEND
-from node_agent.proxy.haproxy import HAProxy
+from node_agent.proxy.haproxy import HAProxy, ask
 from node_agent.proxy.layout import Backend, Certificate, Endpoint, Layout, Site
 from node_agent.proxy.traffic import Traffic
 from pyswarm.errors import MissingProgram, Unavailable
@@ -25,6 +26,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
 _log = logging.getLogger(__name__)
+_ALL_COUNTERS = "show stat -1 6 -1"
 _MAX_SINGLE_READS = 20
 """With at most this many backends, the counters are read with one command per backend. With more, a single command
 reads all counters.
@@ -149,9 +151,25 @@ class Driver:
             self._layout = None
             return
         self.count()
-        self._haproxy.start(new, self._held.keys())
+        with self._counting_until_replaced():
+            self._haproxy.start(new, self._held.keys())
         self._layout = new
         self._traffic.restart()
+
+    @contextmanager
+    def _counting_until_replaced(self) -> Generator[None]:
+        """Count the requests that the running HAProxy serves while the block starts its replacement.
+
+        A replaced process accepts no new connections to its runtime API, so the connection is opened beforehand.
+        """
+        with ExitStack() as stack:
+            stream = None
+            with suppress(OSError):
+                stream = stack.enter_context(self._haproxy.connect())
+            yield
+            if stream is not None and self._layout is not None:
+                with suppress(OSError):
+                    self._traffic.add(self._layout.backends, ask(stream, _ALL_COUNTERS))
 
     def count(self) -> None:
         """Read HAProxy's request counters for each backend, and add them to this node's traffic statistics.
@@ -170,7 +188,7 @@ class Driver:
 
     def _count(self, backends: Sequence[Backend]) -> None:
         if len(backends) > _MAX_SINGLE_READS:
-            self._traffic.add(backends, self._haproxy.command("show stat -1 6 -1"))
+            self._traffic.add(backends, self._haproxy.command(_ALL_COUNTERS))
             return
         for backend in backends:
             self._traffic.add([backend], self._haproxy.command(f"show stat {backend.name} 6 -1"))

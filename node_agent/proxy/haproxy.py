@@ -131,23 +131,36 @@ class HAProxy:
 
     # ------------------------------------------------------------------------------------ the runtime API
 
+    def connect(self) -> socket.socket:
+        """Open a connection to the current process, for one `ask`. Raises OSError."""
+        directory = os.open(self._directory, os.O_PATH | os.O_CLOEXEC)
+        stream = socket.socket(socket.AF_UNIX)
+        try:  # the path of a socket is limited to 107 bytes
+            stream.settimeout(TIMEOUT)
+            stream.connect(f"/proc/self/fd/{directory}/{self._generation}.sock")
+        except OSError:
+            stream.close()
+            raise
+        finally:
+            os.close(directory)
+        return stream
+
     def command(self, line: str, payload: str = "") -> str:
         """Send a command and return the response. Raises OSError."""
-        with socket.socket(socket.AF_UNIX) as stream:
-            stream.settimeout(TIMEOUT)
-            directory = os.open(self._directory, os.O_PATH | os.O_CLOEXEC)
-            try:  # the path of a socket is limited to 107 bytes
-                stream.connect(f"/proc/self/fd/{directory}/{self._generation}.sock")
-            finally:
-                os.close(directory)
-            stream.sendall((f"{line} <<\n{payload}\n" if payload else f"{line}\n").encode())
-            return b"".join(iter(lambda: stream.recv(1 << 16), b"")).decode(errors="replace")
+        with self.connect() as stream:
+            return ask(stream, line, payload)
 
     def run(self, command: Command) -> None:
         """Run a command. Raises Unavailable if HAProxy refuses it."""
         response = self.command(command.line, command.payload)
         if not command.succeeded(response):
             raise Unavailable(f"HAProxy refused `{command.line}`: {response.strip()}")
+
+
+def ask(stream: socket.socket, line: str, payload: str = "") -> str:
+    """Send a command on a connection from `HAProxy.connect`, and return the response. Raises OSError."""
+    stream.sendall((f"{line} <<\n{payload}\n" if payload else f"{line}\n").encode())
+    return b"".join(iter(lambda: stream.recv(1 << 16), b"")).decode(errors="replace")
 
 
 def _run(argv: list[str], directory: Path, log: int) -> None:

@@ -20,7 +20,7 @@ import grpc
 import pytest
 
 from node_agent.network.port_owners import sockets
-from node_agent.proxy import layout
+from node_agent.proxy import haproxy, layout
 from pyswarm.objects import ProxyChallenge, ProxyTarget, Secret
 from pyswarm.specs import PortConfig, Route, SecretSpec, ServiceSpec
 from pyswarm.status.codes import Code
@@ -408,6 +408,22 @@ async def test_weights_share_the_requests_and_counters_follow_tasks_over_reloads
     assert [(each.host, each.requests, each.errors) for each in report.routes] == [("shop.test", 100, failed)]
     tasks = {each.task_id: (each.requests, each.errors) for each in report.tasks}
     assert tasks == {"stable": (100 - failed, 0), "canary": (failed, failed)}
+
+
+async def test_requests_are_counted_while_a_reload_is_in_progress(rig, monkeypatch):
+    app, loop, start = await rig.app("web"), asyncio.get_running_loop(), haproxy._run
+
+    def start_after_requests(*arguments):
+        for _ in range(3):
+            asyncio.run_coroutine_threadsafe(
+                rig.seen("shop.test", headers={"Connection": "close"}), loop
+            ).result()
+        start(*arguments)
+
+    await rig.serve(service("web", [plain("shop.test", timeout=5)], app))
+    monkeypatch.setattr(haproxy, "_run", start_after_requests)
+    report = await rig.serve(service("web", [plain("shop.test", timeout=6)], app))
+    assert [each.requests for each in (*report.routes, *report.tasks)] == [3, 3]
 
 
 async def test_a_failed_attempt_counts_against_its_task_even_if_a_retry_succeeds(rig):
