@@ -150,7 +150,7 @@ class Driver:
         if len(self._held) == 2:
             self._layout = None
             return
-        self.count()
+        self.count()  # in case the final reading, after the reload, fails
         with self._counting_until_replaced():
             self._haproxy.start(new, self._held.keys())
         self._layout = new
