@@ -50,7 +50,8 @@ def _serve(name: str, was: Server | None, now: Server) -> Iterator[Command]:
     yield Command(f"set server {name} weight {now.weight}")
     if was is None:
         address, port = now.endpoint
-        yield Command(f"set server {name} addr {address} port {port}", "by 'stats socket command'")
+        # The port is an offset, as in the configuration file (see `config._backend`).
+        yield Command(f"set server {name} addr {address} port +{port}", "by 'stats socket command'")
         yield Command(f"set server {name} state ready")
 
 

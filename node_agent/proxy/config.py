@@ -22,7 +22,8 @@ HOLD_SECONDS = 10
 also the number of retries.
 """
 
-_CLOSED_PORT = "127.0.0.1:1"
+_NO_TASK = "127.0.0.1:+1"
+"""The address of a server that has no task. Nothing listens there."""
 _LOG_FORMAT = (
     '{"time":%Ts.%ms,"client":"%ci","route":"%[var(txn.route),json(utf8s)]","host":"%[var(txn.host),json(utf8s)]",'
     '"method":"%[capture.req.method,json(utf8s)]","path":"%[var(txn.uri),json(utf8s)]","protocol":"%HV",'
@@ -171,10 +172,16 @@ def _handover() -> Iterator[str]:
 
 
 def _backend(backend: Backend) -> str:
+    """Return a backend's section.
+
+    Each server's port is written as an offset from port 0 (`+8000`). Only then does HAProxy 2.6 compare the destination
+    before it reuses a pooled connection. With a plain port, a connection that was busy while its slot went to another
+    task would keep carrying requests to the previous task.
+    """
     servers = (
-        f"server {server_name(slot)} {server.endpoint[0]}:{server.endpoint[1]} weight {server.weight}"
+        f"server {server_name(slot)} {server.endpoint[0]}:+{server.endpoint[1]} weight {server.weight}"
         if server is not None
-        else f"server {server_name(slot)} {_CLOSED_PORT} disabled"
+        else f"server {server_name(slot)} {_NO_TASK} disabled"
         for slot, server in enumerate(backend.slots)
     )
     return _section(
@@ -182,7 +189,8 @@ def _backend(backend: Backend) -> str:
         f"timeout server {backend.options.timeout * 1000:.0f}",
         "http-request disable-l7-retry if !{ method GET HEAD OPTIONS PUT DELETE }",
         *backend.options.lines,
+        "http-request set-dst-port int(0)",
         *servers,
         # Used only while there is no task. It refuses the connection, so HAProxy tries again a second later.
-        f"server hold {_CLOSED_PORT} backup",
+        f"server hold {_NO_TASK} backup",
     )

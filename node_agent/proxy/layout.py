@@ -60,8 +60,8 @@ class Backend:
     site: Site | None = None
     """None for a spare backend."""
     next_slot: int = 0
-    """The index at which the search for a free server slot starts. Slots are used round robin, so that the
-    connections of a slot's previous task have ended by the time the slot is reused.
+    """The index at which the search for a free server slot starts. Slots are used round robin, so that late
+    responses from a slot's previous task are rarely counted for its next task.
     """
 
 

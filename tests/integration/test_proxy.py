@@ -342,6 +342,33 @@ async def test_tasks_routes_and_certificates_change_without_a_reload(rig):
     assert rig.pid == pid
 
 
+@pytest.mark.parametrize("host", ["shop.test", "other.test"])
+async def test_a_reused_server_slot_sends_no_requests_to_its_previous_task(rig, host):
+    """A request is in progress while its slot goes to another task. Its connection then returns to the slot's pool."""
+    old, new, other = await rig.app("old"), await rig.app("new"), await rig.app("other")
+    kept = service("kept", [plain("kept.test")], other)
+    await rig.serve(service("web", [plain("shop.test")], old), kept)
+    pid, slots_reused = rig.pid, asyncio.Event()
+
+    async def slow_body():
+        yield b"begin"
+        await slots_reused.wait()
+        yield b"end"
+
+    upload = asyncio.create_task(rig.seen("shop.test", method="POST", data=slow_body()))
+    await until(lambda: old.seen)
+    await rig.serve(kept)
+    in_every_slot = [replace(new.target(), task_id=f"new{slot}") for slot in range(layout.MIN_SERVERS)]
+    await rig.serve(service(host, [plain(host)], *in_every_slot), kept)
+    slots_reused.set()
+    assert (await upload)["task"] == "old"
+
+    # The upload's client connection is used again, because each HAProxy thread has its own pools.
+    answers = [await rig.seen("shop.test", headers={"Host": host}) for _ in range(20)]
+    assert {each["task"] for each in answers} == {"new"}
+    assert rig.pid == pid
+
+
 async def test_the_report_is_current_when_a_table_has_settled(rig, monkeypatch):
     monkeypatch.setattr("node_agent.proxy.service.PERIOD", 0.001)  # counters are read after every change
     app = await rig.app("a")
