@@ -60,7 +60,7 @@ class StaleConnections:
     def __init__(self) -> None:
         self._targets: dict[tuple[str, int], frozenset[str]] = {}
         """Maps a UDP destination, as (address, port or 0 for any port), to the backends that are still valid for it."""
-        self._senders: set[tuple[str, int]] = set()
+        self._removed_backends: set[tuple[str, int]] = set()
         """The backends that were removed from a published UDP port, as (address, published port)."""
         self._ports: set[int] = set()
         """The host's UDP ports whose destination has changed."""
@@ -78,7 +78,7 @@ class StaleConnections:
         connections itself.
         """
         self._targets.update(_changed_targets(old, new))
-        self._senders.update(_removed_backends(old.ports, new.ports))
+        self._removed_backends.update(_removed_udp_backends(old.ports, new.ports))
         before, after = _host_ports(old.ports), _host_ports(new.ports)
         self._ports.update(
             port for port in before.keys() | after.keys() if before.get(port) != after.get(port)
@@ -95,12 +95,12 @@ class StaleConnections:
         network changes.
         """
         targets, self._targets = self._targets, {}
-        senders, self._senders = self._senders, set()
+        removed, self._removed_backends = self._removed_backends, set()
         ports, self._ports = self._ports, set()
         gone, self._gone = sorted(self._gone), set()
         for family in sorted({family_of(key[0]) for key in targets}):
             found = fabric.table.connections(_UDP, family)
-            outbound = [c for c in found if (c.source, c.source_port) in senders]
+            outbound = [c for c in found if (c.source, c.source_port) in removed]
             fabric.table.delete([c for c in found if _is_stale(targets, c)] + outbound)
             if outbound:
                 _delete_on_host(host.table, family, outbound)
@@ -157,7 +157,7 @@ def _changed_targets(old: Plans, new: Plans) -> dict[tuple[str, int], frozenset[
     return found
 
 
-def _removed_backends(old: PortPlan, new: PortPlan) -> Iterator[tuple[str, int]]:
+def _removed_udp_backends(old: PortPlan, new: PortPlan) -> Iterator[tuple[str, int]]:
     """Yield (address, published port) for each backend that no longer serves a published UDP port.
 
     An outbound flow from that address and port is stale: the peer's packets to the published port count as its
