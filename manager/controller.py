@@ -69,6 +69,9 @@ class _Request(Generic[T]):
     mutation: Mutation[T]
     done: asyncio.Future[T]
     result: T | None = None
+    error: Exception | None = None
+    """The error that the mutation raised. Like a result, it is reported only after the round has been committed,
+    because it may be caused by stale state or by another request's uncommitted change."""
     attempts: int = 0
 
 
@@ -125,7 +128,9 @@ class Controller:
         self._clock_jump = 0.0
         """Seconds by which the system clock has jumped forward since the last commit."""
         self._written: dict[tuple[Kind, str], Object] = {}
-        """The changes that the current round (iteration of the control loop) has committed so far."""
+        """The objects that the current round (iteration of the control loop) has created or updated so far."""
+        self._committed = False
+        """Whether the current round has committed a store transaction. One that only deletes objects counts too."""
         self._requested_by: dict[tuple[Kind, str], str] = {}
         """The user who requested each change in the control loop's current iteration."""
         self.loaded = asyncio.Event()
@@ -143,11 +148,15 @@ class Controller:
 
     async def read_latest(self, query: Callable[[View], T]) -> T:
         """Like `read`, but linearizable: it also confirms that this manager was still the leader, so a manager that
-        stalled past its lease does not return stale data. Raises Unavailable."""
-        answer, single_manager = await self.read(lambda view: (query(view), self._is_single_manager()))
-        if self._confirm is not None and not single_manager:
-            await self._confirm()
-        return answer
+        stalled past its lease does not return stale data. The same holds for an error that `query` raises, such as
+        NotFound. Raises Unavailable."""
+        view = await self.read(lambda view: view)
+        single_manager = self._is_single_manager()
+        try:
+            return query(view)
+        finally:
+            if self._confirm is not None and not single_manager:
+                await self._confirm()
 
     async def until(self, condition: Callable[[View], bool]) -> None:
         """Wait until the committed state meets `condition`, which is checked after each iteration of the control loop.
@@ -243,7 +252,7 @@ class Controller:
     async def _round(self) -> None:
         now, started = self._time(), self._clock.monotonic()
         accepted: list[_Request[Any]] = []
-        self._written, self._requested_by = {}, {}
+        self._written, self._requested_by, self._committed = {}, {}, False
         try:
             self._accept(accepted, now)
             requested = self.state.staging
@@ -254,7 +263,7 @@ class Controller:
             if self._busy > SHORT_ROUND:
                 await asyncio.sleep(0)  # yield first: encoding the changes may take as long as planning did
             await self._commit(requested)
-            if accepted and not self._written and self._confirm is not None:
+            if accepted and not self._committed and self._confirm is not None:
                 await self._confirm()  # nothing was written, so their results come from memory
         except (StaleWrite, CommitTooLarge, Unavailable) as error:
             self._failed(accepted, error)
@@ -266,7 +275,7 @@ class Controller:
             self._failed(accepted, Unavailable(LEADERSHIP_LOST))
             raise
         self._stale_in_a_row, self._clock_jump = 0, 0.0
-        self._succeeded(accepted)
+        self._answer(accepted)
 
     def _time(self) -> float:
         """Return the current time for this iteration of the control loop.
@@ -301,12 +310,16 @@ class Controller:
         self._unbatched_rounds = max(0, self._unbatched_rounds - 1)
         while self._inbox and len(accepted) < limit and self.state.staging < MAX_CHANGES:
             request = self._inbox.popleft()
-            if self._stage(request, now):
+            if not request.done.done():  # its caller may have been cancelled
+                self._stage(request, now)
                 accepted.append(request)
 
-    def _succeeded(self, accepted: Iterable[_Request[Any]]) -> None:
+    def _answer(self, accepted: Iterable[_Request[Any]]) -> None:
+        """Give each request of a committed round the result or the error of its mutation."""
         for request in accepted:
-            if not request.done.done():
+            if request.error is not None:
+                _fail(request, request.error)
+            elif not request.done.done():
                 request.done.set_result(_refreshed(self.state, self._written, request.result))
 
     def _failed(self, accepted: list[_Request[Any]], error: Exception) -> None:
@@ -320,8 +333,8 @@ class Controller:
         self.state.rollback()
         self._reload_needed = True
         log.warning("could not commit the control loop's changes to the store: %s", error)
-        if self._written:
-            self._succeeded(accepted)
+        if self._committed:
+            self._answer(accepted)
         elif isinstance(error, StaleWrite):
             self._stale_in_a_row += 1
             self._requeue(accepted, error)
@@ -355,20 +368,17 @@ class Controller:
                     Conflict(f"the request kept conflicting with concurrent changes, try again: {error}"),
                 )
 
-    def _stage(self, request: _Request[Any], now: float) -> bool:
-        if request.done.done():
-            return False
+    def _stage(self, request: _Request[Any], now: float) -> None:
         transaction = Transaction(self.state, now)
         try:
-            request.result = request.mutation(transaction)
+            request.result, request.error = request.mutation(transaction), None
         except Exception as error:
             transaction.undo()
-            _fail(request, error)
-            return False
+            request.error = error
+            return
         self._planner.note(transaction.changes)
         if transaction.by:
             self._requested_by |= {(kind_of(c.obj), c.obj.id): transaction.by for c in transaction.changes}
-        return True
 
     async def _commit(self, requested: int) -> None:
         """Commit the staged changes. The first `requested` of them come from users' requests, and are committed
@@ -404,7 +414,7 @@ class Controller:
                     raise
                 parts.extendleft((part[cut:], part[:cut]))
                 continue
-            atomic_count = 0
+            atomic_count, self._committed = 0, True
             for change in part:
                 if isinstance(change, Put):
                     obj = with_version(change.obj, revision)

@@ -12,10 +12,12 @@ from unittest.mock import AsyncMock
 import pytest
 
 from manager.controller import Controller
-from manager.state import State
+from manager.planner import Transaction
+from manager.state import State, View
 from manager.store import Deposed, Leadership, Put
 from manager.store.etcd import EtcdStore
 from pyswarm.clock import SeededIds, SystemClock
+from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import ManagerStatus, Node, Task
 from pyswarm.specs import NodeSpec
 from tests.etcd_rig import Group, new_root
@@ -77,6 +79,56 @@ async def test_a_deposed_leader_does_not_answer_from_memory(store: EtcdStore) ->
             with pytest.raises(Deposed):
                 await controller.submit(lambda tx: tx.view.get(Task, "t1"))
             await within(first.lost())
+
+
+def existing(view: View) -> Task:
+    found = view.get(Task, "t1")
+    if found is None:
+        raise NotFound("no such task: t1")
+    return found
+
+
+@pytest.mark.parametrize(
+    "request_",
+    [
+        lambda controller: controller.read_latest(existing),
+        lambda controller: controller.submit(lambda tx: existing(tx.view)),
+    ],
+    ids=["read", "write"],
+)
+async def test_a_deposed_leader_does_not_refuse_from_memory(store: EtcdStore, request_) -> None:
+    """An error such as "not found" describes the cluster state, and can be as stale as a result."""
+    async with store.campaign("first", LONG) as first, controlling(store, first) as controller:
+        with pytest.raises(NotFound):
+            await request_(controller)
+        async with store.campaign("second", LONG, until_gone=at_once) as second:
+            await store.commit([Put(task("t1"))], second.fence)
+            with pytest.raises(Deposed):
+                await request_(controller)
+
+
+async def test_a_request_is_not_refused_because_of_a_write_that_fails(store: EtcdStore) -> None:
+    def create(tx: Transaction) -> None:
+        if tx.view.get(Task, "t1") is not None:
+            raise Conflict("t1 exists")
+        tx.put(task("t1"))
+
+    async with store.campaign("first", LONG) as first, controlling(store, first) as controller:
+        async with store.campaign("second", LONG, until_gone=at_once):
+            answers = await asyncio.gather(
+                controller.submit(create), controller.submit(create), return_exceptions=True
+            )
+        assert [type(answer) for answer in answers] == [Deposed, Deposed]
+
+
+async def test_a_committed_removal_succeeds_although_leadership_ends_right_after(store: EtcdStore) -> None:
+    """Deposed means that nothing was changed, so the request would be repeated on the next leader."""
+    async with store.campaign("first", LONG) as first:
+        await store.commit([Put(task("t1"))], first.fence)
+        first.confirm = AsyncMock(side_effect=Deposed("not the leader"))
+        async with controlling(store, first) as controller:
+            await controller.submit(lambda tx: tx.delete(existing(tx.view)))
+        assert not (await store.list()).objects
 
 
 @pytest.mark.parametrize(
