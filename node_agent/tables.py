@@ -69,7 +69,8 @@ class Tables:
 
     def reached_from(self, task: Task, *, except_node: str) -> bool:
         """Return whether nodes other than `except_node` (a node id) may be sending traffic to the task, over one of its
-        networks or through the routing mesh."""
+        networks or through the routing mesh. Every node takes part in the routing mesh, whether or not it runs tasks.
+        A published port counts only while it has targets: without any, its requests fail anyway."""
         attached = {attachment.network_id for attachment in task.networks}
         members = any(
             member.node_id != except_node
@@ -77,12 +78,7 @@ class Tables:
             if network_id in attached
             for member in table.members
         )
-        published = any(
-            target.node_id not in ("", except_node)
-            for port in self.ingress
-            if port.service_id == task.service_id
-            for target in port.targets
-        )
+        published = any(port.targets for port in self.ingress if port.service_id == task.service_id)
         return members or published
 
 

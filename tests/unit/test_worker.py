@@ -25,6 +25,8 @@ from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import (
     AllocatedPool,
     Assignments,
+    IngressPort,
+    IngressTarget,
     Member,
     Network,
     NetworkAttachment,
@@ -574,6 +576,23 @@ async def test_drains_only_when_other_nodes_send_to_it(bench: Bench, other: str,
         await worker.apply(full(attached, networks=(_tables(other),)))
         await bench.reaches("t1", S.RUNNING)
         await worker.apply(delta(replace(attached, desired_state=S.SHUTDOWN)))
+        for _ in range(30):
+            await asyncio.sleep(0)
+        assert bench.happened("kill t1 SIGTERM") != waits
+        await bench.reaches("t1", S.SHUTDOWN)
+
+
+@pytest.mark.parametrize(("others", "waits"), [((), False), (("node1",), True), (("node2",), True)])
+async def test_a_published_task_drains_wherever_the_other_tasks_run(
+    bench: Bench, others: tuple[str, ...], waits: bool
+) -> None:
+    """Every node forwards a published port, including the nodes that run no task of the service."""
+    targets = tuple(IngressTarget(address="10.0.0.3", node_addr="", node_id=node) for node in others)
+    port = IngressPort(service_id=task().service_id, port=PortConfig(target_port=80), targets=targets)
+    async with bench.agent() as worker:
+        await worker.apply(replace(full(task()), ingress=(port,)))
+        await bench.reaches("t1", S.RUNNING)
+        await worker.apply(delta(task(desired=S.SHUTDOWN)))
         for _ in range(30):
             await asyncio.sleep(0)
         assert bench.happened("kill t1 SIGTERM") != waits
