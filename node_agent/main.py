@@ -1,7 +1,7 @@
 """The agent process: `python -m node_agent.main STATE_DIR`. With `--leave`, it tears down this node's containers.
 
 SIGTERM stops the agent and leaves the containers running; the next agent adopts them. If the machine itself is shutting
-down, the containers are stopped first."""
+down, the containers are stopped first. With `--stop`, the agent acts as if it got SIGTERM right after it started."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ from pyswarm.clock import SystemClock, in_step
 from pyswarm.concurrency import run_isolated
 from pyswarm.docker import human
 from pyswarm.errors import Fatal, Invalid, PyswarmError, Removed
-from pyswarm.host import nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.host import daemons, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import (
     keep_threads_at_fork,
     lacking,
@@ -404,9 +404,11 @@ class Agent:
 
     # ------------------------------------------------------------------------------ running
 
-    async def run(self) -> None:
+    async def run(self, *, stop_at_once: bool = False) -> None:
         watch_stalls()
         stop = asyncio.Event()
+        if stop_at_once:
+            stop.set()
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, stop.set)
         try:
@@ -441,7 +443,7 @@ class Agent:
                 async with asyncio.TaskGroup() as group:
                     work = [group.create_task(restart_on_resource_error(part)) for part in parts]
                     await stop.wait()
-                    if await shutdown.is_shutting_down():
+                    if await asyncio.to_thread(daemons.is_shutting_down):
                         log.info("the machine is shutting down: stopping its containers")
                         await shutdown.stop_containers(self._worker, session)
                     else:
@@ -588,7 +590,10 @@ def _run(config: NodeConfig, flags: Sequence[str]) -> None:
     raise_inotify_limit()
     write_on_signal("agent")
     agent = Agent(config)
-    asyncio.run(agent.leave(purge="--purge" in flags) if "--leave" in flags else agent.run())
+    if "--leave" in flags:
+        asyncio.run(agent.leave(purge="--purge" in flags))
+    else:
+        asyncio.run(agent.run(stop_at_once="--stop" in flags))
 
 
 if __name__ == "__main__":

@@ -11,26 +11,14 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-import subprocess
 from contextlib import suppress
 
 from node_agent.session import Session
 from node_agent.worker import Worker
 from pyswarm.concurrency import run_concurrently
-from pyswarm.host.daemons import systemd_runs
 
 _TIMEOUT_EXTENSION = 60
 """Seconds by which each of the repeated requests extends systemd's stop timeout."""
-
-
-async def is_shutting_down() -> bool:
-    """Return whether systemd reports that the whole machine is shutting down, not just the agent."""
-    if not systemd_runs():
-        return False
-    result = await asyncio.to_thread(
-        subprocess.run, ["systemctl", "is-system-running"], capture_output=True, text=True, check=False
-    )
-    return result.stdout.strip() == "stopping"
 
 
 async def stop_containers(worker: Worker, session: Session) -> None:

@@ -29,6 +29,14 @@ def systemd_runs() -> bool:
     return Path("/run/systemd/system").is_dir()
 
 
+def is_shutting_down() -> bool:
+    """Return whether systemd reports that the whole machine is shutting down."""
+    if not systemd_runs():
+        return False
+    result = subprocess.run(["systemctl", "is-system-running"], capture_output=True, text=True, check=False)
+    return result.stdout.strip() == "stopping"
+
+
 def start(config: NodeConfig) -> None:
     """Start the daemons, unless they are running."""
     _ensure_group()
@@ -67,7 +75,8 @@ def _quote_argument(text: str) -> str:
 
 
 def _unit(config: NodeConfig, name: str) -> str:
-    python = _quote_argument(sys.executable)
+    python, state = _quote_argument(sys.executable), _quote_argument(config.state_dir)
+    after_stop = f"ExecStopPost=-{python} -m node_agent.after_stop {state}\n" if name == "agent" else ""
     return f"""[Unit]
 Description=pyswarm {name}
 After=network-online.target{" pyswarm-manager.service" if name == "agent" else ""}
@@ -76,14 +85,14 @@ StartLimitIntervalSec=0
 
 [Service]
 ExecStartPre={python} -m pyswarm.host.tmpfs {_quote_argument(config.run_dir)}
-ExecStart={python} -m {supervisor.MODULES[name]} {_quote_argument(config.state_dir)}
-Restart=always
+ExecStart={python} -m {supervisor.MODULES[name]} {state}
+{after_stop}Restart=always
 RestartSec=100ms
 TimeoutStartSec=infinity
 # Containers, their monitors and etcd's data outlive a restart of the daemon.
 KillMode={"process" if name == "agent" else "mixed"}
 # At shutdown, the agent asks for more time while it stops the containers.
-NotifyAccess=main
+NotifyAccess=exec
 Delegate=yes
 LimitNOFILE=infinity
 TasksMax=infinity

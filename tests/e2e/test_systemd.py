@@ -22,6 +22,7 @@ services:
     command: sh -c "hostname > /www/index.html && exec httpd -f -p 80 -h /www"
     hostname: "{{.Service.Name}}"
     ports: ["8080:80"]
+    stop_grace_period: 2s
     deploy: {replicas: 2, resources: {limits: {memory: 64m, pids: 50}}}
   db:
     image: bb
@@ -80,6 +81,11 @@ def counts_both(machine: SystemdMachine) -> bool:
     return "2/2" in machine.run(sys.executable, "-m", "cli.main", "service", "ls", ok=False)
 
 
+def is_registered(machine: SystemdMachine) -> bool:
+    process = f"_PID={machine.unit(AGENT, 'MainPID')}"
+    return "registered with manager" in machine.run("journalctl", "--no-pager", "--boot", process)
+
+
 def is_replaced(machine: SystemdMachine, unit: str, pid: str) -> bool:
     return machine.unit(unit, "ActiveState") == "active" and machine.unit(unit, "MainPID") not in ("0", pid)
 
@@ -124,11 +130,21 @@ def test_containers_serve_while_the_units_are_stopped(machine: SystemdMachine) -
     assert monitored(machine) == before
 
 
-def test_a_shutdown_stops_each_container_as_its_service_specifies(machine: SystemdMachine) -> None:
+@pytest.mark.parametrize(("agent", "limit"), [("running", 20), ("starting", 45)])
+def test_a_shutdown_stops_each_container_as_its_service_specifies(
+    machine: SystemdMachine, agent: str, limit: float
+) -> None:
+    """Without the agent, systemd waits 90 seconds for a container that ignores SIGTERM."""
+    signals = machine.directory / "state" / "disk" / "told"
+    signals.unlink(missing_ok=True)
+    if agent == "starting":
+        machine.run("systemctl", "restart", AGENT)  # returns before the agent handles signals
+    else:
+        until(lambda: is_registered(machine), "the agent is registered")
     began = time.monotonic()
     machine.shut_down()
-    assert time.monotonic() - began < 20, "the shutdown waited for a process that ignores its stop signal"
-    assert (machine.directory / "state" / "disk" / "told").read_text() == "saved\n"
+    assert time.monotonic() - began < limit, "the shutdown waited for a process that ignores its stop signal"
+    assert signals.read_text() == "saved\n"
     machine.boot()
     until(lambda: answer(machine) == "shop_web", "the service answers after the boot")
     until(lambda: counts_both(machine), "the manager reports both tasks")
