@@ -19,6 +19,7 @@ import re
 import shlex
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import time
@@ -360,6 +361,11 @@ class Lab:
         if directory.is_dir() and any(path.name != "lost+found" for path in directory.iterdir()):
             raise Conflict(
                 f"{directory} is not empty, and `lab down` would delete its files: choose another --lab-dir"
+            )
+        if lab.bridge in (link for _, link in socket.if_nameindex()):
+            raise Conflict(
+                f"the network interface {lab.bridge} exists, so a lab named {name} is probably up in another "
+                "directory: run `pyswarm lab down` with its --lab-dir, or choose another name with --lab"
             )
         try:
             lab._build()

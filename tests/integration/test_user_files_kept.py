@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import subprocess
 from contextlib import closing
 from pathlib import Path
@@ -14,6 +15,7 @@ from node_agent.network import link_messages, netlink
 from pyswarm.errors import Conflict
 from pyswarm.host import tmpfs
 from pyswarm.host.nodeconfig import NodeConfig
+from tests import lane
 from tests.integration import network_lab
 
 pytestmark = pytest.mark.root
@@ -75,3 +77,15 @@ async def test_forwarding_stays_on_for_a_docker_that_was_installed_later() -> No
         assert machine.inside(Path("/proc/thread-self/root/proc/sys/net/ipv4/ip_forward").read_text) == "1\n"
     finally:
         lab.close()
+
+
+@pytest.mark.root
+def test_lab_up_leaves_a_lab_of_the_same_name_in_another_directory_alone(tmp_path: Path) -> None:
+    name, subnet = lane.lab("t")
+    first = Lab.up(name=name, directory=tmp_path / "first", subnet=subnet, workers=0, join=False)
+    try:
+        with pytest.raises(Conflict, match="choose another name"):
+            Lab.up(name=name, directory=tmp_path / "second", subnet=subnet, workers=0, join=False)
+        assert {first.bridge, first.machines[0].link} <= {link for _, link in socket.if_nameindex()}
+    finally:
+        first.down()
