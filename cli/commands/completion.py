@@ -68,9 +68,13 @@ def _completer(names: Callable[[Client], Any]) -> Complete:
 
         from pyswarm.errors import PyswarmError
 
+        async def names_in_time(client: Client) -> Any:
+            async with asyncio.timeout(TIMEOUT):
+                return await names(client)
+
         del param
         try:
-            found = _app(ctx).run(lambda client: asyncio.wait_for(names(client), TIMEOUT))
+            found = _app(ctx).run(names_in_time)
         except (PyswarmError, OSError, TimeoutError):
             return []
         return [CompletionItem(name) for name in found if name.startswith(incomplete)]

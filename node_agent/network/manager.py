@@ -35,7 +35,7 @@ from node_agent.network.port_claims import PortClaims, port_in_use_message
 from node_agent.network.probe import Peer, ProbeResult, probe
 from node_agent.network.proxy_ports import ProxyPorts
 from node_agent.network.relay import Relay
-from pyswarm.concurrency import Background, unbroken
+from pyswarm.concurrency import Background, unbroken, within
 from pyswarm.docker import labels
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import IngressPort, NetworkTable, Task, single_ports
@@ -499,8 +499,7 @@ class NetworkManager:
 
     async def _repair_regularly(self) -> None:
         while True:
-            with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._broken.wait(), self._repair_interval)
+            if await within(self._repair_interval, self._broken.wait()):
                 await asyncio.sleep(_REPAIR_PAUSE)
             try:
                 await self._claim_freed()

@@ -32,6 +32,7 @@ from google.protobuf.message import DecodeError
 
 from pyswarm import errors
 from pyswarm.api import METHOD, METHODS, Method, Role
+from pyswarm.concurrency import within
 from pyswarm.errors import (
     Conflict,
     Fatal,
@@ -515,8 +516,7 @@ class _End:
         """
         if error.details() != _NOT_SENT:
             return error
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._ended.wait(), 1.0)
+        await within(1.0, self._ended.wait())
         if self._status is None:
             return error
         return None if self._status.code() is grpc.StatusCode.OK else self._status

@@ -143,7 +143,7 @@ async def agent(lab: Lab, images: Images) -> AsyncGenerator[Agent]:
     assert not await runtime.known()
     assert runtime.remove_parent()
     runtime.close()
-    assert not list((agent.paths.state / "tasks").iterdir())
+    assert not list(agent.paths.state.glob("tasks/*"))
 
 
 def task(task_id: str, *argv: str, desired: TaskState = S.RUNNING, number: int = 2, **spec: Any) -> Task:
@@ -244,6 +244,19 @@ async def test_an_oom_kill(agent: Agent) -> None:
         assert status.err == "task: non-zero exit (137): OOM killed"
 
 
+async def test_an_agent_stops_while_a_network_repair_becomes_due(agent: Agent) -> None:
+    """The stop must not be lost, whichever iteration of the event loop it arrives in."""
+    for iterations in range(5):
+        network = agent._network()
+        await network.start()
+        await asyncio.sleep(0.05)
+        network._broken.set()
+        for _ in range(iterations):
+            await asyncio.sleep(0)
+        async with asyncio.timeout(DEADLINE):
+            await network.stop(remove=False)
+
+
 async def test_start_errors_give_the_cause(agent: Agent) -> None:
     async with agent.running() as worker:
         nope = task("t1", "/bin/nope")
@@ -336,4 +349,4 @@ async def test_a_wave_of_tasks(agent: Agent) -> None:
         await worker.apply(full())
         await worker.remove_all()
         assert not worker.tasks()
-        assert not list((agent.paths.state / "tasks").iterdir())
+        assert not list(agent.paths.state.glob("tasks/*"))
