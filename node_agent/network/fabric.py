@@ -119,11 +119,14 @@ class Fabric:
         self._lock = threading.Lock()
         self._stale = StaleConnections()
         self._listing: tuple[Sequence[str], Sequence[str]] | None = None
-        """How the kernel listed pyswarm's nftables tables (in the overlay namespace and on the host) when they were
-        last known to be correct. `repair` compares the current listings with these to detect drift.
+        """How the kernel listed pyswarm's nftables tables (in the overlay namespace and on the host) after `repair`
+        last wrote them. `repair` compares the current listings with these to detect drift.
 
         None if no such listings have been taken since the rules were last changed.
         """
+        self._listing_confirmed = False
+        """Whether two consecutive writes gave the same `_listing`. A single listing may already contain drift, because
+        another program can change the rules between the write and the listing."""
         self._state: Plans | None = None
         """The plans that were last applied to the kernel; None until the first `change`."""
         self._in_sync = False
@@ -411,10 +414,11 @@ class Fabric:
                 *(f"network {key} cannot be created: {reason}" for key, reason in failed.items()),
             ]
             before = self._list_tables()
-            if self._listing is None or before != self._listing:
+            if before != self._listing or not self._listing_confirmed:
                 self._write_tables(self._state)
-                self._listing = self._list_tables()
-                changed = zip(("fabric", "host"), before, self._listing, strict=True)
+                after = self._list_tables()
+                self._listing, self._listing_confirmed = after, after == self._listing
+                changed = zip(("fabric", "host"), before, after, strict=True)
                 fixed += [f"nftables rules of the {name}" for name, was, now in changed if was != now]
             return fixed
 

@@ -11,6 +11,9 @@ from pathlib import Path
 import pytest
 
 from node_agent.network import link_messages, namespaces, netlink, nft, route_messages
+from node_agent.network.fabric import Fabric
+from node_agent.network.host_side import HostSide
+from node_agent.network.plan.published_ports import PortPlan
 from tests.integration.network_lab import (
     OUTSIDE,
     Echo,
@@ -327,6 +330,42 @@ async def test_drift_is_repaired_automatically(lab: Lab, monkeypatch: pytest.Mon
     namespaces.run_in(fabric, lambda: _delete((1 << 26) + 4097))
     await asyncio.to_thread(until, lambda: machine.inside(_host_tables) == "table ip pyswarm_pst\n")
     await asyncio.to_thread(until, lambda: namespaces.run_in(fabric, _plugged))
+
+
+@pytest.mark.parametrize("earlier_repairs", [0, 1, 2])
+async def test_rules_that_are_flushed_during_a_repair_are_restored_by_the_next(
+    lab: Lab, monkeypatch: pytest.MonkeyPatch, earlier_repairs: int
+) -> None:
+    """A firewall reload can come between writing the rules and reading them back."""
+    machine = lab.machines[0]
+    machine.kill()
+    write = HostSide.write
+
+    def write_then_flush(host: HostSide, ports: PortPlan) -> None:
+        write(host, ports)
+        _flush_rules()
+
+    def check() -> None:
+        directory = machine.paths.run / "network"
+        fabric = Fabric(directory, node_id="m1", addr=machine.addr, port=machine.port, prefix=machine.prefix)
+        with contextlib.closing(fabric):
+            fabric.open()
+            fabric.change({}, PortPlan(), {})
+            for _ in range(earlier_repairs):
+                assert fabric.repair({}) == []
+            _flush_rules()
+            with monkeypatch.context() as patch:
+                patch.setattr(HostSide, "write", write_then_flush)
+                fabric.repair({})
+            assert _host_tables() == ""
+            assert fabric.repair({}) == ["nftables rules of the host"]
+            assert _host_tables() == "table ip pyswarm_pst\n"
+            assert fabric.repair({}) == []
+            with monkeypatch.context() as patch:
+                patch.setattr(HostSide, "write", lambda *_: pytest.fail("correct rules were rewritten"))
+                assert fabric.repair({}) == []
+
+    machine.inside(check)
 
 
 def _plugged() -> bool:
