@@ -214,6 +214,7 @@ class Agent:
                 self._paths.netns,
                 self._network.host_address,
                 self._direct_images,
+                tasks_per_image=self._worker.tasks_per_image,
             ).handlers(),
             SandboxedBuilds(
                 self._paths,

@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+from collections import Counter
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -565,14 +566,17 @@ class Worker:
         except (PyswarmError, OSError):
             _log.exception("cannot check or repair this node's network configuration")
 
+    def tasks_per_image(self) -> Mapping[str, int]:
+        """Return how many of this node's tasks use each image, by image id."""
+        return Counter(image for each in self._supervisors.values() for image in set(each.image_ids))
+
     async def release_images(self) -> None:
         """Immediately unmount the images that no task on this node uses."""
         self._images_in_use = None
         await self._release_images()
 
     async def _release_images(self) -> None:
-        used = {image for supervisor in self._supervisors.values() for image in supervisor.image_ids}
-        in_use = tuple(sorted(used))
+        in_use = tuple(sorted(self.tasks_per_image()))
         if in_use == self._images_in_use:
             return
         try:

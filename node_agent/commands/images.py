@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import shutil
 import tempfile
-from collections.abc import AsyncGenerator, Awaitable, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -44,12 +44,14 @@ class ImageCommands:
         netns: Callable[[str], Path],
         host_address: Callable[[], str],
         direct: DirectImages | None = None,
+        *,
+        tasks_per_image: Callable[[], Mapping[str, int]] = dict,
     ) -> None:
         """Create the handlers of the node's image commands. `scratch` is a directory for temporary archives.
 
         `in_use` returns the images that this node's tasks need. `release` unmounts the images that no task uses.
         `netns` returns the path of a task's network namespace. `host_address` returns the address at which containers
-        reach this machine.
+        reach this machine. `tasks_per_image` returns the number of tasks that use each image id.
         """
         self._images = images
         self._scratch = scratch
@@ -58,6 +60,7 @@ class ImageCommands:
         self._netns = netns
         self._host_address = host_address
         self._direct = direct
+        self._tasks_per_image = tasks_per_image
 
     def handlers(self) -> Handlers:
         return {
@@ -86,9 +89,9 @@ class ImageCommands:
     # ------------------------------------------------------------------------------ inspecting
 
     async def _list(self, request: ask.ListImages, exchange: Exchange) -> list[ask.Struct]:
-        return [
-            _summary(image) for image in await self._images.list(all_images=request.all, users=request.users)
-        ]
+        images = await self._images.list(all_images=request.all, users=request.users)
+        counts = self._tasks_per_image()
+        return [_summary(image, counts.get(image.id, image.containers)) for image in images]
 
     async def _inspect(self, request: ask.InspectImage, exchange: Exchange) -> ask.Struct:
         return dict(await self._images.inspect(request.name))
@@ -282,7 +285,7 @@ def _with_context_root(request: ask.BuildImage, root: Path) -> ask.BuildImage:
     return replace(request, context=str(root / MAIN), additional_contexts=extra_contexts)
 
 
-def _summary(image: ImageSummary) -> dict[str, Any]:
+def _summary(image: ImageSummary, containers: int) -> dict[str, Any]:
     return {
         "Id": f"sha256:{image.id}",
         "ParentId": image.parent,
@@ -292,7 +295,7 @@ def _summary(image: ImageSummary) -> dict[str, Any]:
         "Size": image.size,
         "SharedSize": image.shared,
         "Labels": dict(image.labels),
-        "Containers": image.containers,
+        "Containers": containers,
     }
 
 

@@ -73,3 +73,9 @@ def test_a_web_interface_lists_the_clusters_objects(api: Any) -> None:
     assert used["busybox:latest"] == 3
     assert isinstance(api.volumes()["Volumes"], list)
     assert (api.secrets(), api.configs()) == ([], [])
+
+
+@pytest.mark.usefixtures("api")
+def test_an_image_counts_all_its_containers(shared: Cluster) -> None:
+    listed = shared.cli("image", "ls", "--format", "{{.Repository}} {{.Containers}}")
+    assert "busybox 3" in listed.splitlines()
