@@ -331,6 +331,9 @@ class JobStatus(Message):
     """The time at which the job's cron schedule was changed, if that was after the job's last run. If the new schedule
     has run times before this moment, they do not count as missed runs, so the job is not started to catch up on
     them."""
+    failure: Reason | None = None
+    """Why a cron job's last finished run failed, and since when its runs have been failing. It is stored here because
+    the tasks of old runs are deleted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -84,7 +84,7 @@ def shifted(obj: Object, shift: _Shift) -> Object:
 
 
 def _service(service: Service, shift: _Shift) -> Service:
-    update, scale = service.update_status, service.autoscale_status
+    update, scale, job = service.update_status, service.autoscale_status, service.job_status
     if update is not None:
         update = replace(
             update,
@@ -95,7 +95,9 @@ def _service(service: Service, shift: _Shift) -> Service:
         )
     if scale is not None:
         scale = replace(scale, at=tuple(map(shift, scale.at)))
-    return replace(service, update_status=update, autoscale_status=scale)
+    if job is not None and job.failure is not None:
+        job = replace(job, failure=replace(job.failure, since=shift(job.failure.since)))
+    return replace(service, update_status=update, autoscale_status=scale, job_status=job)
 
 
 def _task(task: Task, shift: _Shift) -> Task:

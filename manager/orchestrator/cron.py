@@ -56,7 +56,7 @@ def _schedule(view: View, service: Service, key: Key, plan: Plan, now: float) ->
     last = max(job.last_execution, job.scheduled_since) or service.meta.created_at or now
     due = schedule.latest_until(last, now)
     if due is not None and _may_start(view, service, cron, due, now):
-        status = JobStatus(iteration=iteration_of(service) + 1, last_execution=due)
+        status = JobStatus(iteration=iteration_of(service) + 1, last_execution=due, failure=job.failure)
         plan.put(replace(service, job_status=status))
     following = schedule.next_after(max(last, due or last) if schedule.every else max(last, now))
     if following is not None:

@@ -24,12 +24,14 @@ from manager.orchestrator.slots import (
     shut_down_exited,
 )
 from pyswarm.objects import JobStatus, Node, Task, TaskState
+from pyswarm.status.health import last_run_failure
 from pyswarm.status.tasks import is_global, iteration_of
 from pyswarm.validation.constraints import keeps_tasks, takes_new_tasks
 
 
 def reconcile(context: ServiceContext) -> None:
     tasks = context.view.tasks_of_service(context.service.id)
+    _record_failure(context, tasks)
     iterations = by_iteration(tasks)
     if _outdated(context, iterations.get(iteration_of(context.service), [])):
         _next_iteration(context)
@@ -48,6 +50,14 @@ def reconcile(context: ServiceContext) -> None:
             context.shut_down(slot)
     if due(context.service):
         _run_iteration(context, iterations.get(current, []), new=True)
+
+
+def _record_failure(context: ServiceContext, tasks: Sequence[Task]) -> None:
+    """Store the outcome of a cron job's last finished run in its status, before that run's tasks are deleted."""
+    service, job = context.service, context.service.job_status
+    failure = last_run_failure(service, tasks) if service.spec.cron is not None else None
+    if job is not None and job.failure != failure:
+        context.change_service(replace(service, job_status=replace(job, failure=failure)))
 
 
 def _superseded(context: ServiceContext, tasks: Sequence[Task]) -> bool:

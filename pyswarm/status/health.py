@@ -8,7 +8,7 @@ its previous version runs."""
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal
 
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState, Volume, terminal
@@ -62,7 +62,7 @@ def progress_of(service: Service, tasks: Iterable[Task], now: float, known: Know
 def of_service(service: Service, tasks: Sequence[Task], progress: Progress, known: Known) -> Health:
     """Return the health of a service, given its own tasks and its progress (see `progress_of`)."""
     if service.spec.cron is not None:
-        return _of_scheduled_job(tasks)
+        return _of_scheduled_job(service, tasks)
     notice = _automatic_rollback(service)
     if progress.verdict == "stable":
         return Health("healthy", notice=notice)
@@ -97,23 +97,35 @@ def _down_since(tasks: Iterable[Task], known: Known) -> float:
     return min(times, default=0.0)
 
 
-def _of_scheduled_job(tasks: Sequence[Task]) -> Health:
+def _of_scheduled_job(service: Service, tasks: Sequence[Task]) -> Health:
     """Return the health of a cron job. It is unhealthy if a run cannot be scheduled, or if the last finished run has
     failed."""
     if unplaced := next((task for task in tasks if fits_nowhere(task)), None):
         return Health(
             "unhealthy", tuple(filter(None, (task_error(unplaced.status),))), unplaced.meta.created_at
         )
+    failure = last_run_failure(service, tasks)
+    return Health("unhealthy", (failure,), failure.since) if failure is not None else Health("healthy")
+
+
+def last_run_failure(service: Service, tasks: Sequence[Task]) -> Reason | None:
+    """Return why a cron job's last finished run failed, or None if it succeeded or no run has finished.
+
+    The reason's `since` is the time of the first of the consecutive failures."""
+    recorded = service.job_status.failure if service.job_status is not None else None
     finished = [task for task in tasks if task.status.state in SELF_ENDED]
-    last_run = max((task.job_iteration or 0 for task in finished), default=0)
+    if not finished:
+        return recorded
+    last_run = max(task.job_iteration or 0 for task in finished)
     slots = by_slot(task for task in finished if (task.job_iteration or 0) == last_run)
     failed = [last for slot in slots if (last := max(slot, key=ended_at)).status.state != TaskState.COMPLETE]
     if not failed:
-        return Health("healthy")
+        return None
     succeeded_at = max((ended_at(t) for t in finished if t.status.state == TaskState.COMPLETE), default=0.0)
     streak = [t for t in finished if t in failed or ended_at(t) > succeeded_at]
-    since = min(task.failing_since or ended_at(task) for task in streak)
-    return Health("unhealthy", (reason(Code.LAST_RUN_FAILED, end_reason(failed[0])),), since)
+    since = recorded.since if recorded is not None else min(t.failing_since or ended_at(t) for t in streak)
+    latest = max(failed, key=lambda task: (ended_at(task), task.id))
+    return replace(reason(Code.LAST_RUN_FAILED, end_reason(latest)), since=since)
 
 
 def of_task(task: Task, node: Node | None) -> Health:

@@ -1197,14 +1197,16 @@ class UpdateStatus(_message.Message):
     def __init__(self, state: _Optional[str] = ..., started_at: _Optional[float] = ..., completed_at: _Optional[float] = ..., message: _Optional[str] = ..., progressed_at: _Optional[float] = ..., next_at: _Optional[float] = ..., total: _Optional[int] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., stop_first: _Optional[_Union[Reason, _Mapping]] = ..., rollback_reason: _Optional[_Union[Reason, _Mapping]] = ..., canary_untested: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
 
 class JobStatus(_message.Message):
-    __slots__ = ("iteration", "last_execution", "scheduled_since")
+    __slots__ = ("iteration", "last_execution", "scheduled_since", "failure")
     ITERATION_FIELD_NUMBER: _ClassVar[int]
     LAST_EXECUTION_FIELD_NUMBER: _ClassVar[int]
     SCHEDULED_SINCE_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
     iteration: int
     last_execution: float
     scheduled_since: float
-    def __init__(self, iteration: _Optional[int] = ..., last_execution: _Optional[float] = ..., scheduled_since: _Optional[float] = ...) -> None: ...
+    failure: Reason
+    def __init__(self, iteration: _Optional[int] = ..., last_execution: _Optional[float] = ..., scheduled_since: _Optional[float] = ..., failure: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
 
 class AutoscaleStatus(_message.Message):
     __slots__ = ("at", "replicas", "desired")

@@ -187,6 +187,21 @@ def test_a_scheduled_job_is_unhealthy_until_a_run_succeeds() -> None:
     assert played(job, "tick 70", "update web image=once", "tick 20")[1].well
 
 
+@pytest.mark.parametrize("restart", ["none", "on-failure"])
+@pytest.mark.parametrize("history", [0, 1, 3])
+def test_a_scheduled_job_counts_its_failures_beyond_its_history(history, restart) -> None:
+    job = f"create web mode=job image=crash 'cron=@every 60s' history={history} restart.condition={restart}"
+    failing = (job, "tick 11m", "tick 10")
+    assert played(*failing)[1].said[0] == "The scheduled job is failing, for 10 minutes."
+    assert played(*failing, "force web")[1].said[0] == "The scheduled job is failing, for 10 minutes."
+    still_running = played(*failing, "update web image=a", "tick 60")[1]
+    assert still_running.said[0] == "The scheduled job is failing, for 11 minutes."
+    recovered = (*failing, "update web image=once", "tick 60")
+    assert played(*recovered)[1].well
+    again = played(*recovered, "update web image=crash", "tick 60")[1]
+    assert again.said[0] == "The scheduled job is failing, for 10 seconds."
+
+
 def test_a_requested_rollback_is_healthy() -> None:
     _, answer = played("create web image=a", "update web image=b", "tick 60", "rollback web", "tick 60")
     assert answer.well
