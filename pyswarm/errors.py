@@ -6,7 +6,7 @@ class in one place (`pyswarm.transport.rpc`, `engine_api.structs`, `cli.main`)."
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 
 class PyswarmError(Exception):
@@ -124,6 +124,18 @@ class MissingProgram(Fatal):
         self.package = package
         reason = f" ({why})" if why else ""
         super().__init__(f"{program} is not installed{reason}: install it with `apt-get install {package}`")
+
+
+_Error = TypeVar("_Error", bound=PyswarmError)
+
+
+def reworded(error: _Error, text: str) -> _Error:
+    """Return a copy of `error` with another message, for example one that adds context.
+
+    The class's `__init__` is not called, because several classes take arguments other than a message."""
+    copy = type(error).__new__(type(error), text)
+    vars(copy).update(vars(error))
+    return copy
 
 
 _CLASSES = (Invalid, NotFound, Conflict, Locked, Unavailable, PermissionDenied, Removed, Fatal)

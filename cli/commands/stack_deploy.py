@@ -21,7 +21,7 @@ from cli.lazy import GoCommand, option_set
 from cli.output.domains import show_addresses
 from cli.parsing.parameters import DURATION
 from pyswarm.api import DeployRequest, DeployResponse, Release
-from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.errors import Invalid, PyswarmError, reworded
 from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL
 from pyswarm.validation.stacks import action_line, check_name
@@ -346,7 +346,7 @@ async def build_one(client: Client, build: Build, *, quiet: bool = False, node: 
         return response["id"]
     except PyswarmError as error:
         output = "".join(f"\n  {line}" for line in lines)
-        raise type(error)(f"services.{build.service}.build: {error}{output}") from None
+        raise reworded(error, f"services.{build.service}.build: {error}{output}") from None
 
 
 def _verbose() -> bool:

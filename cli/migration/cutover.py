@@ -27,7 +27,7 @@ from pyswarm.api import DeployRequest
 from pyswarm.api import node_commands as ask
 from pyswarm.clock import Clock
 from pyswarm.docker.labels import ANONYMOUS
-from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable, reworded
 from pyswarm.objects import Node, Volume, volume_name
 from pyswarm.remote import node_client
 from pyswarm.specs import STACK_LABEL, with_container
@@ -111,7 +111,9 @@ class Cutover:
             await self._docker.hold_volumes()
         except PyswarmError as error:
             await self._discard_copies()
-            raise type(error)(f"{self._names} was not migrated, and Docker still runs it: {error}") from None
+            raise reworded(
+                error, f"{self._names} was not migrated, and Docker still runs it: {error}"
+            ) from None
         self._enter(Phase.STOPPING)
         started_at = self._clock.monotonic()
         try:
@@ -177,7 +179,7 @@ class Cutover:
         try:
             return await node_client.ask(self._client, request, node=self._record.engine(volume.node).node_id)
         except PyswarmError as error:
-            raise type(error)(f"volume {volume.name} on {volume.node}: {error}") from None
+            raise reworded(error, f"volume {volume.name} on {volume.node}: {error}") from None
 
     async def _copy_in(
         self, volume: VolumeCopy, number: str, since: str = "", *, final: bool = False
@@ -278,7 +280,7 @@ class Cutover:
             hint = f"Fix that, and run `pyswarm migrate --back {self._names}`"
             if self._record.phase == Phase.RETURNING and copy_back:
                 hint += "; with --discard-changes, Docker continues with the data that it had before the migration"
-            raise type(error)(f"{error}\n{self._names} may be down. {hint}") from None
+            raise reworded(error, f"{error}\n{self._names} may be down. {hint}") from None
         await self._docker.wait_until_serving()
         self._report(f"Docker runs {self._names} again")
 
@@ -310,7 +312,7 @@ class Cutover:
                 await self._copy_out(volume, "1")
             await for_all(changed, lambda each: self._copy_out(each, "2", since="1"))
         except PyswarmError as error:
-            raise type(error)(f"{self._names} stays in pyswarm: {error}") from None
+            raise reworded(error, f"{self._names} stays in pyswarm: {error}") from None
         return changed
 
     async def _return(self, copied: Sequence[VolumeCopy], *, copy_back: bool) -> None:

@@ -14,7 +14,7 @@ from cli.migration.inventory import Inventory
 from cli.migration.journal import Record
 from cli.migration.plan import MIGRATED_LABEL, Image, SecretSource, Stack
 from pyswarm.api import node_commands as ask
-from pyswarm.errors import PyswarmError
+from pyswarm.errors import PyswarmError, reworded
 from pyswarm.images.references import tagged
 from pyswarm.objects import Node
 from pyswarm.remote import node_client
@@ -75,7 +75,7 @@ class Preparation:
             async with aclosing(node_client.pieces(self._client, request, node=engine.node_id)) as pieces:
                 data = b"".join([each async for each in pieces])
         except PyswarmError as error:
-            raise type(error)(f"secret {secret.name}: {error}") from None
+            raise reworded(error, f"secret {secret.name}: {error}") from None
         labels = {**secret.labels, MIGRATED_LABEL: secret.id}
         await self._client.create(SecretSpec(name=secret.name, labels=labels, data=data))
 

@@ -11,7 +11,7 @@ import click
 
 from cli.output.table import inspected
 from pyswarm.docker.gotemplate import Struct
-from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, reworded
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -37,7 +37,7 @@ class Failures:
         try:
             yield
         except self._kinds as error:
-            self.errors.append(type(error)(f"{name}: {error}") if name else error)
+            self.errors.append(reworded(error, f"{name}: {error}") if name else error)
 
     def finish(self) -> None:
         """Raise the collected errors (see the function `finish`)."""

@@ -23,7 +23,7 @@ from compose.convert import StackSpecs
 from compose.start import shown_path
 from pyswarm.api import DeployResponse, GitJob, GitJobResult, Release
 from pyswarm.client import Client
-from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable, reworded
 from pyswarm.images.references import registry_of
 from pyswarm.specs import ServiceSpec
 from pyswarm.transport.rpc import Peer
@@ -96,7 +96,7 @@ async def _build(client: Client, stack: str, build: Build, logins: Mapping[str, 
         await build_on(client, request, "", lambda line: lines.append(line[:160]), logins=logins)
     except PyswarmError as error:
         output = "".join(f"\n  {line}" for line in lines)
-        raise type(error)(f"services.{build.service}.build: {error}{output}") from None
+        raise reworded(error, f"services.{build.service}.build: {error}{output}") from None
 
 
 if __name__ == "__main__":

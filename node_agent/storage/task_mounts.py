@@ -20,7 +20,7 @@ from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.uses import VolumeUses
 from pyswarm.clock import Clock
 from pyswarm.concurrency import SingleFlight
-from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.errors import Invalid, PyswarmError, reworded
 from pyswarm.objects import Task, Volume
 from pyswarm.specs import Mount
 from pyswarm.status import docker_socket
@@ -118,8 +118,7 @@ class TaskMounts:
         except OSError as error:
             raise Invalid(f"{where}: {mount.source or target}: {error.strerror}") from error
         except PyswarmError as error:
-            text = str(error)
-            raise type(error)(text if text.startswith(where) else f"{where}: {text}") from error
+            raise reworded(error, f"{where}: {error}") from error
 
     def _volume_mounts(self, work: _MountPlan) -> None:
         for number, mount in enumerate(work.task.spec.container.mounts):

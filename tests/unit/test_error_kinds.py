@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from cli.output.inspection import Failures
 from pyswarm import errors
 from pyswarm.api import NodeReply
 from pyswarm.errors import AlreadyExists, InUse, InvalidFields, NoSuchFile
@@ -55,3 +56,14 @@ def test_address_problems_have_field_paths():
     with pytest.raises(InvalidFields, match=r"^network n: ipam\[0\]\.gateway: ") as caught:
         checked_pools(NetworkSpec(name="n", ipam=(IpamPool(subnet="10.1.0.0/24", gateway="10.2.0.1"),)))
     assert [each.path for each in caught.value.problems] == [("ipam", 0, "gateway")]
+
+
+@pytest.mark.parametrize(
+    "error", [errors.MissingProgram("restic", "restic"), errors.invalid_field(("a",), "bad"), errors.Locked()]
+)
+def test_adding_context_keeps_an_errors_class_and_text(error):
+    failures = Failures()
+    with failures.collect("web"):
+        raise error
+    (found,) = failures.errors
+    assert (type(found), str(found), vars(found)) == (type(error), f"web: {error}", vars(error))
