@@ -217,6 +217,7 @@ _PERMISSION_ERRORS = (errno.EACCES, errno.EPERM)
 def _report_error(error: Exception, debug: bool) -> int:
     """Print an error to standard error and return the exit code. An unexpected exception is printed with its class
     name."""
+    from cli.output.errors import error_line
     from pyswarm.errors import PyswarmError
 
     if debug:
@@ -225,7 +226,7 @@ def _report_error(error: Exception, debug: bool) -> int:
         traceback.print_exception(error)
     for cause in _flatten(error):
         if isinstance(cause, PyswarmError):
-            click.echo(_line(str(cause)), err=True)
+            click.echo(error_line(cause), err=True)
         elif isinstance(cause, OSError):
             where, hint = (
                 (f"{cause.filename}: " if cause.filename else ""),
@@ -244,12 +245,6 @@ def _flatten(error: BaseException) -> list[BaseException]:
     if isinstance(error, BaseExceptionGroup):
         return [leaf for each in error.exceptions for leaf in _flatten(each)]
     return [error]
-
-
-def _line(message: str) -> str:
-    if message.startswith("no such "):
-        message = "N" + message[1:]
-    return f"Error: {message}" if not message.startswith("template ") else message
 
 
 if __name__ == "__main__":

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import re
 from collections.abc import Awaitable, Callable
 from weakref import WeakSet
 
@@ -43,6 +42,7 @@ from engine_api.routes import (
     volumes,
 )
 from engine_api.structs import http_status
+from engine_api.structs.errors import docker_message
 from pyswarm import __version__
 from pyswarm.errors import PyswarmError
 
@@ -88,9 +88,6 @@ HEADERS_SENT = web.RequestKey("begun", bool)
 """The key under which a request records that its response headers have been sent."""
 USED_CONNECTIONS = web.AppKey("heard", WeakSet[asyncio.BaseTransport])
 """The connections on which at least one request has arrived."""
-_NO_SUCH_OBJECT = re.compile(r"^no such (service|task|node|network|secret|config): (.*)$")
-"""Matches the managers' "no such ..." errors, which are rewritten to the "... not found" that Docker's clients look
-for."""
 VERSION = r"/v{version:\d+\.\d+}"
 
 Next = Callable[[web.Request], Awaitable[web.StreamResponse]]
@@ -149,7 +146,7 @@ async def _error_middleware(request: web.Request, handler: Next) -> web.StreamRe
             # The status has already been sent, so aborting the stream is the only way to signal the error.
             log.info("%s %s was aborted: %s", request.method, request.path, error)
             request.transport.abort()
-        return error_response(http_status(error), _NO_SUCH_OBJECT.sub(r"\1 \2 not found", str(error)))
+        return error_response(http_status(error), docker_message(error))
     except web.HTTPRequestTimeout:
         return error_response(408, "the request body did not arrive in time")
     except web.HTTPRequestEntityTooLarge:

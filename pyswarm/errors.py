@@ -5,8 +5,8 @@ class in one place (`pyswarm.transport.rpc`, `engine_api.structs`, `cli.main`)."
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from typing import NamedTuple, TypeVar
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
 
 
 class PyswarmError(Exception):
@@ -55,6 +55,18 @@ def invalid_field(path: FieldPath, text: str) -> InvalidFields:
 
 class NotFound(PyswarmError):
     """The named object does not exist."""
+
+
+class NoSuchObject(NotFound):
+    """No object of this kind has this name. The command line and the Engine API word this error differently, as
+    Docker does, so it carries its parts as fields. `hint` is appended to the message, and includes its separator."""
+
+    def __init__(self, kind: str, name: str, hint: str = "") -> None:
+        super().__init__(kind, name, hint)
+        self.kind, self.name, self.hint = kind, name, hint
+
+    def __str__(self) -> str:
+        return f"no such {self.kind}: {self.name}{self.hint}"
 
 
 class NoSuchFile(NotFound):
@@ -126,13 +138,12 @@ class MissingProgram(Fatal):
         super().__init__(f"{program} is not installed{reason}: install it with `apt-get install {package}`")
 
 
-_Error = TypeVar("_Error", bound=PyswarmError)
-
-
-def reworded(error: _Error, text: str) -> _Error:
+def reworded(error: PyswarmError, text: str) -> PyswarmError:
     """Return a copy of `error` with another message, for example one that adds context.
 
     The class's `__init__` is not called, because several classes take arguments other than a message."""
+    if isinstance(error, NoSuchObject):
+        return NotFound(text)  # otherwise the message would be rendered from the fields again
     copy = type(error).__new__(type(error), text)
     vars(copy).update(vars(error))
     return copy
@@ -141,7 +152,7 @@ def reworded(error: _Error, text: str) -> _Error:
 _CLASSES = (Invalid, NotFound, Conflict, Locked, Unavailable, PermissionDenied, Removed, Fatal)
 """The error classes that every release of pyswarm knows. Older releases treat any other class name as a plain
 `PyswarmError`."""
-_KINDS = (NoSuchFile, AlreadyExists, InUse)
+_KINDS = (NoSuchObject, NoSuchFile, AlreadyExists, InUse)
 """The error subclasses that were added after those in `_CLASSES`. When such an error is sent to another process, its
 class name goes into a separate field, which older releases ignore."""
 _BY_NAME: Mapping[str, type[PyswarmError]] = {cls.__name__: cls for cls in (*_CLASSES, *_KINDS)} | {
@@ -165,22 +176,32 @@ def kind_name(error: BaseException) -> str:
     return next((cls.__name__ for cls in _KINDS if isinstance(error, cls)), "")
 
 
-def named(name: str, text: str, kind: str = "") -> PyswarmError:
+def arguments_of(error: BaseException) -> tuple[str, ...]:
+    """Return the fields that another process needs to recreate the error. Most errors need only their text."""
+    return (error.kind, error.name, error.hint) if isinstance(error, NoSuchObject) else ()
+
+
+def named(name: str, text: str, kind: str = "", arguments: Sequence[str] = ()) -> PyswarmError:
     """Recreate an error that another process sent, as the most specific class that this release knows."""
-    return (_BY_NAME.get(kind) or _BY_NAME.get(name, PyswarmError))(text)
+    cls = _BY_NAME.get(kind) or _BY_NAME.get(name, PyswarmError)
+    if cls is NoSuchObject:
+        return NoSuchObject(*arguments) if len(arguments) == 3 else NotFound(text)
+    return cls(text)
 
 
 CANCELLED, DEADLINE_EXCEEDED, UNIMPLEMENTED, UNAVAILABLE, UNAUTHENTICATED = 1, 4, 12, 14, 16
 """The status codes that gRPC itself produces."""
 
 
-def of_status(code: int, text: str, name: str = "", kind: str = "") -> PyswarmError:
+def of_status(
+    code: int, text: str, name: str = "", kind: str = "", arguments: Sequence[str] = ()
+) -> PyswarmError:
     """Convert the status of a failed gRPC call to a pyswarm error.
 
     If the server reported its error's class (`name`) and subclass (`kind`), that error is recreated. Otherwise the
     class is chosen from the gRPC status `code`."""
     if name:
-        return named(name, text, kind)
+        return named(name, text, kind, arguments)
     if code == DEADLINE_EXCEEDED:
         return Unavailable(
             "the request timed out: the manager or node is overloaded or unreachable, try again"

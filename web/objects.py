@@ -6,7 +6,7 @@ from typing import cast
 
 from aiohttp import web
 
-from pyswarm.errors import NotFound
+from pyswarm.errors import NoSuchObject
 from pyswarm.objects import KINDS, Kind
 from web.request import Call, Route, json_response
 from web.serialize import full
@@ -15,7 +15,7 @@ from web.serialize import full
 async def get_object(call: Call) -> web.StreamResponse:
     kind = call.part("kind")
     if kind not in KINDS:
-        raise NotFound(f"no such kind of object: {kind}")
+        raise NoSuchObject("kind of object", kind)
     found = await call.get_object(KINDS[cast("Kind", kind)])
     return json_response(full(found))
 

@@ -10,7 +10,7 @@ from typing import Any
 from aiohttp import web
 
 from pyswarm.api import RevisionContent, SourceFile
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Invalid, NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
 from pyswarm.status.revisions import (
     current,
@@ -125,7 +125,7 @@ async def files(call: Call) -> web.StreamResponse:
     elif (now := current(await call.client.revisions(name))) is not None:
         number = now.number
     else:
-        raise NotFound(f"no such stack: {name}")
+        raise NoSuchObject("stack", name)
     sources = (await call.client.revision(name, number)).content.sources
     if sources is None or not sources.compose_files:
         raise NotFound(

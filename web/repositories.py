@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from aiohttp import web
 
 from pyswarm.api import ChangeGitRequest
-from pyswarm.errors import NotFound
+from pyswarm.errors import NoSuchObject
 from pyswarm.objects import GitSource, StackRevision
 from pyswarm.status.repositories import state_of
 from web.request import Call, Route, json_response
@@ -48,7 +48,7 @@ def _serialize(source: GitSource, newest: StackRevision | None) -> Mapping[str, 
 async def change(call: Call) -> web.StreamResponse:
     action = call.part("action")
     if action not in ("pause", "resume", "deploy"):
-        raise NotFound(f"no such action: {action}: use pause, resume or deploy")
+        raise NoSuchObject("action", action, ": use pause, resume or deploy")
     await call.client.change_git(ChangeGitRequest(stack=call.part("name"), action=action))
     return json_response({})
 

@@ -15,7 +15,7 @@ from cli.output import inspection
 from engine_api import structs
 from pyswarm.api.node_commands import InspectImage
 from pyswarm.docker.gotemplate import Struct
-from pyswarm.errors import NotFound
+from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Config, Network, Node, Secret, Service, Task, Volume
 from pyswarm.remote import node_client
 
@@ -78,7 +78,7 @@ async def _first_match(ref: str, lookups: Sequence[Lookup], noun: str) -> Struct
             return await lookup(ref)
         except NotFound:
             continue
-    raise NotFound(f"no such {noun}: {ref}")
+    raise NoSuchObject(noun, ref)
 
 
 def _lookups(client: Client) -> Mapping[str, Lookup]:

@@ -13,7 +13,7 @@ from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.output.wrap import paragraph
 from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.errors import NoSuchObject, NotFound, PyswarmError
 from pyswarm.objects import GitSource, Node, Service, Task, Volume
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import diagnosis
@@ -93,7 +93,7 @@ async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Ans
     names = [each.spec.name for each in (*cluster.known.services.values(), *cluster.volumes)]
     names += map(cluster.host, cluster.known.nodes)
     names += (domain.host for domain in cluster.domains)
-    raise NotFound(f"no such service, task, node, volume or stack: {name}{did_you_mean(name, names)}")
+    raise NoSuchObject("service, task, node, volume or stack", name, did_you_mean(name, names))
 
 
 async def _show(client: Client, answer: Answer) -> None:

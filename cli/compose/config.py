@@ -13,7 +13,7 @@ import click
 from cli.compose.files import Sources, rendered, show_warnings
 from cli.compose.group import source_options
 from cli.compose.session import ComposeCommand
-from pyswarm.errors import Invalid
+from pyswarm.errors import Invalid, NoSuchObject
 
 if TYPE_CHECKING:
     from compose.interpolate import Variable
@@ -243,5 +243,5 @@ def _hashes(project: Project, hash_of: str) -> str:
     wanted = names if hash_of == "*" else hash_of.split(",")
     missing = [name for name in wanted if name not in names]
     if missing:
-        raise Invalid(f"no such service: {missing[0]}")
+        raise NoSuchObject("service", missing[0])
     return "".join(f"{name} {project.hash(name)}\n" for name in wanted)

@@ -16,7 +16,7 @@ from cli.commands.execute import output
 from cli.compose.files import settings
 from cli.compose.session import ComposeCommand, Scope, in_project, report_step
 from cli.compose.state import containers
-from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.errors import Invalid, NoSuchObject, PyswarmError
 from pyswarm.host.unpacking import unpack_data
 from pyswarm.objects import Task
 
@@ -92,7 +92,7 @@ async def _upload(
         return
     path = Path(local_path)
     if not path.exists() and not path.is_symlink():
-        raise NotFound(f"no such file or directory: {local_path}")
+        raise NoSuchObject("file or directory", str(local_path))
     into = container_path.endswith("/") or await _is_directory(scope, task, container_path)
     directory = container_path if into else posixpath.dirname(container_path) or "/"
     # like Docker, copy a directory's contents when it is written as `directory/.`
@@ -149,8 +149,8 @@ def extract(
     """Unpack the file or directory `name` from `tar` to the path `target`, or into `target` if that is an existing
     directory.
 
-    Never writes outside the destination, whatever the archive contains. Raises Invalid if the destination directory is
-    missing or the archive is rejected.
+    Never writes outside the destination, whatever the archive contains. Raises NotFound if the destination directory is
+    missing, and Invalid if the archive is rejected.
     """
     if target.is_dir():
         directory, renamed = target, "." if contents else name
@@ -159,7 +159,7 @@ def extract(
     else:
         directory, renamed = target.parent, target.name
     if not directory.is_dir():
-        raise Invalid(f"no such directory: {directory}")
+        raise NoSuchObject("directory", str(directory))
     for member in tar:
         rest = posixpath.relpath(member.name, name)
         member.name = posixpath.normpath(posixpath.join(renamed, rest))

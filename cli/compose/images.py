@@ -19,7 +19,7 @@ from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from pyswarm.api.node_commands import InspectImage, PullImage, PushImage
 from pyswarm.docker import human
-from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.errors import Invalid, NoSuchObject, NotFound, PyswarmError
 from pyswarm.remote import node_client
 
 if TYPE_CHECKING:
@@ -118,7 +118,7 @@ async def prepare(
         if effective == "always" or (not found[image] and effective != "never"):
             await pull_image(scope, image, quiet_pull)
         elif not found[image]:
-            raise NotFound(f"no such image: {image}: it is not on the node, and the pull policy is never")
+            raise NoSuchObject("image", image, ": it is not on the node, and the pull policy is never")
     if settings().dry_run:
         return {}
     ids = {image: await image_id(scope, image) for image in sorted(found)}

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal
 
 from pyswarm.docker.labels import PROJECT_LABEL
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.specs import (
     STACK_LABEL,
     Mount,
@@ -64,7 +64,7 @@ def checked(project: Project, name: str) -> ComposeService:
     if name in project.disabled:
         profiles = ", ".join(project.disabled[name].profiles)
         raise Invalid(f"service {name} is disabled: enable one of its profiles ({profiles}) with --profile")
-    raise NotFound(f"no such service: {name}")
+    raise NoSuchObject("service", name)
 
 
 def dependents(project: Project, names: Iterable[str]) -> frozenset[str]:
@@ -186,7 +186,7 @@ def scaled(specs: StackSpecs, counts: Mapping[str, int]) -> StackSpecs:
     names = {spec.name for spec in specs.services}
     for name in counts:
         if f"{specs.stack}_{name}" not in names:
-            raise NotFound(f"no such service: {name}")
+            raise NoSuchObject("service", name)
     services = tuple(
         with_replicas(spec, counts[short])
         if (short := spec.name.removeprefix(f"{specs.stack}_")) in counts

@@ -17,7 +17,7 @@ from cli.compose.session import ComposeCommand, Scope, coloured, in_project
 from cli.compose.state import colour, containers, is_one_off, short_name, slots
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.clock import rfc3339_nanos
-from pyswarm.errors import NotFound
+from pyswarm.errors import NoSuchObject
 from pyswarm.logs.position import Position
 from pyswarm.objects import Service
 from pyswarm.remote.resuming import log_lines
@@ -145,7 +145,7 @@ async def logs(
         )
         if not tasks:
             service_or_project = names[0] if names else scope.name
-            raise NotFound(f"no such container: {service_or_project} has no container with index {index}")
+            raise NoSuchObject("container", service_or_project, f" has no container with index {index}")
     request = LogsRequest(
         services=() if tasks else tuple(service.id for service in services),
         tasks=tasks,

@@ -15,7 +15,7 @@ import click
 from cli.app import App, current_app, warn
 from cli.compose.files import Sources, explained, settings, show_warnings, warnings_of
 from cli.lazy import GoCommand
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Invalid, NoSuchObject, NotFound
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -129,7 +129,7 @@ class Scope:
         declared = set(self.project.services) if self.project is not None else set[str]()
         for name in names:
             if name not in known | declared:
-                raise NotFound(f"no such service: {name}")
+                raise NoSuchObject("service", name)
         return [
             each
             for each in self.services

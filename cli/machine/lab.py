@@ -28,7 +28,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from pyswarm.errors import Conflict, Fatal, Invalid, MissingProgram, NotFound, Unavailable
+from pyswarm.errors import Conflict, Fatal, Invalid, MissingProgram, NoSuchObject, Unavailable
 from pyswarm.host import supervisor
 
 DIRECTORY = Path("/var/lib/pyswarm-lab")
@@ -309,7 +309,7 @@ class Lab:
             if which in (machine.name, str(number + 1), machine.address):
                 return machine
         names = ", ".join(machine.name for machine in self.machines)
-        raise NotFound(f"no such machine: {which}: the lab has {names}")
+        raise NoSuchObject("machine", which, f": the lab has {names}")
 
     # ------------------------------------------------------------------------------ up and down
 
@@ -321,7 +321,7 @@ class Lab:
         try:
             raw = json.loads((directory / "lab.json").read_text())
         except FileNotFoundError:
-            raise NotFound(f"no such lab: {name}: create one with `pyswarm lab up`") from None
+            raise NoSuchObject("lab", name, ": create one with `pyswarm lab up`") from None
         return cls(directory=directory, **raw)
 
     @classmethod

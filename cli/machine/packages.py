@@ -9,7 +9,7 @@ from pathlib import Path
 
 from cli.machine import fetching
 from node_agent.self_update import packing
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Invalid, NoSuchObject
 
 _VERSION = re.compile(r"\d+(\.\d+)*([a-z.+-][\w.+-]*)?")
 _DEB = re.compile(r"pyswarm_(?P<version>\d[^+_]*)\+[^_]+_[^_]+\.deb")
@@ -44,7 +44,7 @@ def resolve(sources: Sequence[str], scratch: Path) -> Packages:
     files = tuple(map(Path, sources))
     for file in files:
         if not file.is_file():
-            raise NotFound(f"no such file: {file}: pass a package (.deb, .whl), or a version such as 1.2.0")
+            raise NoSuchObject("file", str(file), ": pass a package (.deb, .whl), or a version such as 1.2.0")
     versions = {version for file in files if (version := version_of(file.name))}
     if len(versions) != 1:
         problem = (

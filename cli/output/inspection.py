@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import click
 
+from cli.output.errors import error_text
 from cli.output.table import inspected
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, reworded
@@ -82,11 +83,7 @@ def finish(errors: Sequence[PyswarmError]) -> None:
     if len(errors) == 1:
         raise errors[0]
     if errors:
-        raise PyswarmError("\nError: ".join(_capital(str(error)) for error in errors))
-
-
-def _capital(text: str) -> str:
-    return "N" + text[1:] if text.startswith("no such ") else text
+        raise PyswarmError("\nError: ".join(map(error_text, errors)))
 
 
 async def remove_each(refs: Sequence[str], remove: Callable[[str], Awaitable[None]]) -> None:

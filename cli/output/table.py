@@ -12,9 +12,9 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from cli.output import screen
+from cli.output.errors import InvalidTemplate
 from pyswarm.docker.gotemplate import Row, Struct, TemplateError, to_json
 from pyswarm.docker.gotemplate.values import printed
-from pyswarm.errors import Invalid
 
 if TYPE_CHECKING:
     from pyswarm.docker.gotemplate import Template
@@ -113,7 +113,7 @@ def parsed(source: str, *, strict: bool = False) -> Template:
     try:
         return Template(source.replace("\\t", "\t").replace("\\n", "\n"), strict=strict)
     except TemplateError as error:
-        raise Invalid(f"template parsing error: {error}") from None
+        raise InvalidTemplate(f"template parsing error: {error}") from None
 
 
 def executed(template: Template, data: object) -> str:
@@ -124,7 +124,7 @@ def executed(template: Template, data: object) -> str:
         fields = (
             f"\nAvailable fields: {', '.join(f'.{name}' for name in data)}" if isinstance(data, Row) else ""
         )
-        raise Invalid(f"template parsing error: {error}{fields}") from None
+        raise InvalidTemplate(f"template parsing error: {error}{fields}") from None
 
 
 def _header(source: str, layout: Layout) -> str:

@@ -16,7 +16,7 @@ from cli.parsing.parameters import DURATION
 from pyswarm.api import DeployResponse, RevisionContent
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
-from pyswarm.errors import NotFound
+from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
 from pyswarm.status.revisions import current, description, short_commit, with_broken_commits
 from pyswarm.validation.stacks import action_line, check_name
@@ -42,7 +42,7 @@ async def history_of(client: Client, name: str) -> Sequence[StackRevision]:
 
 
 async def _no_such_stack(client: Client, name: str) -> NotFound:
-    return NotFound(f"no such stack: {name}{await suggestion(client, name)}")
+    return NoSuchObject("stack", name, await suggestion(client, name))
 
 
 @click.command(cls=GoCommand)

@@ -22,7 +22,7 @@ from pyswarm.api import LogsRequest
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import run_concurrently
 from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.errors import Invalid, NoSuchObject, NotFound, PyswarmError
 from pyswarm.objects import Service, Task
 from pyswarm.one_off import one_off
 from pyswarm.specs import STACK_LABEL, ServiceSpec, with_container
@@ -76,7 +76,7 @@ async def _find(client: Client, stack: str, name: str) -> Service:
     found = await client.services([("label", f"{STACK_LABEL}={stack}")])
     services = {each.spec.name: each for each in found if recorded_stack(each.spec)}
     if not services:
-        raise NotFound(f"no such stack: {stack}{await suggestion(client, stack)}")
+        raise NoSuchObject("stack", stack, await suggestion(client, stack))
     if service := services.get(f"{stack}_{name}") or services.get(name):
         return service
     names = [each.removeprefix(f"{stack}_") for each in services]

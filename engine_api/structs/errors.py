@@ -1,4 +1,4 @@
-"""Maps errors to the Engine API's HTTP status codes."""
+"""Maps errors to the Engine API's HTTP status codes and messages."""
 
 from __future__ import annotations
 
@@ -8,11 +8,13 @@ from pyswarm.errors import (
     Conflict,
     Fatal,
     Invalid,
+    NoSuchObject,
     NotFound,
     PermissionDenied,
     PyswarmError,
     Unavailable,
 )
+from pyswarm.status import released
 
 HTTP_STATUS: Sequence[tuple[type[PyswarmError], int]] = (
     (Invalid, 400),
@@ -23,8 +25,17 @@ HTTP_STATUS: Sequence[tuple[type[PyswarmError], int]] = (
     (Fatal, 500),
     (PyswarmError, 500),
 )
+_SWARM_KINDS = ("service", "task", "node", "network", "secret", "config")
 
 
 def http_status(error: PyswarmError) -> int:
     """Return the Engine API's HTTP status code for an error."""
     return next(code for cls, code in HTTP_STATUS if isinstance(error, cls))
+
+
+def docker_message(error: PyswarmError) -> str:
+    """Return an error's message. A missing Swarm object is reported in the words that Docker's clients look for."""
+    error = released.typed_error(error)
+    if isinstance(error, NoSuchObject) and error.kind in _SWARM_KINDS:
+        return f"{error.kind} {error.name} not found{error.hint}"
+    return str(error)

@@ -13,7 +13,7 @@ from manager.state import View
 from pyswarm.api import DomainCAResponse, DomainsResponse, Empty, RenewCertificateRequest
 from pyswarm.clock import Clock
 from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.objects import Certificate, ProxyReport
 from pyswarm.transport.rpc import Peer
 
@@ -47,7 +47,7 @@ class DomainService:
             access = access_of(tx.view, peer, tx.now)
             seen = {route.host: service for service, route in sources.routes(tx.view) if access.sees(service)}
             if request.host not in seen:
-                raise NotFound(f"no such domain: {request.host}{did_you_mean(request.host, seen)}")
+                raise NoSuchObject("domain", request.host, did_you_mean(request.host, seen))
             access.authorize_owner(seen[request.host])
             record = tx.view.get(Certificate, request.host)
             if record is None or record.unused:

@@ -15,7 +15,7 @@ from manager.controller import Controller
 from manager.state import View
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import Answer, InspectImage, NodeRequest, Resolved, ResolveImage
-from pyswarm.errors import Invalid, PyswarmError, Unavailable, named
+from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.objects import Node, Service, TaskState
 from pyswarm.specs import Platform, ServiceSpec, with_container
 from pyswarm.transport.rpc import Peer
@@ -188,7 +188,7 @@ class Images:
                     if reply.kind == "result":
                         return cast("Answer", json.loads(reply.text))
                     if reply.kind == "error":
-                        return named(reply.error_class, reply.text)
+                        return reply.error()
         except PyswarmError as error:
             return error
         except TimeoutError:

@@ -15,7 +15,7 @@ from manager.dispatcher.broker import LogBroker
 from manager.state import Changed, View
 from pyswarm.api import Demand, LogMessage, LogsRequest
 from pyswarm.concurrency import Background, run_concurrently
-from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.errors import NoSuchObject, PyswarmError
 from pyswarm.logs.batches import merged
 from pyswarm.objects import Node, Object, Service, Task, TaskState
 
@@ -50,13 +50,13 @@ async def stream_logs(
 def _check(view: View, request: LogsRequest, visible: Callable[[Object], bool]) -> None:
     for ref in request.services:
         if (service := view.get(Service, ref)) is None or not visible(service):
-            raise NotFound(f"no such service: {ref}")
+            raise NoSuchObject("service", ref)
     for ref in request.tasks:
         if (task := view.get(Task, ref)) is None or not visible(task):
-            raise NotFound(f"no such task: {ref}")
+            raise NoSuchObject("task", ref)
     for ref in request.nodes:
         if view.get(Node, ref) is None:
-            raise NotFound(f"no such node: {ref}")
+            raise NoSuchObject("node", ref)
 
 
 def selected_tasks(view: View, request: LogsRequest) -> list[Task]:

@@ -12,7 +12,7 @@ from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import AddChannelRequest, ChannelRequest, ChannelsResponse, Empty
 from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import AlreadyExists, Invalid, NotFound
+from pyswarm.errors import AlreadyExists, Invalid, NoSuchObject
 from pyswarm.objects import Channel, Incident, Notice
 from pyswarm.transport.rpc import Peer
 
@@ -94,7 +94,7 @@ class ChannelService:
 
 def _named(view: View, name: str) -> Channel:
     if (channel := view.get(Channel, name)) is None:
-        raise NotFound(
-            f"no such notification channel: {name}{did_you_mean(name, [each.id for each in view.all(Channel)])}"
+        raise NoSuchObject(
+            "notification channel", name, did_you_mean(name, [each.id for each in view.all(Channel)])
         )
     return channel

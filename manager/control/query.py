@@ -12,7 +12,7 @@ from manager.state import View
 from pyswarm.api import Filter, StackSize, TaskCounts
 from pyswarm.docker.labels import carries
 from pyswarm.docker.names import did_you_mean, part_of
-from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.errors import Conflict, Invalid, NoSuchObject
 from pyswarm.objects import (
     INTERNAL_KINDS,
     KINDS,
@@ -97,7 +97,7 @@ def find(view: View, kind: Kind, ref: str, visible: Callable[[Object], bool] = l
             return live[0]
         if len(live) > 1:
             raise Conflict(f"{kind} {ref} is ambiguous ({len(live)} matches found): use the id")
-    raise NotFound(f"no such {kind}: {ref}{did_you_mean(ref, map(display_name, everything))}")
+    raise NoSuchObject(kind, ref, did_you_mean(ref, map(display_name, everything)))
 
 
 def _prefer_up(same_name: list[Object]) -> list[Object]:

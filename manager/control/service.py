@@ -85,7 +85,7 @@ from pyswarm.api import (
 from pyswarm.api.node_commands import BuildImage, PruneImages
 from pyswarm.clock import Clock, encode_id
 from pyswarm.concurrency import run_concurrently, within
-from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable, named
+from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -611,7 +611,7 @@ class Control:
         ):
             async for answer in conversation.answers():
                 if answer.reply is not None:
-                    raise named(answer.reply.error_class, answer.reply.text)
+                    raise answer.reply.error()
                 if answer.exec is not None:
                     yield answer.exec
                     if answer.exec.kind == "exit":

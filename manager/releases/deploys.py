@@ -16,7 +16,7 @@ from manager.releases import history, pre_deploy
 from manager.releases.outcome import Outcome
 from manager.state import View
 from pyswarm.api import KEPT_SECRET, DeployAction, DeployRequest, DeployResponse, RevisionContent
-from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
+from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound, PyswarmError
 from pyswarm.objects import Config, Network, Reason, Secret, Service, StackRevision, UpdateStatus, Volume
 from pyswarm.specs import STACK_LABEL, SecretSpec, ServiceSpec
 from pyswarm.status.codes import Code
@@ -31,7 +31,7 @@ def find(view: View, stack: str, number: int) -> StackRevision:
     """Return a revision by its number. Raises NotFound."""
     revisions = view.revisions(stack)
     if not revisions:
-        raise NotFound(f"no such stack: {stack}")
+        raise NoSuchObject("stack", stack)
     for revision in revisions:
         if revision.number == number:
             return revision
@@ -246,7 +246,7 @@ def _skip_canaries(tx: Transaction, names: Iterable[str]) -> None:
 def _last_successful(view: View, stack: str) -> StackRevision:
     revisions = view.revisions(stack)
     if not revisions:
-        raise NotFound(f"no such stack: {stack}")
+        raise NoSuchObject("stack", stack)
     target = rollback_target(revisions)
     if target is None:
         raise Invalid(

@@ -22,7 +22,7 @@ from pyswarm.api import (
     StackSources,
 )
 from pyswarm.api.node_commands import PruneImages, read
-from pyswarm.errors import NotFound, PermissionDenied
+from pyswarm.errors import NoSuchObject, PermissionDenied
 from pyswarm.objects import Config, Secret, StackRevision
 
 
@@ -48,7 +48,7 @@ def revision(
     """
     stack = request.stack
     if not stack or not access.may("viewer", stack):
-        raise NotFound(f"no such stack: {stack}")
+        raise NoSuchObject("stack", stack)
     if request.secrets and not access.everything:
         raise PermissionDenied(
             f"{access.name} may not read the values of secrets: this requires the admin role"

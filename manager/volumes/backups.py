@@ -21,7 +21,7 @@ from manager.volumes.work import ScheduledWork
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BackUpVolumes, GroupBackedUp, ListBackups, VerifyBackup, read
 from pyswarm.clock import rfc3339
-from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.errors import NoSuchObject, PyswarmError
 from pyswarm.objects import Volume, VolumeBackups
 from pyswarm.status.backups import LATEST, choose_backup
 from pyswarm.status.codes import Code
@@ -139,7 +139,7 @@ def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCom
     request = read(VerifyBackup, command.args)  # VerifyBackup's arguments cover both commands
     volume = view.by_name(Volume, request.name)
     if volume is None:
-        raise NotFound(f"no such volume: {request.name}")
+        raise NoSuchObject("volume", request.name)
     backup = backup_of(view, volume, unseal)
     node = command.node or (volume.node_id if view.is_ready(volume.node_id) else "")
     return replace(command, node=node, args=replace(request, to=backup.to, secret=backup.secret).arguments())

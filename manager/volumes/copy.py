@@ -36,7 +36,7 @@ from pyswarm.api.node_commands import (
 )
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.docker.labels import KEPT_OF
-from pyswarm.errors import Conflict, Invalid, Unavailable, named
+from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Task, Volume
 from pyswarm.specs import STACK_LABEL, VolumeSpec
 
@@ -330,5 +330,5 @@ async def result_of(conversation: Conversation) -> Any:
 def _final(reply: NodeReply) -> bool:
     """Return whether the reply is the command's result. Raises the agent's error for an error reply."""
     if reply.kind == "error":
-        raise named(reply.error_class, reply.text)
+        raise reply.error()
     return reply.kind == "result"

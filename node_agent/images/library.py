@@ -12,7 +12,7 @@ from node_agent.images.registry import Registry
 from node_agent.images.store import ImageStore, StoredImage
 from node_agent.interfaces import Paths
 from pyswarm.clock import Clock
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import Reference, insecure, parse
 
@@ -33,7 +33,7 @@ class Library:
         """Return an image of the store. Raises NotFound."""
         image = self.store.find(reference)
         if image is None:
-            raise NotFound(f"no such image: {reference}")
+            raise NoSuchObject("image", reference)
         return image
 
     def registry(self, reference: Reference, credentials: Credentials) -> Registry:

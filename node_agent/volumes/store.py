@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from node_agent.storage import mounts
-from pyswarm.errors import Conflict, Fatal, Invalid, NotFound
+from pyswarm.errors import Conflict, Fatal, Invalid, NoSuchObject, NotFound
 from pyswarm.specs import NO_SIZE, VolumeSpec
 from pyswarm.validation.mount_options import without_passwords
 
@@ -78,7 +78,7 @@ class VolumeStore:
             raw = cast("dict[str, Any]", json.loads(path.read_bytes()))
             return LocalVolume(**raw)
         except FileNotFoundError:
-            raise NotFound(f"no such volume: {name}") from None
+            raise NoSuchObject("volume", name) from None
         except (ValueError, TypeError) as error:
             raise Fatal(
                 f"{path} is damaged ({error}): restore it or remove the volume's directory"

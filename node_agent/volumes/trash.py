@@ -22,7 +22,7 @@ from pathlib import Path
 
 from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, remove_tree
 from pyswarm.clock import Clock
-from pyswarm.errors import Conflict, NotFound
+from pyswarm.errors import Conflict, NoSuchObject, NotFound
 
 log = logging.getLogger(__name__)
 
@@ -215,7 +215,7 @@ class Trash:
 
     def _entry_directory(self, id: str) -> Path:
         if not _ID.match(id) or not (self._directory / id).is_dir():
-            raise NotFound(f"no such trash entry: {id}")
+            raise NoSuchObject("trash entry", id)
         return self._directory / id
 
     def _read(self, id: str) -> TrashEntry | None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from pyswarm.errors import PyswarmError, class_name, kind_name
+from pyswarm.errors import PyswarmError, arguments_of, class_name, kind_name, named
 from pyswarm.transport.message import Message, dataclass
 
 
@@ -118,10 +118,20 @@ class NodeReply(Message):
     """For an `error` reply: the name of its class in `pyswarm.errors`."""
     error_kind: str = ""
     """Name of the error's more specific class, if it has one (`pyswarm.errors.kind_name`)."""
+    error_arguments: tuple[str, ...] = ()
+    """The error's fields, if it has any (`pyswarm.errors.arguments_of`)."""
+
+    def error(self) -> PyswarmError:
+        """Return the error that an `error` reply reports."""
+        return named(self.error_class, self.text, self.error_kind, self.error_arguments)
 
     @staticmethod
     def of_error(error: PyswarmError) -> NodeReply:
         """Return the reply that reports an error."""
         return NodeReply(
-            kind="error", text=str(error), error_class=class_name(error), error_kind=kind_name(error)
+            kind="error",
+            text=str(error),
+            error_class=class_name(error),
+            error_kind=kind_name(error),
+            error_arguments=arguments_of(error),
         )

@@ -9,7 +9,7 @@ from pyswarm.api import LogMessage
 from pyswarm.clock import rfc3339_nanos
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import Conflict, NotFound
+from pyswarm.errors import Conflict, NoSuchObject, NotFound
 from pyswarm.objects import Service, Task
 from pyswarm.specs import STACK_LABEL, TaskSpec
 
@@ -79,7 +79,7 @@ async def find(client: Client, name: str) -> tuple[Service | None, Task | None]:
     try:
         return None, await client.get(Task, name)
     except NotFound:
-        raise NotFound(f"no such task or service: {name}{await near(client, name)}") from None
+        raise NoSuchObject("task or service", name, await near(client, name)) from None
 
 
 async def near(client: Client, name: str) -> str:

@@ -14,7 +14,7 @@ from google.protobuf.message import DecodeError
 
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import Answer, AwaitRemoval, NodeRequest
-from pyswarm.errors import Invalid, PyswarmError, Unavailable, named
+from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.objects import Node, NodeState, Task
 from pyswarm.transport import wire
 
@@ -211,7 +211,7 @@ async def _replies(
     async with aclosing(client.command(inputs())) as replies:
         async for reply in replies:
             if reply.kind == "error":
-                raise named(reply.error_class, reply.text, reply.error_kind)
+                raise reply.error()
             yield reply
             if reply.kind == "result":
                 return

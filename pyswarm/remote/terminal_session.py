@@ -11,7 +11,7 @@ from typing import Protocol
 from pyswarm.api import ExecInputMessage, ExecStart
 from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently
-from pyswarm.errors import Conflict, NotFound
+from pyswarm.errors import Conflict, NoSuchObject, NotFound
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.remote.detach_keys import Keys
 from pyswarm.status.container_state import state
@@ -88,7 +88,7 @@ async def running_task(client: Client, name: str) -> Task:
         try:
             service = await client.get(Service, name)
         except NotFound:
-            raise NotFound(f"no such task or service: {name}") from None
+            raise NoSuchObject("task or service", name) from None
         tasks = await client.tasks([("service", service.id), ("desired-state", "running")])
         running = [each for each in tasks if state(each) in ("running", "paused")]
         if not running:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, cast
 
 from pyswarm.api.node_commands import DeleteTrash, ListTrash, RestoreTrash
-from pyswarm.errors import Conflict, NotFound, PermissionDenied, PyswarmError
+from pyswarm.errors import Conflict, NoSuchObject, PermissionDenied, PyswarmError
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import AT_ONCE
@@ -76,7 +76,7 @@ def find(entries: Sequence[TrashedVolume], id: str) -> TrashedVolume:
     for entry in entries:
         if entry.id == id:
             return entry
-    raise NotFound(f"no such trash entry: {id}: `pyswarm volume trash` lists them")
+    raise NoSuchObject("trash entry", id, ": `pyswarm volume trash` lists them")
 
 
 async def restore(client: Client, entry: TrashedVolume, name: str = "") -> str:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 
+from pyswarm.errors import NoSuchObject, NotFound, PyswarmError
 from pyswarm.objects import Argument, Reason, UpdateStatus
 from pyswarm.status import external
 from pyswarm.status.codes import Code
@@ -180,7 +181,15 @@ def backup_failure(text: str) -> Reason:
     return _reason(Code.BACKUP_FAILED, text, detail=text)
 
 
-# ---------------------------------------------------------------------------------------------- redirects
+# ---------------------------------------------------------------------------------------------- errors
+
+
+def typed_error(error: PyswarmError) -> PyswarmError:
+    """Convert an older peer's "no such ..." error, which arrives as a plain `NotFound`, to `NoSuchObject`. Return any
+    other error unchanged."""
+    pattern = r"no such ([a-z ]+): (.*?)( \(did you mean \S+\)|)"
+    found = re.fullmatch(pattern, str(error)) if type(error) is NotFound else None
+    return NoSuchObject(*found.groups()) if found else error
 
 
 def leader_address(text: str) -> str:

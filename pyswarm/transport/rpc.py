@@ -30,7 +30,6 @@ import grpc
 import grpc.aio
 from google.protobuf.message import DecodeError
 
-from pyswarm import errors
 from pyswarm.api import METHOD, METHODS, Method, Role
 from pyswarm.concurrency import within
 from pyswarm.errors import (
@@ -46,7 +45,8 @@ from pyswarm.errors import (
     Unreachable,
     Untrusted,
 )
-from pyswarm.transport import wire
+from pyswarm.transport import error_metadata, wire
+from pyswarm.transport.error_metadata import CLASS_KEY
 
 T = TypeVar("T")
 log = logging.getLogger(__name__)
@@ -61,9 +61,6 @@ CODES: Sequence[tuple[type[PyswarmError], grpc.StatusCode]] = (
     (PermissionDenied, grpc.StatusCode.PERMISSION_DENIED),
     (Fatal, grpc.StatusCode.INTERNAL),
 )
-CLASS_KEY = "pyswarm-error"
-KIND_KEY = "pyswarm-error-kind"
-"""Metadata of a failed call: the error's class and its more specific kind (`pyswarm.errors.kind_name`)."""
 FORWARDED_KEY = "pyswarm-forwarded"
 """Metadata that marks a call as forwarded by another manager."""
 FOR_KEY = "pyswarm-for"
@@ -245,10 +242,7 @@ async def _abort(context: grpc.aio.ServicerContext[Any, Any], error: Exception, 
     else:
         log.error("the RPC %s failed unexpectedly", method.path, exc_info=error)
     text = str(error) if isinstance(error, PyswarmError) else f"{type(error).__name__}: {error}"
-    metadata = [(CLASS_KEY, name)]
-    if kind := errors.kind_name(error):
-        metadata.append((KIND_KEY, kind))
-    await context.abort(code, _truncated(text), tuple(metadata))
+    await context.abort(code, _truncated(text), error_metadata.encode(error, name))
 
 
 def _truncated(text: str) -> str:
@@ -343,7 +337,7 @@ def to_error(error: grpc.aio.AioRpcError) -> PyswarmError:
         return Untrusted(text)
     if not name and text.startswith(NOT_CONNECTED):
         return Unreachable(text)
-    return errors.of_status(cast("int", error.code().value[0]), text, name, metadata.get(KIND_KEY, ""))
+    return error_metadata.decode(cast("int", error.code().value[0]), text, metadata)
 
 
 @contextlib.contextmanager

@@ -17,7 +17,7 @@ from urllib.parse import unquote
 
 from pyswarm.api import METHOD
 from pyswarm.errors import DEADLINE_EXCEEDED, Unavailable, Unreachable, of_status
-from pyswarm.transport import wire
+from pyswarm.transport import error_metadata, wire
 
 T = TypeVar("T")
 
@@ -212,12 +212,7 @@ def _check(trailers: dict[str, str]) -> None:
     if not status.isdecimal():
         raise NotUnderstood(f"the response has no gRPC status: {trailers}")
     if int(status):
-        raise of_status(
-            int(status),
-            unquote(trailers.get("grpc-message", "")),
-            trailers.get("pyswarm-error", ""),
-            trailers.get("pyswarm-error-kind", ""),
-        )
+        raise error_metadata.decode(int(status), unquote(trailers.get("grpc-message", "")), trailers)
 
 
 # ------------------------------------------------------------------------------ HPACK

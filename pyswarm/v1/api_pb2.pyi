@@ -800,18 +800,20 @@ class NodeCommand(_message.Message):
     def __init__(self, node: _Optional[str] = ..., verb: _Optional[str] = ..., args: _Optional[str] = ..., data: _Optional[bytes] = ..., eof: _Optional[bool] = ...) -> None: ...
 
 class NodeReply(_message.Message):
-    __slots__ = ("kind", "text", "data", "error_class", "error_kind")
+    __slots__ = ("kind", "text", "data", "error_class", "error_kind", "error_arguments")
     KIND_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
     ERROR_CLASS_FIELD_NUMBER: _ClassVar[int]
     ERROR_KIND_FIELD_NUMBER: _ClassVar[int]
+    ERROR_ARGUMENTS_FIELD_NUMBER: _ClassVar[int]
     kind: str
     text: str
     data: bytes
     error_class: str
     error_kind: str
-    def __init__(self, kind: _Optional[str] = ..., text: _Optional[str] = ..., data: _Optional[bytes] = ..., error_class: _Optional[str] = ..., error_kind: _Optional[str] = ...) -> None: ...
+    error_arguments: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, kind: _Optional[str] = ..., text: _Optional[str] = ..., data: _Optional[bytes] = ..., error_class: _Optional[str] = ..., error_kind: _Optional[str] = ..., error_arguments: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class StatsRequest(_message.Message):
     __slots__ = ("tasks",)

@@ -402,7 +402,7 @@ def test_cp_from_a_container_writes_only_inside_the_destination(tmp_path: Path) 
         with pytest.raises(Invalid, match="rejected the archive from the container"):
             compose_copy.extract(_tar(entries), "x", place)
     assert not (tmp_path / "out").exists()
-    with pytest.raises(Invalid, match="no such directory"):
+    with pytest.raises(NotFound, match="no such directory"):
         compose_copy.extract(_tar({"a": b""}), "a", tmp_path / "none" / "a")
 
 

@@ -6,7 +6,9 @@ from dataclasses import replace
 
 import pytest
 
+from cli.output.errors import error_line
 from cli.output.inspection import Failures
+from engine_api.structs.errors import docker_message
 from pyswarm import errors
 from pyswarm.api import NodeReply
 from pyswarm.errors import AlreadyExists, InUse, InvalidFields, NoSuchFile
@@ -21,6 +23,7 @@ from pyswarm.validation.address_pools import checked_pools
         (AlreadyExists("x"), errors.Conflict, AlreadyExists),
         (InUse("x"), errors.Conflict, InUse),
         (NoSuchFile("x"), errors.NotFound, NoSuchFile),
+        (errors.NoSuchObject("image", "x"), errors.NotFound, errors.NoSuchObject),
         (errors.Locked("x"), errors.Locked, errors.Locked),
         (errors.invalid_field(("a",), "x"), errors.Invalid, errors.Invalid),
         (errors.Untrusted("x"), errors.Unavailable, errors.Unavailable),
@@ -29,7 +32,7 @@ from pyswarm.validation.address_pools import checked_pools
 def test_older_releases_get_the_base_class_and_newer_ones_the_kind(error, known_to_all, received):
     reply = NodeReply.of_error(error)
     assert reply.error_class == known_to_all.__name__
-    assert type(errors.named(reply.error_class, reply.text, reply.error_kind)) is received
+    assert type(reply.error()) is received
 
 
 def test_a_kind_from_a_later_release_falls_back_to_its_class():
@@ -67,3 +70,14 @@ def test_adding_context_keeps_an_errors_class_and_text(error):
         raise error
     (found,) = failures.errors
     assert (type(found), str(found), vars(found)) == (type(error), f"web: {error}", vars(error))
+
+
+def test_dockers_wording_does_not_depend_on_the_errors_text(monkeypatch):
+    monkeypatch.setattr(errors.NoSuchObject, "__str__", lambda _: "reworded")
+    current = NodeReply.of_error(errors.NoSuchObject("service", "wbe", " (did you mean web?)")).error()
+    from_older_peer = errors.named("NotFound", "no such service: wbe (did you mean web?)")
+    for error in (current, from_older_peer):
+        assert docker_message(error) == "service wbe not found (did you mean web?)"
+        assert error_line(error) == "Error: No such service: wbe (did you mean web?)"
+    assert error_line(errors.reworded(current, "node w1: gone")) == "Error: node w1: gone"
+    assert error_line(errors.Invalid("template x is missing")) == "Error: template x is missing"

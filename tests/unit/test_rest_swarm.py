@@ -333,3 +333,9 @@ async def test_addresses_and_gateways_are_shown_by_their_family(tmp_path, pools,
         assert (member["IPv4Address"], member["IPv6Address"]) == addresses
         place = (await rest("GET", "/containers/json"))[0]["NetworkSettings"]["Networks"]["front"]
         assert (place["Gateway"], place["IPv6Gateway"]) == gateways
+
+
+async def test_a_suggestion_follows_dockers_text_for_a_missing_object(tmp_path):
+    async with rest_over(tmp_path, Network(id="w" * 25, spec=NetworkSpec(name="front"))) as rest:
+        missing = await rest("GET", "/networks/fornt", status=404)
+    assert missing == {"message": "network fornt not found (did you mean front?)"}

@@ -288,6 +288,8 @@ async def test_a_worker_cannot_impersonate_another_node(rig: Rig) -> None:
     [
         (Invalid("ports[0]: no"), Invalid),
         (NotFound("no such service: x"), NotFound),
+        (errors.NoSuchObject("service", "ä,%41\n", " (did you mean a?)"), errors.NoSuchObject),
+        (errors.NoSuchObject("service", "😀" * 3900), NotFound),
         (Conflict("taken"), Conflict),
         (Unavailable("later"), Unavailable),
         (PermissionDenied("no"), PermissionDenied),

@@ -14,7 +14,7 @@ import pytest
 from cli.app import App
 from pyswarm.api import ListResponse
 from pyswarm.client import Client
-from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, NoSuchObject, PyswarmError, Unavailable
 from pyswarm.objects import Config, Meta, Service
 from pyswarm.remote import node_client
 from pyswarm.specs import ConfigSpec, ServiceSpec
@@ -61,7 +61,7 @@ def test_an_answer_of_many_frames_arrives_whole(manager: CliManager) -> None:
 
 def test_errors_keep_their_class_and_message(manager: CliManager) -> None:
     assert both(manager, lambda client: client.get(Service, "größe %41 nicht da")) == (
-        NotFound,
+        NoSuchObject,
         "no such service: größe %41 nicht da",
     )
 

@@ -30,7 +30,7 @@ from pyswarm.api import (
 )
 from pyswarm.clock import Clock
 from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
+from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Cluster, Grant, SignedIn, User
 from pyswarm.transport.rpc import Peer
 
@@ -230,7 +230,7 @@ def named(users: Collection[User], name: str) -> User:
     for user in users:
         if user.name == name:
             return user
-    raise NotFound(f"no such user: {name}{did_you_mean(name, [user.name for user in users])}")
+    raise NoSuchObject("user", name, did_you_mean(name, [user.name for user in users]))
 
 
 def redacted_user(user: User) -> User:
