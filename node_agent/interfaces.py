@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal, Protocol
 
+from pyswarm.errors import Invalid
 from pyswarm.objects import (
     Config,
     ContainerStats,
@@ -22,6 +23,14 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.specs import Healthcheck, PortConfig
+
+
+class BindSourceMissing(Invalid):
+    """The host path of a bind mount does not exist on this node."""
+
+    def __init__(self, source: str) -> None:
+        self.source = source
+        super().__init__(f'invalid mount config for type "bind": bind source path does not exist: {source}')
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

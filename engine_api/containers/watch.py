@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import re
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing, suppress
 from dataclasses import replace
@@ -20,11 +19,6 @@ from pyswarm.status.tasks import last_made
 
 STATUS_TIMEOUT = 10.0
 """Maximum number of seconds to wait for the managers to learn of a change on a node."""
-
-
-_FIELD_PATH = re.compile(r"^mounts\[\d+\]: (?=invalid mount config)")
-"""Matches the prefix `mounts[N]: ` in a mount error. It is removed, so that clients see only Docker's own error
-text."""
 
 
 class NotStarted(PyswarmError):
@@ -107,9 +101,17 @@ async def started(client: Client, service: Service, previous: Task | None) -> Ta
             if status.started_at:
                 return task
             if terminal(status.state) or (status.state == TaskState.PENDING and status.err):
-                reason = _FIELD_PATH.sub("", status.err)
-                error = task_error(status)
-                bad_command = error and error.code in (Code.COMMAND_NOT_FOUND, Code.COMMAND_NOT_EXECUTABLE)
-                kind = BadCommand if bad_command else NotStarted
-                raise kind(reason or f"the container stopped before it could start: {status.message}")
+                raise _start_error(status)
     raise NotStarted("the container was removed before it was started")
+
+
+def _start_error(status: TaskStatus) -> NotStarted:
+    """Return the error for a container that could not start, in Docker's words where its clients expect them."""
+    error = task_error(status)
+    if error is None:
+        return NotStarted(f"the container stopped before it could start: {status.message}")
+    if error.code == Code.BIND_SOURCE_MISSING:
+        source = error.argument("source")
+        return NotStarted(f'invalid mount config for type "bind": bind source path does not exist: {source}')
+    bad_command = error.code in (Code.COMMAND_NOT_FOUND, Code.COMMAND_NOT_EXECUTABLE)
+    return BadCommand(error.text) if bad_command else NotStarted(error.text)

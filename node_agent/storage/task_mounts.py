@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from node_agent.interfaces import BindMount, ImageConfig, Paths, shared_memory
+from node_agent.interfaces import BindMount, BindSourceMissing, ImageConfig, Paths, shared_memory
 from node_agent.runtime.oci_spec.mounts import DEFAULT_SHM
 from node_agent.storage import mounts
 from node_agent.volumes import LocalVolume, VolumeStore, check_name, from_spec
@@ -153,9 +153,7 @@ class TaskMounts:
             source = mapped
         elif not source.exists():
             if not mount.bind_create_host_path or _meant_as_file(source, target, work.lower):
-                raise Invalid(
-                    f'invalid mount config for type "bind": bind source path does not exist: {source}'
-                )
+                raise BindSourceMissing(str(source))
             source.mkdir(parents=True, exist_ok=True)
         bind_type = "bind" if mount.bind_non_recursive else "rbind"
         propagation = mount.bind_propagation or "rprivate"

@@ -10,10 +10,11 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Literal
 
-from node_agent.interfaces import Exit
-from pyswarm.errors import Invalid
+from node_agent.interfaces import BindSourceMissing, Exit
+from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import HealthState, Reason, Task, TaskState, TaskStatus, terminal
 from pyswarm.specs import Healthcheck
+from pyswarm.status import external
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
@@ -263,6 +264,13 @@ def observe(
         return seen
     streak = health.streak + 1
     return replace(seen, streak=streak, state="unhealthy" if streak >= policy.retries else health.state)
+
+
+def start_error(error: PyswarmError) -> Reason:
+    """Return the reason for an error that occurred while preparing or starting a container."""
+    if isinstance(error, BindSourceMissing):
+        return reason(Code.BIND_SOURCE_MISSING, detail=error, source=error.source)
+    return reason(external.start_error(str(error)), detail=error)
 
 
 def unhealthy_error(health: Health) -> Reason:

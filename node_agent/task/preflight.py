@@ -29,7 +29,7 @@ async def run(context: NodeContext, successor: Task, report: Callable[[Preflight
     try:
         error = await _check(context, successor)
     except PyswarmError as refusal:
-        error = reason(external.start_error(str(refusal)), detail=refusal)
+        error = lifecycle.start_error(refusal)
     except Exception as crash:  # any error fails only this successor
         _log.exception("unexpected error while checking whether task %s can start", successor.id)
         error = reason(Code.AGENT_ERROR, step="preflight", detail=repr(crash))

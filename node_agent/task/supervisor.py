@@ -181,7 +181,7 @@ class Supervisor:
             except _Failed as failure:
                 self._fail(failure.reason)
             except PyswarmError as error:
-                self._fail(reason(external.start_error(str(error)), detail=error))
+                self._fail(lifecycle.start_error(error))
             except Exception as error:  # any error fails only this task
                 if lacking(error):
                     await self._handle_resource_error(step, error)

@@ -65,6 +65,7 @@ class Code(StrEnum):
     REGISTRY_DENIED = auto()
     COMMAND_NOT_FOUND = auto()
     COMMAND_NOT_EXECUTABLE = auto()
+    BIND_SOURCE_MISSING = auto()
     PORT_IN_USE = auto()
     DISK_FULL = auto()
     NETWORK_OWNER_STOPPED = auto()

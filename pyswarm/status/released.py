@@ -84,6 +84,10 @@ _TASK_ERRORS: _Patterns = (
         r"task: unhealthy container(?: \(probe exited (?P<exit_code>-?\d+)\))?(?:: (?P<output>.*))?",
     ),
     (Code.HOOK_FAILED, r"task: (?P<detail>post_start\[.*)"),
+    (
+        Code.BIND_SOURCE_MISSING,
+        r'(?P<detail>mounts\[\d+\]: invalid mount config for type "bind": [^:]* does not exist: (?P<source>.*))',
+    ),
     (Code.PORT_IN_USE, r"(?P<detail>port \S+ of this node is in use by .*)"),
 )
 _NO_NODE = re.compile(r"no suitable node(?: \((?:\d+ nodes?: (?P<refusals>.*)|.*)\))?", re.DOTALL)

@@ -123,6 +123,7 @@ TEXT: dict[str, Template] = {
     Code.REGISTRY_DENIED: "{detail}",
     Code.COMMAND_NOT_FOUND: "{detail}",
     Code.COMMAND_NOT_EXECUTABLE: "{detail}",
+    Code.BIND_SOURCE_MISSING: "{detail}",
     Code.PORT_IN_USE: "{detail}",
     Code.DISK_FULL: "{detail}",
     Code.NETWORK_OWNER_STOPPED: "task: {task}, whose network it shares, has stopped",
@@ -342,6 +343,8 @@ ADVICE: Mapping[str, Template] = {
     Code.COMMAND_NOT_FOUND: _NOT_IN_IMAGE,
     Code.COMMAND_NOT_EXECUTABLE: "The command is not executable. Set its execute bit (`chmod +x`) in the image or "
     "the mounted directory.",
+    Code.BIND_SOURCE_MISSING: "Create {source} on every node that can run the service, or use a config or a volume "
+    "instead of the bind mount.",
     Code.UNHEALTHY: _health_advice,
     Code.DISK_FULL: "Free disk space on the node. See `pyswarm system df` and `pyswarm system prune`.",
     Code.EXITED: _exit_advice,

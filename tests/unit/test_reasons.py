@@ -11,8 +11,10 @@ import pytest
 from engine_api.metrics import Scrape, exposition
 from manager.dispatcher.registration import sanitized
 from manager.scheduler import filters
-from node_agent.task.lifecycle import Health, unhealthy_error
+from node_agent.interfaces import BindSourceMissing
+from node_agent.task.lifecycle import Health, start_error, unhealthy_error
 from pyswarm.api import InfoResponse
+from pyswarm.errors import reworded
 from pyswarm.objects import Reason, Service, Task, TaskState, TaskStatus, UpdateStatus, Volume
 from pyswarm.status import diagnosis, external, released, wording
 from pyswarm.status.codes import Code
@@ -157,6 +159,13 @@ def test_only_a_registrys_refusal_asks_for_a_login() -> None:
     assert external.start_error('exec: "x": executable file not found in $PATH') == Code.COMMAND_NOT_FOUND
     assert external.pull_error("requested access to the resource is denied") == Code.REGISTRY_DENIED
     assert external.pull_error("open /var/lib/x: permission denied") == Code.IMAGE_UNAVAILABLE
+
+
+def test_a_missing_bind_source_is_named_in_the_advice() -> None:
+    missing = BindSourceMissing("/srv/app.conf")
+    error = start_error(reworded(missing, f"mounts[0]: {missing}"))
+    for found in (error, released.task_error(error.text)):
+        assert "Create /srv/app.conf on every node" in wording.advice(found)
 
 
 def test_a_deeply_nested_reason_from_an_agent_is_not_stored() -> None:
