@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import re
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import aclosing
 from typing import Any
@@ -19,8 +18,10 @@ from pyswarm.remote.node_client import ProgressCallback, pieces
 
 CHUNK = 512 * 1024
 Line = Mapping[str, Any]
-_CODE = re.compile(r"returned a non-zero code: (\d+)")
-"""Matches the exit code of a failed build step."""
+
+
+def _message_only(text: str) -> Line:
+    return {"message": text}
 
 
 async def stream_progress(
@@ -28,13 +29,13 @@ async def stream_progress(
     work: Callable[[ProgressCallback], Awaitable[Any]],
     line: Callable[[str], Line | None],
     last: Callable[[Any], list[Line]],
-    reword: Callable[[str], str] = str,
+    error_detail: Callable[[str], Line] = _message_only,
     *,
     send_headers: bool = False,
 ) -> web.StreamResponse:
     """Run `work`, and stream its progress and result to the client as Docker's JSON lines (see `lines` and
     `stream`)."""
-    return await stream(call, lines(work, line, last), reword, send_headers=send_headers)
+    return await stream(call, lines(work, line, last), error_detail, send_headers=send_headers)
 
 
 async def lines(
@@ -57,13 +58,13 @@ async def lines(
 async def stream(
     call: Call,
     entries: AsyncGenerator[Line],
-    reword: Callable[[str], str] = str,
+    error_detail: Callable[[str], Line] = _message_only,
     *,
     send_headers: bool = False,
 ) -> web.StreamResponse:
     """Stream `entries` to the client as JSON lines. A failure before the response headers are sent becomes a normal
     error response, and a later failure is reported in the last line. The headers are sent with the first line or, with
-    `send_headers`, immediately. `reword` rewrites error messages for the client."""
+    `send_headers`, immediately. `error_detail` converts an error's message to Docker's `errorDetail` object."""
     response = web.StreamResponse(headers={"Content-Type": "application/json"})
     if send_headers:
         await response.prepare(call.request)
@@ -77,11 +78,10 @@ async def stream(
             async for entry in found:
                 await write(entry)
         except PyswarmError as error:
-            text = reword(str(error))
+            detail = error_detail(str(error))
+            text = detail["message"]
             if not response.prepared:
                 raise named(class_name(error), text) from None
-            code = _CODE.search(text)
-            detail = {"code": int(code[1]), "message": text} if code is not None else {"message": text}
             await write({"errorDetail": detail, "error": text})
     await response.prepare(call.request)
     await response.write_eof()

@@ -81,7 +81,7 @@ async def build(call: Call) -> web.StreamResponse:
         built,
         line,
         last,
-        failed,
+        _error_detail,
     )
 
 
@@ -99,16 +99,16 @@ async def _with_cache(call: Call, request: BuildImage) -> BuildImage:
     return replace(request, cache_from=(), no_cache=True)
 
 
-def failed(text: str) -> str:
-    """Reword a build error as Docker reports it."""
+def _error_detail(text: str) -> Line:
+    """Convert buildah's error message to the `errorDetail` object that Docker reports."""
     found = _FAILED.search(text)
     if found is None:
         reworded = (
             match.expand(theirs) for ours, theirs in _DOCKER_ERRORS if (match := re.search(ours, text))
         )
-        return next(reworded, text)
+        return {"message": next(reworded, text)}
     command = found[1] if found[1].startswith("[") else f"/bin/sh -c {found[1]}"
-    return f"The command '{command}' returned a non-zero code: {found[2]}"
+    return {"code": int(found[2]), "message": f"The command '{command}' returned a non-zero code: {found[2]}"}
 
 
 def printed(text: str) -> Line | None:

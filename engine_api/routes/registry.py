@@ -127,7 +127,7 @@ async def create(call: Call) -> web.StreamResponse:
     if not name:
         raise Invalid("specify an image to pull (fromImage) or an archive to import (fromSrc)")
     if tag or _is_tagged(name):
-        return await _stream_lines(call, _pull_lines(call, tagged(name, tag), auth, platform))
+        return await stream(call, _pull_lines(call, tagged(name, tag), auth, platform))
 
     async def all_lines() -> AsyncGenerator[Line]:
         for tag_name in await node_client.ask(call.client, ListTags(repository=name, auth=auth)):
@@ -135,7 +135,7 @@ async def create(call: Call) -> web.StreamResponse:
                 async for line in found:
                     yield line
 
-    return await _stream_lines(call, all_lines())
+    return await stream(call, all_lines())
 
 
 async def _import(call: Call, source: str, platform: str) -> web.StreamResponse:
@@ -234,7 +234,7 @@ async def push(call: Call) -> web.StreamResponse:
                 async for line in found:
                     yield line
 
-    return await _stream_lines(call, all_lines())
+    return await stream(call, all_lines())
 
 
 def _push_lines(call: Call, reference: str, auth: str) -> AsyncGenerator[Line]:
@@ -251,10 +251,6 @@ def _push_lines(call: Call, reference: str, auth: str) -> AsyncGenerator[Line]:
     return lines(
         lambda on_progress: node_client.ask(call.client, request, say=on_progress), layers.line, last
     )
-
-
-async def _stream_lines(call: Call, found: AsyncGenerator[Line]) -> web.StreamResponse:
-    return await stream(call, found, lambda text: text.replace("`pyswarm login", "`docker login"))
 
 
 # ----------------------------------------------------------------------------------------- inspect, login

@@ -8,7 +8,8 @@ from contextlib import suppress
 from node_agent.images.auth import auth_file, decode_header
 from node_agent.images.library import Library
 from node_agent.images.program import Progress
-from pyswarm.errors import Invalid, PermissionDenied, PyswarmError
+from node_agent.images.registry import access_refused
+from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.references import Reference, parse
 
 
@@ -60,5 +61,4 @@ def _not_pushed(wanted: Reference, reference: str, reason: str) -> PyswarmError:
     # Later versions of buildah, such as Debian 13's, leave out the registry's error code "unauthorized".
     if not any(message in reason for message in ("unauthorized", "authentication required", "denied")):
         return Invalid(f"cannot push image {reference}: {reason}")
-    host, message = wanted.domain, reason.rpartition(": ")[2]
-    return PermissionDenied(f"registry {host} refused access: {message} (`pyswarm login {host}`)")
+    return access_refused(wanted.domain, reason.rpartition(": ")[2])

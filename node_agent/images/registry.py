@@ -169,9 +169,7 @@ class Registry:
             name = path.removeprefix("/v2/").replace("/manifests/", ":")
             return NotFound(f"registry {self._host} has no image {name}: {MANIFEST_UNKNOWN}")
         if error.code in (401, 403):
-            return PermissionDenied(
-                f"registry {self._host} refused access: {message} (`pyswarm login {self._host}`)"
-            )
+            return access_refused(self._host, message)
         if error.code == 429:
             return Unavailable(
                 f"registry {self._host} answered 429: {message} (its rate limit is reached: try later, log in, "
@@ -185,6 +183,13 @@ class Registry:
 def _pulling(reference: Reference) -> str:
     """Return the token scope for reading the repository."""
     return f"repository:{reference.path}:pull"
+
+
+def access_refused(host: str, message: str) -> PermissionDenied:
+    """Return the error for a registry's refusal. Users of pyswarm's command line and of Docker's both see it."""
+    return PermissionDenied(
+        f"registry {host} refused access: {message} (run `pyswarm login {host}` or `docker login {host}`)"
+    )
 
 
 def _message(error: urllib.error.HTTPError) -> str:

@@ -14,6 +14,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from engine_api.http.frames import framed
+from node_agent.images.registry import access_refused
 from pyswarm.api import ExecOutputMessage, LogMessage
 from pyswarm.errors import NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Task, TaskState, TaskStatus
@@ -166,14 +167,12 @@ async def test_images_are_found_by_name(tmp_path: Path) -> None:
 
 async def test_an_early_pull_failure_is_an_http_error_and_a_later_one_a_stream_line(tmp_path: Path) -> None:
     async with rest_over(tmp_path) as rest:
-        _answers(
-            rest, image_pull=NotFound("no such repository"), image_push=NotFound("log in: `pyswarm login x`")
-        )
+        _answers(rest, image_pull=NotFound("no such repository"), image_push=access_refused("x", "denied"))
         refused = await rest("POST", "/images/create?fromImage=web&tag=1", status=404)
         assert refused["message"] == "no such repository"
         async with rest.http.post("/images/web/push?tag=1") as response:
             lines = [json.loads(line) for line in (await response.text()).splitlines()]
-        assert lines[-1]["error"] == "log in: `docker login x`"
+        assert "`docker login x`" in lines[-1]["error"]
         assert "specify an image" in (await rest("POST", "/images/create", status=400))["message"]
 
 
