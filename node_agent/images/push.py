@@ -11,6 +11,7 @@ from node_agent.images.program import Progress
 from node_agent.images.registry import access_refused
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.references import Reference, parse
+from pyswarm.status import external
 
 
 class Pushes:
@@ -58,7 +59,6 @@ class Pushes:
 
 def _not_pushed(wanted: Reference, reference: str, reason: str) -> PyswarmError:
     """Return the error for a failed push. If access was denied, it quotes only the registry's own message."""
-    # Later versions of buildah, such as Debian 13's, leave out the registry's error code "unauthorized".
-    if not any(message in reason for message in ("unauthorized", "authentication required", "denied")):
+    if not external.access_denied(reason):
         return Invalid(f"cannot push image {reference}: {reason}")
     return access_refused(wanted.domain, reason.rpartition(": ")[2])

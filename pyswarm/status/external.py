@@ -14,9 +14,18 @@ MANIFEST_UNKNOWN = "manifest unknown"
 """A registry's error message for a tag or digest that it does not have, as the OCI distribution specification words it.
 Docker's clients match on it."""
 _DISK_FULL = "no space left on device"
-_DENIED = re.compile(r"unauthorized|authentication required|(?<!permission )denied")
+_DENIED = re.compile(
+    r"(?<![\w/.-])(unauthorized|authentication required|(?<!permission )denied)(?![\w/@-]|[:.]\w)"
+)
+"""A registry's refusal. The same words do not count as part of an image name or a URL. Later versions of buildah,
+such as Debian 13's, leave out the registry's error code "unauthorized" and report only its message."""
 _EXEC = re.compile(r'(exec: ".*?": |\bexec /\S*: |executable file )(?P<error>.*)', re.DOTALL)
 """How runc (Go's `exec.Error`) and crun report a command that they cannot run."""
+
+
+def access_denied(output: str) -> bool:
+    """Return whether buildah's error output says that a registry refused access."""
+    return _DENIED.search(output.lower()) is not None
 
 
 def pull_error(output: str) -> Code:
@@ -24,7 +33,7 @@ def pull_error(output: str) -> Code:
     output = output.lower()
     if _DISK_FULL in output:
         return Code.DISK_FULL
-    return Code.REGISTRY_DENIED if _DENIED.search(output) else Code.IMAGE_UNAVAILABLE
+    return Code.REGISTRY_DENIED if access_denied(output) else Code.IMAGE_UNAVAILABLE
 
 
 def start_error(output: str) -> Code:

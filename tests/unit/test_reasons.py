@@ -161,6 +161,21 @@ def test_only_a_registrys_refusal_asks_for_a_login() -> None:
     assert external.pull_error("open /var/lib/x: permission denied") == Code.IMAGE_UNAVAILABLE
 
 
+@pytest.mark.parametrize(
+    "image", ["shop/access-denied:1", "unauthorized-page", "denied:1", "denied.example/web"]
+)
+def test_an_images_name_is_not_a_registrys_refusal(image: str) -> None:
+    failed = f"cannot pull image {image}: "
+    assert external.pull_error(failed + "manifest unknown") == Code.IMAGE_UNAVAILABLE
+    for refusal in (
+        "denied: no access",
+        "authentication required",
+        "status 401 (Unauthorized)",
+        "Access denied.",
+    ):
+        assert external.pull_error(failed + refusal) == Code.REGISTRY_DENIED
+
+
 def test_a_missing_bind_source_is_named_in_the_advice() -> None:
     missing = BindSourceMissing("/srv/app.conf")
     error = start_error(reworded(missing, f"mounts[0]: {missing}"))
