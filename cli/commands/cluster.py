@@ -34,7 +34,7 @@ JOIN_HINT = """To add a {role} to this swarm, run the following command:
 
     pyswarm join --token {token} {address}
 
-If pyswarm is not installed on that machine yet, first run:
+If pyswarm is not installed on that machine yet, install it first:
 
     {install_command}
 """

@@ -42,5 +42,10 @@ def install_hint(version: str, prefix: str, origin: Mapping[str, Any]) -> str:
         git = origin.get("vcs_info")
         return _PIP.format(what=f"git+{url}" if git else url)
     if url.endswith(".whl"):
-        return f"copy {url.removeprefix('file://')} there, and {_PIP.format(what=url.rpartition('/')[2])}"
-    return f"make deb, in {url.removeprefix('file://')}; copy build/deb there, and {_PACKAGE.format(version=version)}"
+        return (
+            f"copy {url.removeprefix('file://')} there, and run: {_PIP.format(what=url.rpartition('/')[2])}"
+        )
+    return (
+        f"run `make deb` in {url.removeprefix('file://')}, copy the package from build/deb to that machine, and run: "
+        f"{_PACKAGE.format(version=version)}"
+    )

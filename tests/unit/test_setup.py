@@ -28,7 +28,7 @@ GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "com
         (
             "/venv",
             {"url": "file:///src/pyswarm", "dir_info": {"editable": True}},
-            "make deb, in /src/pyswarm;",
+            "run `make deb` in /src/pyswarm,",
         ),
     ],
 )
