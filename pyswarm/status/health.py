@@ -121,9 +121,13 @@ def last_run_failure(service: Service, tasks: Sequence[Task]) -> Reason | None:
     failed = [last for slot in slots if (last := max(slot, key=ended_at)).status.state != TaskState.COMPLETE]
     if not failed:
         return None
-    succeeded_at = max((ended_at(t) for t in finished if t.status.state == TaskState.COMPLETE), default=0.0)
-    streak = [t for t in finished if t in failed or ended_at(t) > succeeded_at]
-    since = recorded.since if recorded is not None else min(t.failing_since or ended_at(t) for t in streak)
+    if recorded is not None:
+        since = recorded.since
+    else:
+        successes = (ended_at(task) for task in finished if task.status.state == TaskState.COMPLETE)
+        succeeded_at = max(successes, default=0.0)
+        streak = failed + [task for task in finished if ended_at(task) > succeeded_at]
+        since = min(task.failing_since or ended_at(task) for task in streak)
     latest = max(failed, key=lambda task: (ended_at(task), task.id))
     return replace(reason(Code.LAST_RUN_FAILED, end_reason(latest)), since=since)
 
