@@ -13,7 +13,7 @@ from aiohttp import web
 from engine_api.http.request import Call
 from pyswarm.api.node_commands import NodeRequest
 from pyswarm.concurrency import filled, run_concurrently
-from pyswarm.errors import PyswarmError, class_name, named
+from pyswarm.errors import PyswarmError, reworded
 from pyswarm.remote.node_client import ProgressCallback, pieces
 
 CHUNK = 512 * 1024
@@ -81,7 +81,7 @@ async def stream(
             detail = error_detail(str(error))
             text = detail["message"]
             if not response.prepared:
-                raise named(class_name(error), text) from None
+                raise reworded(error, text) from None
             await write({"errorDetail": detail, "error": text})
     await response.prepare(call.request)
     await response.write_eof()
