@@ -172,7 +172,10 @@ async def test_an_early_pull_failure_is_an_http_error_and_a_later_one_a_stream_l
         assert refused["message"] == "no such repository"
         async with rest.http.post("/images/web/push?tag=1") as response:
             lines = [json.loads(line) for line in (await response.text()).splitlines()]
-        assert "`docker login x`" in lines[-1]["error"]
+        assert (
+            lines[-1]["error"]
+            == "registry x refused access: denied (run `pyswarm login x` or `docker login x`)"
+        )
         assert "specify an image" in (await rest("POST", "/images/create", status=400))["message"]
 
 
