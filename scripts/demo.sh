@@ -12,6 +12,7 @@ shop=examples/stacks/shop
 host=shop.localhost
 
 up() {
+    cli/machine/check-privileges.sh
     if ! $pyswarm node ls > /dev/null 2>&1; then
         echo "== pyswarm init"
         # If the machine has several addresses, use the one of its outbound route.

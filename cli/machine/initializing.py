@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from cli.machine import disk, leaving
+from cli.machine.privileges import check_privileges
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
 from pyswarm.host import daemons, nodeconfig, supervisor, tmpfs
@@ -245,10 +246,9 @@ def undo(config: NodeConfig, *, remove_all: bool) -> None:
 
 
 def check_machine() -> None:
-    """Raise an error unless this runs as root and all required programs and libraries are installed. The error names
-    all that are missing."""
-    if os.geteuid() != 0:
-        raise Invalid("this needs root, because pyswarm creates namespaces, mounts and containers: use sudo")
+    """Raise an error unless this process may run containers and all required programs and libraries are installed.
+    The error names all that are missing."""
+    check_privileges()
     missing = {package: name for name, package in PROGRAMS.items() if shutil.which(name) is None}
     missing |= {package: Path(path).name for path, package in FILES.items() if not Path(path).exists()}
     if not _loads(LIBRARY[0]):

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the Debian or Ubuntu packages that a pyswarm node needs; `--dev` adds those for tests and examples,
-# and `--machines` those for the tests on virtual machines.
+# Installs the Debian or Ubuntu packages that a pyswarm node needs. An option adds those for `make demo` (--demo),
+# `make test` (--test), the other tests (--dev), the migration tests (--migrate) or virtual machines (--machines).
 # Contacts no mirror if all are installed. `--missing` only prints the missing ones, `--list` all that a node needs.
 set -eu
 packages=(etcd-server runc conmon buildah nftables libnftables1 iproute2 catatonit
@@ -17,15 +17,31 @@ fi
 examples=(debootstrap curl)
 # The tests of Docker's Node.js libraries use an existing npm, if there is one.
 command -v npm > /dev/null && node=() || node=(nodejs npm)
-dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs faketime make openssh-server pebble postgresql prometheus redis-server restic sudo systemd xfsprogs btrfs-progs)
+dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs faketime make openssh-server pebble postgresql procps prometheus redis-server restic sudo systemd xfsprogs btrfs-progs)
 # Ubuntu has Chromium only as a snap.
 grep -qs '^ID=ubuntu' /etc/os-release || dev+=(chromium fonts-dejavu-core)
 machines=(busybox-static curl debian-archive-keyring docker-registry e2fsprogs libfaketime mmdebstrap
     qemu-system-x86 qemu-utils xz-utils)
+fast_tests=(ca-certificates git iproute2 openssh-client openssl python3 python3-venv)
+probe=$(dirname "$0")/check-privileges.sh
 case "${1:-}" in
+    --test)
+        # The tests report what they have to skip.
+        if [ "$(id -u)" != 0 ] || ! command -v dpkg-query > /dev/null; then
+            exit 0
+        elif sh "$probe" 2> /dev/null; then
+            packages+=(busybox-static curl openssl procps)
+        else
+            packages=("${fast_tests[@]}")
+        fi
+        ;;
+    --migrate) packages+=(iptables) ;;
     --dev) packages+=("${examples[@]}" "${dev[@]}") ;;
     --machines) packages+=("${machines[@]}") ;;
-    --demo) packages+=("${examples[@]}") ;;
+    --demo)
+        sh "$probe"
+        packages+=("${examples[@]}")
+        ;;
 esac
 # A package also counts as installed when another one provides it. Docker's containerd.io provides runc and conflicts
 # with the distribution's runc, so installing that would remove Docker.
