@@ -32,6 +32,8 @@ class SystemdMachine:
             (directory / name).mkdir(parents=True)
         self._group = f"pyswarm-systemd-{uuid.uuid4().hex[:8]}"
         self._unshare: subprocess.Popen[bytes] | None = None
+        self.own_mounts: set[str] = set()
+        """The mount units at the first boot, such as those of the state directory and the checkout."""
 
     # ------------------------------------------------------------------------------ power
 
@@ -48,6 +50,9 @@ class SystemdMachine:
         )
         log.close()
         until(self._is_up, "systemd runs")
+        if not self.own_mounts:
+            units = self.run("systemctl", "list-units", "--type=mount", "--plain", "--full", "--no-legend")
+            self.own_mounts = {line.split()[0] for line in units.splitlines()}
 
     def cut_power(self) -> None:
         """Kill every process of the machine, and wait until they are gone."""

@@ -6,6 +6,7 @@ import json
 import sys
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -164,6 +165,8 @@ def test_leaving_removes_the_units_and_everything_else(machine: SystemdMachine) 
         assert machine.unit(unit, "LoadState") == "not-found"
     assert containers(machine) == []
     assert machine.run("pgrep", "-f", "conmon|etcd|manager.main|node_agent.main", ok=False) == ""
-    assert machine.run("find", "/sys/fs/cgroup", "-name", "*pyswarm*", "-not", "-path", "*.service*") == ""
+    cgroups = machine.run("find", "/sys/fs/cgroup", "-name", "*pyswarm*", "-not", "-path", "*.service*")
+    # systemd may give any mount unit a cgroup, including the test machine's own var-lib-pyswarm.mount.
+    assert [path for path in cgroups.splitlines() if Path(path).name not in machine.own_mounts] == []
     assert machine.run("ip", "-br", "link").split()[::4] == ["lo"]
     assert "/run/pyswarm" not in machine.run("cat", "/proc/mounts")
