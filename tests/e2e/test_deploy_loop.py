@@ -1,4 +1,4 @@
-"""Edit, build, distribute and update on three nodes, one of which still runs the previous release."""
+"""Edit, build, distribute and update on three nodes, one of which still runs 0.2.0."""
 
 from __future__ import annotations
 
@@ -23,7 +23,8 @@ def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
     cluster = LabCluster("d", 1, 2)
     try:
         versions.install(
-            [cluster.lab.machine("w2")], versions.previous_wheel(tmp_path_factory.mktemp("wheel"))
+            [cluster.lab.machine("w2")],
+            versions.previous_wheel(tmp_path_factory.mktemp("wheel"), versions.CODE_0_2),
         )
         cluster.init()
         cluster.lab.join_all()
@@ -84,7 +85,7 @@ def test_a_changed_line_reaches_every_node(swarm: LabCluster, tmp_path: Path) ->
     swarm.cli("stack", "rm", "loop")
 
 
-def test_a_node_of_the_previous_release_is_sent_an_archive(swarm: LabCluster, tmp_path: Path) -> None:
+def test_a_node_of_release_0_2_is_sent_an_archive(swarm: LabCluster, tmp_path: Path) -> None:
     (tmp_path / "Dockerfile").write_text("FROM scratch\nCOPY Dockerfile /\n")
     swarm.cli("image", "build", "--node", "w2", "-t", "there", str(tmp_path))
     assert "there" in swarm.cli("image", "ls", "--node", "w2")

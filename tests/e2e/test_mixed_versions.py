@@ -1,4 +1,4 @@
-"""A cluster in the middle of an upgrade: the manager and w2 run this version, and w1 runs the last release."""
+"""A cluster in the middle of an upgrade: the manager and w2 run this version, and w1 runs an earlier release."""
 
 from __future__ import annotations
 
@@ -15,11 +15,13 @@ from tests.e2e.protected_stack import ProtectedStack
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 
-@pytest.fixture
-def swarm(tmp_path: Path) -> Iterator[LabCluster]:
+@pytest.fixture(params=[versions.CODE_0_2, versions.PREVIOUS_CODE], ids=lambda code: code.name)
+def swarm(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[LabCluster]:
     cluster = LabCluster("s", 1, 2)
     try:
-        versions.install([cluster.lab.machine("w1")], versions.previous_wheel(tmp_path / "wheels"))
+        versions.install(
+            [cluster.lab.machine("w1")], versions.previous_wheel(tmp_path / "wheels", request.param)
+        )
         cluster.init()
         cluster.lab.join_all()
         cluster.build(WEB, web_context(cluster.directory))

@@ -7,6 +7,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -24,10 +25,16 @@ PORT = 18099
 
 @pytest.fixture(scope="module")
 def swarm() -> Iterator[LabCluster]:
-    """Two managers and a worker with the previous version, installed by pip, and a service with a published port."""
+    with released_cluster(versions.CODE_0_2) as cluster:
+        yield cluster
+
+
+@contextmanager
+def released_cluster(code: Path) -> Iterator[LabCluster]:
+    """Two managers and a worker with a release's code, installed by pip, and a service with a published port."""
     cluster = LabCluster("q", 2, 1)
     try:
-        versions.install(cluster.lab.machines, versions.previous_wheel(cluster.directory / "wheels"))
+        versions.install(cluster.lab.machines, versions.previous_wheel(cluster.directory / "wheels", code))
         cluster.init()
         cluster.lab.join_all()
         cluster.build("busybox", busybox_context(cluster.directory))
@@ -91,6 +98,10 @@ def upgraded(swarm: LabCluster, tmp_path: Path) -> None:
 
 
 def test_a_cluster_is_upgraded_while_it_serves_requests(swarm: LabCluster, tmp_path: Path) -> None:
+    check_rolling_upgrade(swarm, tmp_path)
+
+
+def check_rolling_upgrade(swarm: LabCluster, tmp_path: Path) -> None:
     before = {task.id for task in swarm.running("web")}
     wheel = str(versions.current_wheel(tmp_path))
     with Visitors(service_addresses(swarm)) as visitors:
