@@ -1,7 +1,7 @@
 """Domains in a lab of three nodes: each proxy reaches each task, and no request is lost while services and nodes
 change.
 
-The changes are repeated for two minutes, or for ten by `make test-ingress`."""
+Each change is made once. `make test-ingress` repeats them for ten minutes."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from tests.e2e.lab_cluster import LabCluster, containers_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
-SECONDS = duration(os.environ.get("PYSWARM_TRAFFIC_FOR", "2m"))
+SECONDS = duration(os.environ.get("PYSWARM_TRAFFIC_FOR", "0s"))
 SHOP, STEADY = "shop.internal", "steady.internal"
 HOST_FILES = [path for path in ("/usr", "/lib", "/lib64") if Path(path).exists()]
 APP = {

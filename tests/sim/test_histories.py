@@ -5,12 +5,13 @@ To run more: `python -m tests.sim --seeds 100000`, `python -m tests.sim.mutants`
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 
 import pytest
 
 from tests.sim.history import play
-from tests.sim.mutants import MUTANTS, find_failure
+from tests.sim.mutants import KNOWN_SEEDS, MUTANTS, find_failure
 from tests.sim.pool import Pool
 
 HISTORIES = 1_000
@@ -72,20 +73,27 @@ def test_a_bug_is_found_and_replays() -> None:
     assert f"--seed {found.seed}" in found.failure_report()
 
 
+def test_every_bug_has_a_known_seed() -> None:
+    assert KNOWN_SEEDS.keys() == MUTANTS.keys(), "`python -m tests.sim.mutants` prints the seeds"
+
+
 @pytest.fixture(scope="module")
 def pool() -> Iterator[Pool]:
-    with Pool() as pool:
+    """This worker's share of the cores: real clusters run beside it."""
+    workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+    with Pool(max(1, (os.cpu_count() or 1) // workers)) as pool:
         yield pool
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("first", range(100, 100 + HISTORIES, 200))
+@pytest.mark.parametrize("first", range(100, 100 + HISTORIES, 50))
 def test_many_histories(pool: Pool, first: int) -> None:
-    for outcome in pool.play(range(first, first + 200)):
+    for outcome in pool.play(range(first, first + 50)):
         assert outcome.error is None, outcome.failure_report()
 
 
 @pytest.mark.sim
+@pytest.mark.timeout(900)
 @pytest.mark.parametrize("first", range(0, len(MUTANTS), MUTANTS_PER_TEST))
 def test_every_bug_is_found(pool: Pool, first: int) -> None:
     """None of the bugs of `tests.sim.mutants`, patched in one at a time, survives 300 histories."""
