@@ -1,4 +1,4 @@
-# pyswarm: `make demo` runs the demo, `make test` runs all tests, and `make help` lists the other targets.
+# pyswarm: `make demo` runs the demo, `make test` tests the product, and `make help` lists the other targets.
 SHELL := /bin/bash
 PYTHON ?= python3
 BIN := .venv/bin
@@ -7,21 +7,19 @@ SOURCES := cli web engine_api manager node_agent compose pyswarm tests proto ben
 # Without cached bytecode, each pytest worker spends four seconds rewriting assertions.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help docs deb demo demo-down test test-gitops test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-deploy bench-update bench-sizes bench-network bench-freeze bench-lab bench-load bench-web-ui bench-page bench-releases record-builds compare-docker sim chaos chaos-data chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
-.PHONY: deps-machines test-machines test-machines-short test-debian12 test-debian13 test-lowest
-.PHONY: bench-ingress test-ingress
+# Every target outside .venv is a command.
+.PHONY: $(shell grep -oE '^[a-z][a-z0-9 -]*:' Makefile | tr -d :)
+# Packages are installed before .venv, and test runs must not overlap.
+.NOTPARALLEL:
 
-help: ## List the targets
-	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 21
+help: ## List the main targets (see also docs/contributing/testing.md)
+	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
 
 deps:
 	@scripts/install-deps.sh --demo
 
-deps-dev:
-	@scripts/install-deps.sh --dev
-
-deps-machines:
-	@scripts/install-deps.sh --machines
+deps-test deps-dev deps-migrate deps-machines:
+	@scripts/install-deps.sh --$(@:deps-%=%)
 
 .venv/installed: pyproject.toml constraints.txt
 	@echo "installing pyswarm into .venv"
@@ -44,26 +42,33 @@ demo: deps .venv/installed ## Start a one-node cluster, deploy the shop, send it
 demo-down: ## Remove the demo cluster and everything it created
 	@scripts/demo.sh down
 
-# 1.5 workers per core, because some tests mostly wait.
-WORKERS := $(shell echo $$(( $$(nproc) * 3 / 2 )))
-# The number of pytest workers that run real clusters concurrently. These tests mostly wait.
-LANES := 2
-FAST := not root and not e2e and not sim and not differential
+# 1.5 workers per core, because some tests mostly wait. Each takes one of the 12 lanes of tests/lane.py.
+WORKERS := $(shell n=$$(( $$(nproc) * 3 / 2 )); echo $$(( n < 2 ? 2 : n > 8 ? 8 : n )))
+# The number of workers for the long tests, most of which run a cluster of several nodes.
+LANES := 3
+# A module's tests share a worker, and with it their cluster. Modules start in the order of tests/suites.py.
+BY_MODULE := --dist loadfile --no-loadscope-reorder
 
-test: deps-dev .venv/installed-dev ## Run all tests, including those with real containers (as root)
-	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(FAST)" $(ARGS)
-	$(BIN)/python -m pytest -q -n $(WORKERS) -m "differential and not root and not e2e" $(ARGS)
-	$(BIN)/python -m pytest -m "(root or e2e or sim) and not alone" -n $(LANES) --dist loadfile $(ARGS)
-	$(BIN)/python -m pytest -m alone $(ARGS)
+test: deps-test .venv/installed-dev ## Run the fast tests and, as root, real containers on one node and on three
+	$(BIN)/python -m pytest -q -n $(WORKERS) $(BY_MODULE) -m "fast or core" $(ARGS)
 
-test-gitops: deps-dev .venv/installed-dev ## Push good and bad commits and images to a lab that loses a machine, and count the notifications (as root)
+test-all: deps-dev test test-long test-gitops test-ssh test-migrate ## Run `test` and the long, git, SSH fault and migration tests (as root)
+
+# Run the other cluster and browser tests, the simulation and the comparisons with Docker (as root)
+test-long: deps-dev .venv/installed-dev
+	$(BIN)/python -m pytest -q -m alone $(ARGS)
+	$(BIN)/python -m pytest -q -n $(LANES) $(BY_MODULE) --durations=30 -m "not (fast or core or alone)" $(ARGS)
+
+# Push good and bad commits and images to a lab that loses a machine, and count the notifications (as root)
+test-gitops: deps-dev .venv/installed-dev
 	PYSWARM_FULL=1 $(BIN)/python -m pytest -q tests/e2e/test_gitops.py tests/e2e/test_followed_sources.py $(ARGS)
 
-test-s3: deps-dev .venv/installed-dev ## Test volume backups to S3 against SeaweedFS; needs `weed` in PATH (as root)
+# Test volume backups to S3 against SeaweedFS; needs `weed` in PATH (as root)
+test-s3: deps-dev .venv/installed-dev
 	PYSWARM_S3=1 $(BIN)/python -m pytest -q tests/e2e/test_backup_targets.py $(ARGS)
 
-.PHONY: test-migrate
-test-migrate: deps-dev .venv/installed-dev ## Migrate from a real three-node Docker Swarm and from Compose, and back; needs iptables (as root)
+# Migrate from a real three-node Docker Swarm and from Compose, and back (as root)
+test-migrate: deps-dev deps-migrate .venv/installed-dev
 	$(BIN)/python -m pytest -v -s tests/migrate $(ARGS)
 
 GUEST_TESTS := $(BIN)/python -m pytest -v --timeout=0
@@ -71,27 +76,33 @@ GUEST_TESTS := $(BIN)/python -m pytest -v --timeout=0
 test-machines: deps-machines .venv/installed-dev ## Test on Debian 12 and 13 guests under QEMU, from installation to purge (as root)
 	$(GUEST_TESTS) tests/machines $(ARGS)
 
-test-machines-short: deps-machines .venv/installed-dev ## Run the one-guest part of test-machines that CI runs (as root)
+# Run the one-guest part of test-machines that CI runs (as root)
+test-machines-short: deps-machines .venv/installed-dev
 	$(GUEST_TESTS) tests/machines/test_one_node.py $(ARGS)
 
-test-ssh: deps-dev .venv/installed-dev ## Test installation over SSH with a connection cut at each step, and failover (as root)
+# Test installation over SSH with a connection cut at each step, and failover (as root)
+test-ssh: deps-dev .venv/installed-dev
 	$(BIN)/python -m pytest tests/e2e/ssh_faults.py $(ARGS)
 
-test-debian12: deps-machines .venv/installed-dev ## Run the image, build and runtime tests with Debian 12's packages and Python (as root)
+# Run the image, build and runtime tests with Debian 12's packages and Python (as root)
+test-debian12: deps-machines .venv/installed-dev
 	$(BIN)/python -m tests.machines.distribution 12 $(ARGS)
 
-test-debian13: deps-machines .venv/installed-dev ## Run the image, build and runtime tests with Debian 13's packages and Python (as root)
+# Run the image, build and runtime tests with Debian 13's packages and Python (as root)
+test-debian13: deps-machines .venv/installed-dev
 	$(BIN)/python -m tests.machines.distribution 13 $(ARGS)
 
-test-lowest: deps-machines .venv/installed-dev ## Like test-debian12, with the lowest versions that pyproject.toml allows (as root)
+# Like test-debian12, with the lowest versions that pyproject.toml allows (as root)
+test-lowest: deps-machines .venv/installed-dev
 	$(BIN)/python -m tests.machines.distribution --lowest 12 $(ARGS)
 
 test-fast: .venv/installed-dev ## Run the tests that need no root
-	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(FAST)" $(ARGS)
+	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m fast $(ARGS)
 
-check: static test-fast ## Run `static` and `test-fast`
+check: static test-fast ## Check formatting, lint, types, imports and generated files, then run `test-fast`
 
-static: .venv/installed-dev ## Check formatting, lint, types, import contracts and generated files
+# Check formatting, lint, types, import contracts and generated files
+static: .venv/installed-dev
 	$(BIN)/ruff format --check $(SOURCES)
 	$(BIN)/ruff check $(SOURCES)
 	$(BIN)/pyright
@@ -99,7 +110,8 @@ static: .venv/installed-dev ## Check formatting, lint, types, import contracts a
 	$(BIN)/python proto/generate.py --check
 	$(BIN)/python scripts/generate_docs.py --check
 
-constraints: ## Pin the newest versions of all dependencies in constraints.txt
+# Pin the newest versions of all dependencies in constraints.txt
+constraints:
 	rm -rf .venv
 	$(PYTHON) -m venv .venv
 	$(BIN)/python -m pip install -q --disable-pip-version-check -e '.[dev]'
@@ -119,69 +131,54 @@ docs: .venv/installed-dev ## Regenerate the reference pages from the code
 sim: .venv/installed-dev ## Simulate clusters under random commands and faults (SEEDS=100000 for a long run)
 	$(BIN)/python -m tests.sim --seeds $(or $(SEEDS),2000)
 
-test-ingress: deps-dev .venv/installed-dev ## Check that no request to a domain fails while services and nodes change (FOR=10m; as root)
+# Check that no request to a domain fails while services and nodes change (FOR=10m; as root)
+test-ingress: deps-dev .venv/installed-dev
 	PYSWARM_TRAFFIC_FOR=$(or $(FOR),10m) $(BIN)/python -m pytest -s tests/e2e/test_ingress.py -k no_request_fails
 
 chaos: deps-dev .venv/installed-dev ## Inject faults into a real cluster and check its invariants (SEED=7, CHAOS=1h; as root)
 	$(BIN)/python -m tests.chaos --seed $(or $(SEED),1)
 
-chaos-data: deps-dev .venv/installed-dev ## Run commands and faults against PostgreSQL, SQLite and an mmap writer (SEED=7, ROUNDS=200; as root)
+# Run commands and faults against PostgreSQL, SQLite and an mmap writer (SEED=7, ROUNDS=200; as root)
+chaos-data: deps-dev .venv/installed-dev
 	$(BIN)/python -m tests.chaos.storm --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),200)
 
-chaos-postgres: deps-dev .venv/installed-dev ## Drain, kill, partition and fill the disk of a node that runs PostgreSQL under load (SEED=7, ROUNDS=20; as root)
+# Drain, kill, partition and fill the disk of a node that runs PostgreSQL under load (SEED=7, ROUNDS=20; as root)
+chaos-postgres: deps-dev .venv/installed-dev
 	$(BIN)/python -m tests.chaos.postgres --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),20)
 
-bench: deps-dev .venv/installed-dev ## Measure the cost of a task compared with plain runc, and an idle node's usage
-	$(BIN)/python benchmarks/task.py
+BENCHMARKS = $(basename $(notdir $(wildcard benchmarks/*.py)))
+# Only the command line overrides this: some systems export NAME as the host's name.
+NAME := task
+ARGS_scale = --nodes $(or $(NODES),1000) --tasks $(or $(TASKS),30000)
+ARGS_load = --for $(or $(LOAD),1h)
 
-bench-scale: deps-dev .venv/installed-dev ## Measure scheduling, memory and latency with 1,000 simulated nodes (NODES, TASKS; as root)
-	$(BIN)/python benchmarks/scale.py --nodes $(or $(NODES),1000) --tasks $(or $(TASKS),30000)
+bench: ## Run benchmarks/NAME.py: make bench NAME=recovery ARGS=--peer (default: task; as root)
+	$(if $(filter $(NAME),$(BENCHMARKS)),,$(error no such benchmark: $(NAME). Use one of: $(BENCHMARKS)))
+	@$(MAKE) -s $(if $(filter web_ui,$(NAME)),,deps-dev) .venv/installed-dev
+	$(BIN)/python -m benchmarks.$(NAME) $(ARGS_$(NAME)) $(ARGS)
 
-bench-recovery: deps-dev .venv/installed-dev ## Time deploys, scaling and recovery from failures; ARGS=--peer compares with Docker Swarm (as root)
-	$(BIN)/python benchmarks/recovery.py $(ARGS)
+# `make bench-X` is `make bench NAME=X`, with these short names.
+ALIAS_docker := docker_clients
+ALIAS_freeze := volume_freeze
+ALIAS_lab := lab50
+ALIAS_network := network_speed
+ALIAS_page := web_ui
+ALIAS_update := update_downtime
+ALIAS_web-ui := web_ui
 
-bench-deploy: deps-dev .venv/installed-dev ## Edit, build, distribute and update, compared with Docker (ARGS="--size 40"; needs iptables; as root)
-	$(BIN)/python benchmarks/deploy.py $(ARGS)
+bench-%:
+	@$(MAKE) --no-print-directory bench NAME=$(or $(ALIAS_$*),$*)
 
-bench-sizes: deps-dev .venv/installed-dev ## Measure how a deploy's cost grows with its ports, networks, secrets and so on (as root)
-	$(BIN)/python benchmarks/sizes.py $(ARGS)
-
-bench-update: deps-dev .venv/installed-dev ## Measure the downtime of a stop-first update with a slow registry (as root)
-	$(BIN)/python benchmarks/update_downtime.py $(ARGS)
-
-bench-network: deps-dev .venv/installed-dev ## Measure throughput, connections and DNS lookups; ARGS=--peer compares with Docker Swarm (as root)
-	$(BIN)/python benchmarks/network_speed.py $(ARGS)
-
-bench-ingress: deps-dev .venv/installed-dev ## Compare the proxy with a manually configured HAProxy and Traefik, and time its changes (needs nghttp2-client; as root)
-	$(BIN)/python benchmarks/ingress.py $(ARGS)
-
-bench-freeze: deps-dev .venv/installed-dev ## Measure how long a volume copy pauses its containers, and the bytes sent, on ext4, XFS and btrfs (as root)
-	$(BIN)/python benchmarks/volume_freeze.py $(ARGS)
-
-bench-lab: deps-dev .venv/installed-dev ## Measure resource usage in a lab of 50 nodes and three managers with 500 tasks (as root)
-	$(BIN)/python benchmarks/lab50.py $(ARGS)
-
-bench-load: deps-dev .venv/installed-dev ## Check that five nodes under full CPU load are never marked down (LOAD=1h; as root)
-	$(BIN)/python benchmarks/load.py --for $(or $(LOAD),1h)
-
-bench-releases: deps-dev .venv/installed-dev ## Measure the store and commands with 100 stacks of 10 revisions, and a rollback (as root)
-	$(BIN)/python -m benchmarks.releases $(ARGS)
-
-bench-web-ui: .venv/installed-dev ## Measure the web UI's load time, updates and memory with 100 nodes and 5,000 tasks
-	$(BIN)/python benchmarks/web_ui.py $(ARGS)
-
-bench-page: bench-web-ui
-
-bench-docker: deps-dev .venv/installed-dev ## Time Docker's CLI against pyswarm and against dockerd (needs iptables; as root)
-	$(BIN)/python benchmarks/docker_clients.py $(ARGS)
-
-record-builds: deps-dev .venv/installed-dev ## Record the images that BuildKit builds from tests/builds/corpus.yml (needs iptables; as root)
+# Record the images that BuildKit builds from tests/builds/corpus.yml (needs iptables; as root)
+record-builds: deps-dev .venv/installed-dev
 	$(BIN)/python -m tests.builds
 
-compare-clients: deps-dev .venv/installed-dev ## Compare the responses that Docker clients get from pyswarm and from dockerd (needs iptables; as root)
+# Compare the responses that Docker clients get from pyswarm and from dockerd (needs iptables; as root)
+compare-clients: deps-dev .venv/installed-dev
 	$(BIN)/python -m tests.clients $(ARGS)
 
-compare-docker: deps-dev .venv/installed-dev ## Compare the same container under pyswarm and under dockerd (needs docker.io; as root)
+# Compare the same container under pyswarm and under dockerd (needs docker.io; as root)
+compare-docker: deps-dev .venv/installed-dev
 	$(BIN)/python -m tests.parity $(ARGS)
 
 clean: ## Remove build output and test caches

@@ -9,8 +9,13 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
+from tests.requirements import check_requirements
+from tests.suites import CORE, LONGEST_FIRST
+
 TESTS = Path(__file__).parent
 NEED_ROOT = (TESTS / "integration", TESTS / "e2e")
+CORE_MODULES = {TESTS / module for module in CORE}
+SLOW_MARKERS = {"root", "e2e", "sim", "differential"}
 collect_ignore = ["machines", "migrate"]
 """These run only when they are named, as `make test-machines` and `make test-migrate` do."""
 FAILED = pytest.StashKey[bool]()
@@ -26,7 +31,11 @@ providers._get_local_constants = lambda: providers._local_constants
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Importing these modules takes as long as a sixth of the fast tests."""
-    skipped = collection_path in NEED_ROOT and "not root" in str(config.option.markexpr)
+    selection = str(config.option.markexpr)
+    if selection in ("core", "fast or core"):
+        skipped = collection_path.parent in NEED_ROOT and collection_path not in CORE_MODULES
+    else:
+        skipped = collection_path in NEED_ROOT and (selection == "fast" or "not root" in selection)
     return True if skipped else None
 
 
@@ -40,6 +49,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    ranks = {TESTS / module: rank for rank, module in enumerate(LONGEST_FIRST)}
+    if missing := [str(path) for path in ranks if not path.exists()]:
+        raise pytest.UsageError(f"tests/suites.py lists modules that do not exist: {', '.join(missing)}")
+    if hasattr(config, "workerinput"):  # a parallel run
+        items.sort(key=lambda item: ranks.get(item.path, len(ranks)))
     if config.getoption("backwards"):
         items.reverse()
 
@@ -53,6 +67,15 @@ def pytest_collection_finish() -> None:
 def pytest_itemcollected(item: pytest.Item) -> None:
     if any(item.path.is_relative_to(place) for place in NEED_ROOT):
         item.add_marker(pytest.mark.root)
+    if item.path in CORE_MODULES:
+        item.add_marker(pytest.mark.core)
+    if SLOW_MARKERS.isdisjoint(marker.name for marker in item.iter_markers()):
+        item.add_marker(pytest.mark.fast)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    check_requirements(item)
 
 
 def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> None:

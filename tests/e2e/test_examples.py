@@ -31,8 +31,10 @@ KINDS = ("service", "network", "secret", "config")
 
 def base_context() -> Path:
     """The build context of debian-base; its root file system is made once and kept under build/."""
+    script = ROOT / "examples" / "base" / "rootfs.sh"
+    # The lock makes a second worker wait for the first one's result.
     made = subprocess.run(
-        [ROOT / "examples" / "base" / "rootfs.sh", CACHE], capture_output=True, text=True, check=False
+        ["flock", "--close", script, script, CACHE], capture_output=True, text=True, check=False
     )
     assert made.returncode == 0, made.stderr
     shutil.copy(ROOT / "examples" / "base" / "Dockerfile", CACHE)

@@ -74,6 +74,7 @@ def test_invalid_ports_are_refused(text: str) -> None:
         ("nowhere0", "neither an IP address nor an interface"),
     ],
 )
+@pytest.mark.needs("ip")
 def test_unreachable_addresses_are_refused(text: str, words: str) -> None:
     with pytest.raises(Invalid, match=words):
         initializing.address_of(text)
@@ -96,6 +97,7 @@ def decided(**flags: Any) -> NodeConfig:
     return initializing._config(InitOptions(advertise_addr="192.0.2.1", **flags))  # pyright: ignore[reportPrivateUsage]
 
 
+@pytest.mark.needs("ip")
 def test_init_chooses_the_nodes_addresses() -> None:
     made = decided()
     assert (made.listen_addr, made.data_path_addr, made.managers) == (
@@ -260,6 +262,7 @@ def test_a_failed_init_removes_what_it_created(tmp_path: Path, monkeypatch: pyte
     state = tmp_path / "state"
     monkeypatch.setattr(initializing, "check_machine", lambda: None)
     monkeypatch.setattr(initializing, "check_ports", nothing)
+    monkeypatch.setattr(initializing.disk, "check_state_directory", nothing)
     monkeypatch.setattr(initializing.tmpfs, "ensure", nothing)
     monkeypatch.setattr(initializing.tmpfs, "remove", nothing)
     monkeypatch.setattr(initializing, "stop", nothing)
@@ -312,7 +315,7 @@ def test_paths_in_units_are_escaped_for_systemd() -> None:
 def test_systemd_itself_accepts_the_units(tmp_path: Path) -> None:
     if shutil.which("systemd-analyze") is None:
         assert not Path("/run/systemd/system").exists(), "install it with `apt-get install systemd`"
-        return
+        pytest.skip("this machine has no systemd")
     paths: list[str] = []
     for name, text in daemons.units(config(tmp_path)).items():
         (tmp_path / name).write_text(text)

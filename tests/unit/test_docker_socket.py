@@ -126,6 +126,8 @@ async def connected(path: Path) -> AsyncGenerator[tuple[asyncio.StreamReader, as
         await writer.wait_closed()
 
 
+@pytest.mark.root
+@pytest.mark.core
 async def test_a_worker_that_is_allowed_reaches_the_managers_socket(leader: Leader, tmp_path: Path) -> None:
     relay = relay_of(leader, "w1", tmp_path)
     async with serving(relay, tmp_path):
@@ -149,6 +151,8 @@ async def test_a_worker_that_is_allowed_reaches_the_managers_socket(leader: Lead
 @pytest.mark.parametrize(
     ("node_id", "why"), [("w2", "may not use the managers' socket"), ("w1", "no task on this node mounts")]
 )
+@pytest.mark.root
+@pytest.mark.core
 async def test_other_workers_get_an_error_that_explains_the_refusal(
     leader: Leader, tmp_path: Path, node_id: str, why: str
 ) -> None:
@@ -175,6 +179,8 @@ def test_a_callers_task_is_read_from_its_cgroup(cgroups: str, found: str) -> Non
     assert task_in(cgroups) == found
 
 
+@pytest.mark.root
+@pytest.mark.core
 def test_a_relayed_connection_names_its_task(tmp_path: Path) -> None:
     with listen(tmp_path / "s", None) as listening, socket_for("a" * 25) as relayed:
         relayed.connect(str(tmp_path / "s"))

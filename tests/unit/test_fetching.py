@@ -107,6 +107,7 @@ def test_pip_downloads_a_version(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
         resolve(["97.0"], tmp_path)
 
 
+@pytest.mark.needs("apt-get", "dpkg-deb")
 def test_apt_updates_its_lists_for_an_unknown_version(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -40,6 +40,8 @@ from web import git_webhook
 from web.app import application
 from web.password_auth import PasswordAuth
 
+pytestmark = pytest.mark.needs("git")
+
 ROOT = Peer("admin")
 
 

@@ -196,6 +196,7 @@ def test_fluentd_gets_nanoseconds_and_must_acknowledge() -> None:
         sink.close()
 
 
+@pytest.mark.needs("openssl")
 def test_syslog_over_tls_counts_octets_and_skips_empty_lines(tmp_path: Path) -> None:
     pem = tmp_path / "server.pem"
     request = [

@@ -250,6 +250,8 @@ async def test_a_manager_forwards_the_callers_identity(rig: Rig, origin: Peer) -
     await opened.close(None)
 
 
+@pytest.mark.root
+@pytest.mark.core
 async def test_users_on_the_local_socket_are_identified_by_the_kernel(rig: Rig, tmp_path: Path) -> None:
     """The identity that they claim in metadata is ignored."""
     local = LocalSocket(tmp_path / "people", tmp_path / "sock", "no such group")

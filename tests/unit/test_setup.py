@@ -50,6 +50,7 @@ def packages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return lacking
 
 
+@pytest.mark.needs("dpkg-query")
 def test_missing_packages_are_listed_and_installed(packages: Path, capfd: pytest.CaptureFixture[str]) -> None:
     assert run(["setup", "--check"]) == 1
     assert capfd.readouterr().out == "Missing: runc, conmon\n"

@@ -1,0 +1,33 @@
+"""Lists the modules with real containers that `make test` runs, and the order in which modules start."""
+
+CORE = (
+    "e2e/test_journey.py",
+    "e2e/test_command_line.py",
+    "e2e/test_compose_up.py",
+    "e2e/test_container_fields.py",
+    "e2e/test_secrets.py",
+    "integration/test_privileges.py",
+    "integration/test_runtime.py",
+    "integration/test_store_contract.py",
+)
+"""These get the marker `core`. They may use only the packages of `install-deps.sh --test`, and download nothing."""
+
+LONGEST_FIRST = (
+    "sim/test_histories.py",
+    "e2e/test_managers.py",
+    "e2e/test_machines.py",
+    "e2e/test_ui.py",
+    "e2e/test_week.py",
+    "compose/test_compose_differential.py",
+    "e2e/test_trust.py",
+    "e2e/test_clients.py",
+    "e2e/test_systemd.py",
+    "e2e/test_installing.py",
+    "e2e/test_ingress.py",
+    "e2e/test_volumes.py",
+    "e2e/test_gitops.py",
+    "e2e/test_ssh.py",
+    "e2e/test_demo.py",
+    *CORE,
+)
+"""These start first, so that no worker begins a long module while the others are finishing. The rest follow by path."""
