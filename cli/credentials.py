@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.host import durable
 from pyswarm.images import registries
 from pyswarm.images.references import registry_of
 from pyswarm.images.registries import key
@@ -50,11 +51,7 @@ def _read() -> dict[str, Any]:
 def _write(config: Mapping[str, Any]) -> None:
     path = config_path()
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    temporary = path.with_name(path.name + ".new")
-    descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with open(descriptor, "w") as file:
-        json.dump(config, file, indent="\t")
-    temporary.replace(path)
+    durable.write(path, json.dumps(config, indent="\t").encode())
 
 
 def _helper(config: Mapping[str, Any], server: str) -> str:

@@ -7,7 +7,6 @@ Docker or pyswarm has the up-to-date volume data.
 from __future__ import annotations
 
 import fcntl
-import os
 from collections.abc import Generator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -19,6 +18,7 @@ from pydantic import TypeAdapter, ValidationError
 from cli.migration.inventory import Engine
 from cli.migration.plan import Group, VolumeCopy
 from pyswarm.errors import Conflict, Fatal
+from pyswarm.host import durable
 
 
 class Phase(StrEnum):
@@ -94,18 +94,12 @@ class Journal:
 
     def write(self, record: Record) -> Record:
         """Store the record durably, and return it."""
-        temporary = self._path(record).with_suffix(".new")
-        with open(temporary, "wb", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
-            file.write(_FORMAT.dump_json(record, indent=1))
-            file.flush()
-            os.fsync(file.fileno())
-        temporary.replace(self._path(record))
-        self._sync()
+        durable.write(self._path(record), _FORMAT.dump_json(record, indent=1))
         return record
 
     def remove(self, record: Record) -> None:
         self._path(record).unlink()
-        self._sync()
+        durable.sync(self._directory)
 
     @contextmanager
     def locked(self) -> Generator[None]:
@@ -120,10 +114,3 @@ class Journal:
 
     def _path(self, record: Record) -> Path:
         return self._directory / f"{record.group[0].name}.json"
-
-    def _sync(self) -> None:
-        directory = os.open(self._directory, os.O_RDONLY)
-        try:
-            os.fsync(directory)
-        finally:
-            os.close(directory)

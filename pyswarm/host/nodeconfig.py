@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from pyswarm.errors import Fatal, Locked, NotFound
+from pyswarm.host import durable
 from pyswarm.host.limits import lacking
 
 STATE_DIR = Path("/var/lib/pyswarm")
@@ -298,24 +299,7 @@ def _text(config: NodeConfig) -> bytes:
 
 def write_private(path: Path, data: bytes) -> None:
     """Write a file that only root can read: atomically, and synced to disk before this returns."""
-    import tempfile
-
-    descriptor, name = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
-    scratch = Path(name)
-    try:
-        with os.fdopen(descriptor, "wb") as file:
-            file.write(data)
-            file.flush()
-            os.fsync(descriptor)
-        scratch.replace(path)
-    except BaseException:
-        scratch.unlink(missing_ok=True)
-        raise
-    directory = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)
+    durable.write(path, data)
 
 
 # Aliases for the names that earlier releases used.
