@@ -134,17 +134,20 @@ def update(new: Stored) -> None:
             write_private(context_dir / name, data)
     with contextlib.suppress(NotFound):
         if load(new.context.name).host != new.context.host:
-            (context_dir / KNOWN_NODES).unlink(missing_ok=True)
+            forget_cluster(new.context.name)
     write_private(context_dir / "meta.json", json.dumps(asdict(new.context), indent=2).encode())
+
+
+def forget_cluster(name: str) -> None:
+    """Drop a context's cluster id and learned addresses, so that it accepts the cluster at its own address."""
+    (directory(name) / KNOWN_NODES).unlink(missing_ok=True)
 
 
 def write_private(path: Path, data: bytes) -> None:
     """Replace a file atomically, because other commands may be reading it. Only its owner can read it."""
-    path = path.resolve()  # write through a symlink, which a dotfile manager may have created
-    temporary = path.with_name(f".{path.name}.{os.getpid()}")
-    with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
-        file.write(data)
-    temporary.replace(path)
+    from pyswarm.host import durable
+
+    durable.write(path.resolve(), data)  # through a symlink, which a dotfile manager may have created
 
 
 def packed(context: Stored) -> bytes:

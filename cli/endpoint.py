@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import ipaddress
+import shlex
 import socket
 from collections.abc import Sequence
 from dataclasses import replace
@@ -17,7 +18,7 @@ from cli.known_nodes import KnownNodes
 from cli.ssh import address as ssh_address
 from cli.ssh.address import Address
 from pyswarm.client import Client
-from pyswarm.errors import Invalid, PyswarmError, Unavailable
+from pyswarm.errors import Invalid, Locked, PyswarmError, Unavailable
 from pyswarm.objects import Node
 from pyswarm.transport.sync_grpc import NotUnderstood, without_loop
 
@@ -84,11 +85,10 @@ class Endpoint:
         The context stores the managers' IP addresses as the cluster reports them. On the client's network, such a
         private address may belong to an unrelated machine.
 
-        The check is skipped for an address that the user gave or that has worked before. It is also skipped with TLS,
-        which already verifies the cluster's root CA.
+        A context without a cluster id stores the first one that it sees. The check is skipped with TLS, which already
+        verifies the cluster's root CA.
         """
-        used = (*map(str, ssh_address.parse_list(self._host)), *self._known.logins.values())
-        if self._tls is not None or str(address) in used:
+        if self._tls is not None or not self._context:
             return
 
         async def cluster_id() -> str:
@@ -96,11 +96,27 @@ class Endpoint:
                 cluster = (await client.info()).cluster
                 return cluster.id if cluster is not None else ""
 
-        with contextlib.closing(tunnel):
-            if without_loop(cluster_id()) != self._known.cluster:
+        actual = ""
+        with contextlib.closing(tunnel), contextlib.suppress(Locked):
+            actual = without_loop(cluster_id())
+        expected = self._known.cluster
+        used = (*map(str, ssh_address.parse_list(self._host)), *self._known.logins.values())
+        if not (actual and expected):
+            # A locked manager reports no id. It must stay reachable for `unlock`, but not at a guessed address.
+            if str(address) not in used:
                 raise Unavailable(
-                    f"{address} belongs to another cluster, not to the cluster of context {self._context!r}"
+                    f"cannot tell whether {address} is in the cluster of context {self._context!r}"
                 )
+            if actual:
+                self._known = replace(self._known, cluster=actual)
+                known_nodes.save(self._context, self._known)
+        elif actual != expected:
+            accept = shlex.join(("pyswarm", "context", "update", self._context, "--host", self._host))
+            raise Unavailable(
+                f"{address} belongs to another cluster ({actual}), not to the cluster of context {self._context!r} "
+                f"({expected}): check the address and your SSH configuration. If the cluster was created again, "
+                f"accept the new one with `{accept}`"
+            )
 
     def close(self) -> None:
         if self._tunnel is not None:
@@ -122,9 +138,7 @@ class Endpoint:
             else:
                 if all(known.logins.get(node.id) != str(self.login) for node in managers):
                     info = await client.info()
-                    cluster = info.cluster.id if info.cluster is not None else ""
-                    logins = known.logins if cluster == known.cluster else {}
-                    known = KnownNodes(cluster, logins={**logins, info.node_id: str(self.login)})
+                    known = replace(known, logins={**known.logins, info.node_id: str(self.login)})
                 known = with_ssh_managers(known, managers, self.login)
             if known != stored:
                 known_nodes.save(self._context, known)

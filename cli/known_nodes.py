@@ -1,7 +1,7 @@
 """Caches the addresses of a cluster's machines for each CLI context (a saved connection, as in `docker context`).
 
 The cache lists the managers that the CLI can fail over to, and the nodes' SSH addresses. It is the file `nodes.json` in
-the context's directory, and can be deleted at any time.
+the context's directory, and also holds the cluster's id. Without it, the context accepts the next cluster that answers.
 """
 
 from __future__ import annotations

@@ -110,6 +110,8 @@ def create(name: str, base: str, **options: Any) -> None:
 def update(name: str, **options: Any) -> None:
     """Update a context's description, address or certificate."""
     context_store.update(_context_from_options(name, base=name, **options))
+    if options["host"]:
+        context_store.forget_cluster(name)
     click.echo(name)
     click.echo(f'Successfully updated context "{name}"', err=True)
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import functools
+import hashlib
 import os
 import shlex
 import signal
@@ -51,8 +53,23 @@ def _command_line(address: Address, *options: str) -> list[str]:
         program = shlex.split(os.environ.get("PYSWARM_SSH", "")) or ["ssh"]
     except ValueError as error:
         raise Invalid(f"PYSWARM_SSH is not a valid command line: {error}") from None
-    settings = (*_OPTIONS, f'ControlPath="{socket_directory()}/%C"')
+    control_socket = socket_directory() / _route_id(*program, "-G", *address.arguments)
+    settings = (*_OPTIONS, f'ControlPath="{control_socket}"')
     return [*program, *options, *(f"-o{each}" for each in settings), *address.arguments]
+
+
+@functools.cache
+def _route_id(*query: str) -> str:
+    """Return a hash of an `ssh -G` command line and of the configuration that it prints.
+
+    OpenSSH's own hash, %C, leaves out the alias and the proxy, so it is the same for servers that have one private
+    address behind different gateways.
+    """
+    try:
+        settings = subprocess.run(query, stdin=subprocess.DEVNULL, capture_output=True, check=False).stdout
+    except FileNotFoundError:
+        raise _missing_program(query[0]) from None
+    return hashlib.sha256(repr((query, settings)).encode()).hexdigest()[:40]
 
 
 def start(address: Address, command: Sequence[str], stdin: Stream, stdout: Stream) -> subprocess.Popen[bytes]:

@@ -97,6 +97,8 @@ def init(app: App, address: Address, request: Request, *, context: str, data_pat
         context_store.create(
             context_store.Stored(context_store.Context(context, str(address)), b"", b"", b"")
         )
+    elif job.title:
+        context_store.forget_cluster(context)
     context_store.use(context)
     app.host, app.context = "", context
     info, unlock_key = app.run(_summary)

@@ -45,13 +45,12 @@ class Tunnel:
         verify: Callable[[Address, Tunnel], None] | None = None,
     ) -> None:
         """With `tls`, the tunnel leads to a manager's API port instead of its local socket, and the client certificate
-        determines the permissions. `verify` is called before an address is first used, and may reject it by raising
+        determines the permissions. `verify` is called before each new connection is used, and may reject it by raising
         PyswarmError.
         """
         self.addresses = list(addresses)
         self._tls = tls
         self._verify = verify
-        self._verified: set[Address] = set()
         self._processes: list[subprocess.Popen[bytes]] = []
         self._listener: socket.socket | None = None
         self._closed = False
@@ -90,9 +89,6 @@ class Tunnel:
         errors: list[PyswarmError] = []
         for address in tuple(self.addresses):
             try:
-                if self._verify is not None and address not in self._verified:
-                    self._verify(address, Tunnel([address]))
-                    self._verified.add(address)
                 opened = self._open(address)
             except PyswarmError as error:
                 if self._closed:
@@ -120,6 +116,8 @@ class Tunnel:
                 raise Unavailable(f"the SSH tunnel to {address} was closed while it was connecting")
             if greeting != relay.READY:
                 raise _relay_error(address, greeting, process)
+            if self._verify is not None:
+                self._verify(address, Tunnel([address]))
         except BaseException:
             ours.close()
             raise

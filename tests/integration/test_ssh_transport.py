@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import shutil
@@ -16,6 +17,7 @@ from pathlib import Path
 
 import pytest
 
+from manager.keys.locked import LockedControl, NotLocked, local_server
 from pyswarm.objects import Cluster, ManagerStatus, Node, NodeDescription
 from pyswarm.specs import NodeSpec
 from tests import ssh_connections
@@ -197,3 +199,43 @@ def test_a_jump_host_in_the_users_configuration_is_used(servers: Servers) -> Non
     for _ in range(2):
         assert "m1" in servers.pyswarm("-H", "ssh://root@hidden", "node", "ls").stdout
     assert (servers.logins(1), servers.logins(2)) == (1, 1)
+
+
+def test_servers_with_one_address_behind_different_proxies_share_no_connection(servers: Servers) -> None:
+    config = servers.directory / "config"
+    common = config.read_text()
+    for number in (1, 2):
+        servers.start(number)
+        proxy = f"/usr/sbin/sshd -i -f {servers.directory}/run{number}/config"
+        config.write_text(f"{common}Host hidden\nHostName 127.0.0.9\nProxyCommand {proxy}\n")
+        answer = servers.pyswarm("-H", "ssh://root@hidden", "node", "inspect", "self")
+        assert json.loads(answer.stdout)[0]["Description"]["Hostname"] == f"m{number}"
+
+
+def test_a_context_refuses_a_new_cluster_at_its_address_until_it_is_updated(servers: Servers) -> None:
+    servers.start(1, nodes=NODES[:1])
+    servers.use_context()
+    assert servers.answering() == "m1"
+    servers.stop(1)
+    stranger = servers.start(1, cluster="theirs")
+    servers.pyswarm("context", "update", "prod", "--description", "shop")
+    refused = servers.pyswarm("service", "create", "-d", "--name", "web", "nginx", code=1)
+    assert f"pyswarm context update prod --host {servers.url(1)}" in refused.stderr
+    assert not stranger.objects(lambda view: list(view.services()))
+    servers.pyswarm("context", "update", "prod", "--host", servers.url(1))
+    assert servers.answering() == "m1"
+
+
+async def test_unlock_reaches_a_manager_that_cannot_report_its_cluster(servers: Servers) -> None:
+    servers.start(1, nodes=NODES[:1])
+    servers.use_context()
+    assert servers.answering() == "m1"
+    path = servers.directory / "run1/pyswarm.sock"
+    path.unlink()
+    server = local_server(path, Control=LockedControl(), Lock=NotLocked())
+    await server.start()
+    try:
+        answer = await asyncio.to_thread(servers.pyswarm, "unlock", code=1)
+    finally:
+        await server.stop(0)
+    assert "not locked" in answer.stderr, "the answer comes from the Lock service"
