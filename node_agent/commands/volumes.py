@@ -86,7 +86,7 @@ class VolumeCommands:
 
     async def _make(self, request: ask.MakeVolume, exchange: Exchange) -> bool:
         wanted = LocalVolume(name=request.name, labels=request.labels, created=SystemClock().now())
-        return self._storage.uses.create(wanted).volume is wanted
+        return (await asyncio.to_thread(self._storage.uses.create, wanted)).volume is wanted
 
     async def _remove(self, request: ask.RemoveVolume, exchange: Exchange) -> ask.Struct:
         if not request.moved:

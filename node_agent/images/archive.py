@@ -92,11 +92,11 @@ class Archives:
             )
             for name in found:
                 await self._names.give(image_id, parse(name).made_name)
-            self._record_origins(image_id, known.get(image_id))
+            await self._record_origins(image_id, known.get(image_id))
             loaded += [familiar(name) for name in found] or [f"sha256:{image_id}"]
         return loaded
 
-    def _record_origins(self, image_id: str, known: object) -> None:
+    async def _record_origins(self, image_id: str, known: object) -> None:
         """Record the digests that an image had in its registries, after the image was loaded from an archive.
 
         `known` is the archive's data about the image. A digest is accepted only if the archive also contains a manifest
@@ -112,13 +112,13 @@ class Archives:
         for digest in manifests:
             with suppress(Invalid):
                 proofs |= proven(digest, image_id, manifests)
-        self._store.keep(image_id, proofs)
+        await self._store.keep(image_id, proofs)
         digests = found.get("digests")
         for repository, digest in cast(
             "Mapping[str, Any]", digests if isinstance(digests, dict) else {}
         ).items():
             if digest in proofs:
-                self._origins.note(image_id, repository, digest)
+                await self._origins.note(image_id, repository, digest)
 
 
 def _decompress(archive: Path, target: Path) -> Path:

@@ -7,6 +7,7 @@ forms at a time.
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -16,6 +17,8 @@ from node_agent.images.manifests import is_from_registry
 from node_agent.images.program import Buildah
 from node_agent.images.store import ImageStore, StoredImage
 from pyswarm.clock import Clock
+from pyswarm.concurrency import unbroken
+from pyswarm.host import durable
 from pyswarm.images.references import Reference, familiar, other_spelling
 
 
@@ -26,6 +29,7 @@ class Names:
         self._buildah = buildah
         self._store = store
         self._clock = clock
+        self._writing = asyncio.Lock()
         self._file = file
         """The file that records when a user assigned each name. If nodes have different images under one name, the most
         recent assignment wins.
@@ -42,12 +46,19 @@ class Names:
         If nodes have different images under one name, the most recent assignment wins.
         """
         await self.settle(*names)
-        known = {
-            name: named_at for name, named_at in self._times().items() if self._store.named(name) is not None
-        }
-        temporary = self._file.with_suffix(".new")
-        temporary.write_text(json.dumps({**known, **dict.fromkeys(names, self._clock.now())}))
-        temporary.replace(self._file)
+        async with self._writing:
+            known = {
+                name: named_at
+                for name, named_at in self._times().items()
+                if self._store.named(name) is not None
+            }
+            await unbroken(
+                asyncio.to_thread(
+                    durable.write,
+                    self._file,
+                    json.dumps({**known, **dict.fromkeys(names, self._clock.now())}).encode(),
+                )
+            )
 
     async def settle(self, *names: str) -> None:
         """Remove the names that users would see as duplicates of these newly assigned image names.

@@ -7,6 +7,7 @@ with the digest that the tag has in that registry now.
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import Mapping
 from pathlib import Path
@@ -14,6 +15,8 @@ from typing import cast
 
 from node_agent.images.parsed_file import ParsedFile
 from node_agent.images.store import ImageStore, StoredImage
+from pyswarm.concurrency import unbroken
+from pyswarm.host import durable
 from pyswarm.images.references import Reference, familiar, parse
 
 
@@ -22,6 +25,7 @@ class Origins:
 
     def __init__(self, file: Path, store: ImageStore) -> None:
         self._file = file
+        self._writing = asyncio.Lock()
         self._store = store
         self._known = ParsedFile(file, _read)
 
@@ -39,15 +43,14 @@ class Origins:
         """Return the image's digest in the reference's repository."""
         return self._known.get().get(image.id, {}).get(wanted.repository, image.digest)
 
-    def note(self, image_id: str, repository: str, digest: str) -> None:
+    async def note(self, image_id: str, repository: str, digest: str) -> None:
         """Record the digest that an image has in `repository`, after a pull or push. Also drop the records of deleted
         images."""
-        known = {image.id for image in self._store.images()}
-        found = {id: digests for id, digests in self._known.get().items() if id in known}
-        found[image_id] = {**found.get(image_id, {}), repository: digest}
-        temporary = self._file.with_suffix(".new")
-        temporary.write_text(json.dumps(found))
-        temporary.replace(self._file)
+        async with self._writing:
+            known = {image.id for image in self._store.images()}
+            found = {id: digests for id, digests in self._known.get().items() if id in known}
+            found[image_id] = {**found.get(image_id, {}), repository: digest}
+            await unbroken(asyncio.to_thread(durable.write, self._file, json.dumps(found).encode()))
         self._known = ParsedFile(self._file, _read)  # the file's timestamp may not have changed
 
 

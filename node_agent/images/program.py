@@ -16,6 +16,7 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import closing, contextmanager, nullcontext, suppress
 from pathlib import Path
 
+from node_agent.images.syncing import StoreSync
 from node_agent.interfaces import Paths
 from pyswarm.concurrency import both, within
 from pyswarm.errors import Fatal, Invalid, MissingProgram, PyswarmError
@@ -31,6 +32,7 @@ _WIDTH = 200
 """The width of the terminal that buildah draws progress bars on."""
 _ERROR = "Error: "
 _STOP_TIMEOUT = 10.0
+_ADD_LAYERS = ("build", "commit", "pull")
 _LOG_LINE = re.compile(r'time="[^"]*" level=(\w+) msg="(.*)"\Z')
 
 
@@ -43,6 +45,7 @@ class Buildah:
         self.conf = paths.state / "images-conf"
         self.tmp = paths.state / "images-tmp"
         self._access = access
+        self._sync = StoreSync(self.root)
         self._environment: dict[str, str] | None = None
 
     def prepare(self) -> dict[str, str]:
@@ -143,6 +146,10 @@ class Buildah:
                     await _stop_steps(process)
         if code != 0:
             raise _failure(command, code, error_lines)
+        if command in _ADD_LAYERS:
+            await asyncio.to_thread(self._sync.layers)
+        if command in (*_ADD_LAYERS, "from", "tag"):
+            await asyncio.to_thread(self._sync.metadata)
         return "\n".join(output)
 
     async def make_image(self, command: str, *arguments: str) -> str:

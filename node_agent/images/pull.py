@@ -165,7 +165,7 @@ class Pulls:
         image = self._library.store.find(reference)
         if image is None:
             raise Invalid(absent(reference, "always"))
-        self._library.origins.note(image.id, wanted.repository, digest)
+        await self._library.origins.note(image.id, wanted.repository, digest)
         return Pulled(image.id, digest, before is None or before.id != image.id)
 
     async def _pull(
@@ -205,13 +205,13 @@ class Pulls:
         try:
             proofs = proven(wanted.digest, image_id, manifests)
             self._check_layers(image_id, reference)
-            self._library.store.keep(image_id, proofs)
+            await self._library.store.keep(image_id, proofs)
         except Invalid:
             with suppress(PyswarmError):
                 await self._library.buildah.run("rmi", image_id)
             raise
         await self._library.names.arrived(image_id, wanted, proofs[wanted.digest])
-        self._library.origins.note(image_id, wanted.repository, wanted.digest)
+        await self._library.origins.note(image_id, wanted.repository, wanted.digest)
 
     def _check_layers(self, image_id: str, reference: str) -> None:
         """Raise Invalid unless an image received from another node has the layers that the image's configuration lists.

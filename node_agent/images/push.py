@@ -51,9 +51,9 @@ class Pushes:
         with suppress(PyswarmError):
             pushed = parse(f"{wanted.repository}@{digest}")
             manifest = await asyncio.to_thread(self._library.registry(wanted, credentials).manifest, pushed)
-            self._library.store.keep(image.id, {digest: manifest.data})
+            await self._library.store.keep(image.id, {digest: manifest.data})
         await self._library.names.give(image.id, f"{wanted.repository}:{wanted.tag}")
-        self._library.origins.note(image.id, wanted.repository, digest)
+        await self._library.origins.note(image.id, wanted.repository, digest)
         return digest
 
 

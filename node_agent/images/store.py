@@ -5,6 +5,7 @@ manifest and configuration. They are replaced atomically, so reading needs no lo
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import json
 import re
@@ -18,6 +19,7 @@ from node_agent.images.platforms import node_architecture
 from node_agent.interfaces import ImageConfig
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Conflict, Fatal, Invalid
+from pyswarm.host import durable
 from pyswarm.images.references import Reference, image_id, parse
 from pyswarm.specs import Healthcheck
 
@@ -169,15 +171,12 @@ class ImageStore:
             files[digest] = self._kept_file(image.id, digest)
         return {digest: path.read_bytes() for digest, path in sorted(files.items()) if path.is_file()}
 
-    def keep(self, image_id: str, manifests: Mapping[str, bytes]) -> None:
+    async def keep(self, image_id: str, manifests: Mapping[str, bytes]) -> None:
         """Save `manifests` for an image, so that the image can also be looked up by their digests. Also remove the
         saved manifests of images that no longer exist."""
         self._kept.mkdir(mode=0o700, exist_ok=True)
         for digest, data in manifests.items():
-            path = self._kept_file(image_id, digest)
-            fresh = path.with_name(f".{path.name}")
-            fresh.write_bytes(data)
-            fresh.replace(path)
+            await asyncio.to_thread(durable.write, self._kept_file(image_id, digest), data)
         known = {image.id for image in self.images()}
         for path in self._kept.iterdir():
             if path.name.partition("-")[0].removeprefix(".") not in known:
@@ -299,6 +298,15 @@ class ImageStore:
             for image in images
             for layer in _lower(image.layer, layers)
         }
+
+
+def complete_layers(root: Path) -> Sequence[str]:
+    """Return the ids of the fully unpacked image layers of the store in `root`."""
+    return [
+        str(layer["id"])
+        for layer in _load_list(root / "overlay-layers" / "layers.json")
+        if layer.get("diff-digest") and not (layer.get("flags") or {}).get("incomplete")
+    ]
 
 
 def _lower(layer: str, layers: Mapping[str, Mapping[str, Any]]) -> Iterator[str]:

@@ -19,7 +19,7 @@ from node_agent.volumes import LocalVolume, VolumeStore, check_name, from_spec
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.uses import VolumeUses
 from pyswarm.clock import Clock
-from pyswarm.concurrency import SingleFlight
+from pyswarm.concurrency import SingleFlight, unbroken
 from pyswarm.errors import Invalid, PyswarmError, reworded
 from pyswarm.objects import Task, Volume
 from pyswarm.specs import Mount
@@ -90,6 +90,8 @@ class TaskMounts:
         work = _MountPlan(task, image, lower, {volume.spec.name: volume for volume in volumes.values()})
         if _touches_devices(work):
             await asyncio.to_thread(self._volume_mounts, work)
+        elif image.volumes or any(mount.type == "volume" for mount in task.spec.container.mounts):
+            await unbroken(asyncio.to_thread(self._volume_mounts, work))  # syncs the volumes' records
         else:
             self._volume_mounts(work)
         for name, target in work.fill:

@@ -169,7 +169,7 @@ class Storage:
         others = {name for name, users in self.uses.by_volume().items() if set(users) != {task_id}}
         for name in used:
             with suppress(NotFound):
-                volume = self._volumes.get(name)
+                volume = self._volumes.describe(name)
                 if volume.anonymous and volume.task_id == task_id and not keep_layer:
                     self._discard(name, task_id)
                 elif volume.options and name not in others:

@@ -12,6 +12,7 @@ from typing import Any
 
 from pyswarm.clock import Clock, rfc3339
 from pyswarm.concurrency import Background
+from pyswarm.host import durable
 from pyswarm.host.subprocesses import spawn
 from pyswarm.objects import Task
 
@@ -75,9 +76,7 @@ class VolumeCopies:
     def _write(self, names: Collection[str], writer: Writer) -> None:
         for name in names:
             with suppress(FileNotFoundError):  # removed meanwhile
-                temporary = self._root / name / f"{WRITER}.new"
-                temporary.write_text(json.dumps(asdict(writer)))
-                temporary.replace(self._root / name / WRITER)
+                durable.write(self._root / name / WRITER, json.dumps(asdict(writer)).encode())
 
     def writer(self, name: str) -> Writer:
         """Return the task that last mounted the volume for writing, or an empty `Writer` if that is unknown."""

@@ -53,6 +53,7 @@ from pyswarm.clock import Clock, RandomIds
 from pyswarm.concurrency import run_concurrently, unbroken, until_first
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
+from pyswarm.host import durable
 
 log = logging.getLogger(__name__)
 
@@ -377,7 +378,7 @@ class VolumeMoves:
         elif arriving.exists():
             arriving.rename(data)
         if copied:
-            (home / COPIED).write_text(str(copied))
+            durable.write(home / COPIED, str(copied).encode())
         else:
             (home / COPIED).unlink(missing_ok=True)
         self._store.create(LocalVolume(name=name, labels=labels, created=self._clock.now()))

@@ -14,6 +14,7 @@ import shutil
 import socket
 import stat
 import subprocess
+import threading
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
@@ -22,6 +23,7 @@ from typing import Any, cast
 
 from node_agent.storage import mounts
 from pyswarm.errors import Conflict, Fatal, Invalid, NoSuchObject, NotFound
+from pyswarm.host import durable
 from pyswarm.specs import NO_SIZE, VolumeSpec
 from pyswarm.validation.mount_options import without_passwords
 
@@ -61,11 +63,16 @@ def check_name(name: str) -> str:
     return name
 
 
+class DamagedRecord(Fatal):
+    """A volume's metadata file cannot be parsed."""
+
+
 class VolumeStore:
     """All volumes below one directory."""
 
     def __init__(self, root: Path) -> None:
         self._root = root
+        self._creating = threading.Lock()
 
     def data(self, name: str) -> Path:
         """Return the directory with the volume's content."""
@@ -80,9 +87,25 @@ class VolumeStore:
         except FileNotFoundError:
             raise NoSuchObject("volume", name) from None
         except (ValueError, TypeError) as error:
-            raise Fatal(
-                f"{path} is damaged ({error}): restore it or remove the volume's directory"
+            raise DamagedRecord(
+                f"volume {name}: its record {path} is damaged ({error}). This does not affect its data: start a "
+                "service that mounts the volume, with the same driver options as before, to rebuild the record"
             ) from error
+
+    def describe(self, name: str) -> LocalVolume:
+        """Return a volume, with nothing but its name if its record is damaged. Raises NotFound."""
+        try:
+            return self.get(name)
+        except DamagedRecord:
+            return LocalVolume(name=name)
+
+    def is_damaged(self, name: str) -> bool:
+        """Return whether a volume's record is damaged. Raises NotFound."""
+        try:
+            self.get(name)
+        except DamagedRecord:
+            return True
+        return False
 
     def list(self) -> Sequence[LocalVolume]:
         """Return all volumes, sorted by name."""
@@ -90,7 +113,7 @@ class VolumeStore:
             names = sorted(
                 entry.name for entry in os.scandir(self._root) if entry.is_dir() and _NAME.match(entry.name)
             )
-            return [self.get(name) for name in names if (self._root / name / _RECORD).exists()]
+            return [self.describe(name) for name in names if (self._root / name / _RECORD).exists()]
         return []
 
     def create(self, volume: LocalVolume, *, change: bool = False) -> LocalVolume:
@@ -99,21 +122,34 @@ class VolumeStore:
         With `change`, an existing volume's driver options are replaced with those of `volume`. Containers that are
         already running keep the mount that was made with the old options.
 
-        The metadata file is written last. If a volume's directory lacks that file, its creation was interrupted and the
-        volume was never used.
+        A missing or damaged record is rebuilt from `volume`, and the data is kept. Raises DamagedRecord if that would
+        turn a mounted external volume into a local one.
         """
-        with suppress(NotFound):
-            known = self.get(volume.name)
+        with self._creating:
+            try:
+                known = self.get(volume.name)
+            except NotFound:
+                self._add(volume)
+                return volume
+            except DamagedRecord:
+                if not volume.options and _is_mounted(self.data(volume.name)):
+                    raise
+                self._add(volume)
+                return self.get(volume.name)
             return self._changed(known, volume.options) if change else known
+
+    def _add(self, volume: LocalVolume) -> None:
         _check_options(volume)
-        home = self._root / check_name(volume.name)
-        (home / "_data").mkdir(parents=True, exist_ok=True)
+        data = self.data(volume.name)
+        data.mkdir(parents=True, exist_ok=True)
         try:
+            durable.sync(self._root)
             self._write(volume)
         except OSError:
-            remove_tree(home)  # without a record it would never be found again
+            with suppress(OSError):  # only an empty volume is removed
+                data.rmdir()
+                data.parent.rmdir()
             raise
-        return volume
 
     def _changed(self, known: LocalVolume, options: Mapping[str, str]) -> LocalVolume:
         if known.options == options:
@@ -126,9 +162,7 @@ class VolumeStore:
 
     def _write(self, volume: LocalVolume) -> None:
         record = self._root / check_name(volume.name) / _RECORD
-        temporary = record.with_name(_RECORD + ".new")
-        temporary.write_text(json.dumps(asdict(volume)))
-        temporary.replace(record)
+        durable.write(record, json.dumps(asdict(volume)).encode())
 
     def attach(self, volume: LocalVolume) -> Path:
         """Return the directory with the volume's content, mounting it first if it has an external source."""
@@ -149,9 +183,8 @@ class VolumeStore:
         """Return whether the volume still has to be populated with files from the container's image. That is the case
         if it is empty, or if an earlier copy was interrupted."""
         home = self._root / name
-        if (home / _MARKER).exists():
-            return True
-        return is_empty(home / "_data")
+        # The marker is checked last, because another thread may start the copy between the two checks.
+        return is_empty(home / "_data") or (home / _MARKER).exists()
 
     def fill(self, name: str, lower: Path, target: str) -> None:
         """Populate a volume with the files that the image has at the mount path `target`. `lower` is the image's root
@@ -201,7 +234,7 @@ class VolumeStore:
 
     def remove(self, name: str, users: Iterable[str] = ()) -> None:
         """Delete a volume and its content. Raises Conflict if `users` lists any tasks."""
-        self.get(name)
+        self.describe(name)
         using = sorted(users)
         if using:
             raise Conflict(f"volume {name} is in use by {', '.join(using)}: remove the service first")

@@ -23,6 +23,7 @@ from pathlib import Path
 from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, remove_tree
 from pyswarm.clock import Clock
 from pyswarm.errors import Conflict, NoSuchObject, NotFound
+from pyswarm.host import durable
 
 log = logging.getLogger(__name__)
 
@@ -243,6 +244,4 @@ class Trash:
 
 
 def _write(directory: Path, entry: TrashEntry) -> None:
-    temporary = directory / f"{_RECORD}.new"
-    temporary.write_text(json.dumps(asdict(entry)))
-    temporary.replace(directory / _RECORD)
+    durable.write(directory / _RECORD, json.dumps(asdict(entry)).encode())

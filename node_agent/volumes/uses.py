@@ -14,6 +14,7 @@ from node_agent.volumes.store import LocalVolume, VolumeStore
 from node_agent.volumes.trash import Trash
 from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError
+from pyswarm.host import durable
 
 MAX_REPORTED = 2_000
 """Maximum number of volumes that the agent reports to the managers when it connects."""
@@ -80,7 +81,7 @@ class VolumeUses:
 
     def inspect(self, name: str) -> VolumeUse:
         """Return one volume. Raises NotFound if it is not on this node."""
-        return self._use(self._volumes.get(name), self.by_volume())
+        return self._use(self._volumes.describe(name), self.by_volume())
 
     def size(self, name: str) -> int:
         """Return the size of a volume in bytes. Walks its whole tree."""
@@ -127,6 +128,8 @@ class VolumeUses:
                 continue
             if not (volume.anonymous or ANONYMOUS in volume.labels or all_volumes):
                 continue
+            if self._volumes.is_damaged(volume.name):  # its lost labels might have protected it
+                continue
             if KEPT_OF in volume.labels:
                 self.discard(volume.name, "pruned")
             else:
@@ -159,7 +162,7 @@ class VolumeUses:
         """Record the volumes that a task or standalone container now uses."""
         base = self._paths.task_state(owner)
         base.mkdir(parents=True, exist_ok=True)
-        (base / "volumes").write_text(json.dumps(names))
+        durable.write(base / "volumes", json.dumps(names).encode())
 
     def names_of(self, task_id: str) -> Sequence[str]:
         """Return the names of the volumes that a task or standalone container uses."""
