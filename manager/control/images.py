@@ -249,7 +249,7 @@ def marked_as_built(spec: ServiceSpec, built: Collection[str]) -> ServiceSpec:
     `built_image` records that no registry has the image. So it is not set for a name with a registry or namespace, such
     as `acme/web`, because that image may have been pushed.
     """
-    image = spec.task.container.image
+    image = spec.task.container.image.partition("@")[0]
     return (
         replace(spec, task=replace(spec.task, built_image=image))
         if image in built and "/" not in image

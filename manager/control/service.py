@@ -468,7 +468,9 @@ class Control:
         services = [marked_as_built(spec, request.built_images) for spec in request.services]
         if request.resolve_image == "always":
             return await self._pinned(peer, services, "always", keep=True)
-        built = [spec for spec in services if spec.task.container.image in request.built_images]
+        built = [
+            spec for spec in services if spec.task.container.image.partition("@")[0] in request.built_images
+        ]
         pinned, warnings = await self._pinned(peer, built, "always", keep=True)
         by_name = {spec.name: spec for spec in pinned}
         specs = [by_name.get(spec.name, spec) for spec in services]

@@ -182,7 +182,11 @@ class ImageCommands:
         )
         return {"deleted": list(deleted), "reclaimed": freed}
 
-    async def _build(self, request: ask.BuildImage, exchange: Exchange) -> ask.Identified:
+    async def _build(self, request: ask.BuildImage, exchange: Exchange) -> ask.Built:
+        image = await self._run_build(request, exchange)
+        return {"id": image, "digests": self._images.digests_of(image, request.tags)}
+
+    async def _run_build(self, request: ask.BuildImage, exchange: Exchange) -> str:
         kind, _, task = request.network.partition(":")
         if kind == "container":
             if not task.isalnum() or not self._netns(task).exists():
@@ -192,16 +196,14 @@ class ImageCommands:
             request = replace(request, network=f"ns:{self._netns(task)}")
             request = with_host_gateway(request, self._host_address())
         if request.context != "-":
-            return {"id": await self._images.build(request, exchange.progress)}
+            return await self._images.build(request, exchange.progress)
         if request.mirror:
             async with self._images.mirrors.updated(
                 request.mirror, exchange.send, exchange.messages()
             ) as files:
-                return {
-                    "id": await self._images.build(
-                        _with_context_root(request, files.root), exchange.progress, files=files
-                    )
-                }
+                return await self._images.build(
+                    _with_context_root(request, files.root), exchange.progress, files=files
+                )
         async with self._temporary_directory("context-") as work:
             await exchange.save(work / "context.tar")
             context = work / MAIN
@@ -209,11 +211,9 @@ class ImageCommands:
             await asyncio.to_thread(unpack_context, work / "context.tar", context)
             if (context / PACKED).is_dir():
                 (context / PACKED).rename(work / PACKED)
-            return {
-                "id": await self._images.build(
-                    _with_context_root(request, work), exchange.progress, own_context=True
-                )
-            }
+            return await self._images.build(
+                _with_context_root(request, work), exchange.progress, own_context=True
+            )
 
     # ------------------------------------------------------------------------------ archives
 

@@ -42,6 +42,7 @@ class Images:
         self.mount, self.release = self._holders.mount, self._holders.release
         lookups = Lookups(library)
         self.resolve, self.described, self.built_here = lookups.resolve, lookups.described, lookups.built_here
+        self.digests_of = lookups.digests_of
         self.pin, self.platforms = lookups.pin, lookups.platforms
         self.search, self.tags, self.check_login = lookups.search, lookups.tags, lookups.check_login
         listing = Listing(library, self._holders)

@@ -14,8 +14,8 @@ from node_agent.images.manifests import is_from_registry, members_of
 from node_agent.images.naming import made_here
 from node_agent.images.platforms import known_platforms, node_platforms
 from node_agent.images.registry import MANIFEST_TYPES, Manifest, Registry
-from pyswarm.errors import PyswarmError
-from pyswarm.images.references import HUB_INDEX, Reference, parse
+from pyswarm.errors import NoSuchObject, PyswarmError
+from pyswarm.images.references import HUB_INDEX, Reference, parse, tagged
 
 _PLATFORMS_CACHED = 1_000
 
@@ -126,6 +126,13 @@ class Lookups:
         if wanted.digest:
             return wanted.digest, built.created
         return self._library.origins.digest(built, wanted), self._library.names.since(built, wanted.made_name)
+
+    def digests_of(self, image_id: str, names: Sequence[str]) -> dict[str, str]:
+        """Return the digest that pins each name to this image, even if the name has moved to another image."""
+        image = self._library.store.find(f"sha256:{image_id.removeprefix('sha256:')}")
+        if image is None:
+            raise NoSuchObject("image", image_id)
+        return {tagged(name): self._library.origins.digest(image, parse(name)) for name in names}
 
     async def search(self, term: str, limit: int, auth: str = "") -> Sequence[Mapping[str, Any]]:
         """Search Docker Hub, or another registry if the term begins with its name."""

@@ -22,7 +22,7 @@ from node_agent.sandbox import bases, jail, result
 from node_agent.sandbox.build_process import BASES, CONTEXT, RESULT
 from node_agent.sandbox.limits import BuildCgroups, Limits, until_exceeded
 from node_agent.volumes.store import remove_tree
-from pyswarm.api.node_commands import BuildInSandbox, Identified
+from pyswarm.api.node_commands import BuildInSandbox, Built
 from pyswarm.clock import Clock, RandomIds
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.docker import human
@@ -74,7 +74,7 @@ class SandboxedBuilds:
     def handlers(self) -> Handlers:
         return on(BuildInSandbox, self._build)
 
-    async def _build(self, request: BuildInSandbox, exchange: Exchange) -> Identified:
+    async def _build(self, request: BuildInSandbox, exchange: Exchange) -> Built:
         if not request.owner.isalnum():
             raise Invalid(f"the build's owner {request.owner!r} is not a valid user id")
         await self._delete_old()
@@ -90,7 +90,7 @@ class SandboxedBuilds:
                 bases.note_copied(directory / _COPIED, copied | bases.local(self._images, request.tags))
             finally:
                 await asyncio.to_thread(_clean, directory)
-        return {"id": image.removeprefix("sha256:")}
+        return {"id": image.removeprefix("sha256:"), "digests": self._images.digests_of(image, request.tags)}
 
     async def _copy_bases(self, request: BuildInSandbox, directory: Path) -> dict[str, str]:
         """Export base images from the node's image store into an archive, which the build sandbox loads later. The

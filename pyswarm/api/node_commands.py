@@ -280,8 +280,13 @@ def build_secret(id: str, data: bytes) -> BuildSecret:
 RED = "\x1b[91m"
 
 
+class Built(Identified):
+    digests: NotRequired[dict[str, str]]
+    """The built image's digest for each requested name, as `name:tag`. Agents before 0.4.0 do not send this."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
-class BuildImage(NodeRequest[Identified]):
+class BuildImage(NodeRequest[Built]):
     """Build an image. The fields cover everything in Compose's `build`."""
 
     verb = "image.build"
