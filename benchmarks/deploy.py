@@ -40,7 +40,7 @@ from tests.e2e.lab_cluster import LabCluster, fetch
 
 PORT, REGISTRY_PORT = 8080, 5000
 TIMEOUT = 600.0
-PACKAGES = ("cli", "compose", "engine_api", "manager", "node_agent", "pyswarm")
+PACKAGES = ("cli", "compose", "deployer", "engine_api", "manager", "node_agent", "pyswarm")
 MEMORY_GOAL = 150
 """The goal for the peak memory of each process, in MiB."""
 LAST_STEPS = 'COPY index.html /www/\nCMD ["/bin/httpd", "-f", "-p", "80", "-h", "/www"]\n'

@@ -73,6 +73,18 @@ class App:
             "ssh://"
         )
 
+    @property
+    def cluster_description(self) -> str:
+        """Name the cluster that commands go to, for a message."""
+        from cli import context_store
+
+        if self.is_local:
+            return "this machine's cluster"
+        if self.host:
+            return self.host
+        name = self.context or context_store.current()
+        return f"context {name} ({context_store.load(name).host})"
+
     def now(self) -> float:
         return self.clock.now()
 
@@ -234,6 +246,10 @@ def current_app() -> App:
 def warn(text: str) -> None:
     """Print one line to standard error."""
     click.echo(text, err=True)
+
+
+def show_warning(text: str) -> None:
+    warn(f"warning: {text}")
 
 
 def is_terminal() -> bool:

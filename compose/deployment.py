@@ -98,7 +98,7 @@ class Planned:
 
 
 Planner = Callable[[StackSpecs, StackState, bool, Versions], Awaitable[StackPlan]]
-"""A function that runs `plan_stack` elsewhere, such as in another process."""
+"""A function that runs `plan_stack` elsewhere, such as in another thread."""
 
 
 async def planned(

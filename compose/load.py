@@ -195,6 +195,7 @@ class _Loader:
         self._directory = start.directory
         self._environment = dict(start.environment)
         self._home = environ.get("HOME") or "/"
+        self._has_own_name = True
 
     # ------------------------------------------------------------------------------------- the passes
 
@@ -300,6 +301,7 @@ class _Loader:
                         f'the project name was changed to "{name}": {_bad_name(node.value)}', "name", node.pos
                     )
                 return name
+        self._has_own_name = False
         name = project_name(Path(self._directory).name)
         if not name:
             raise refusal(f"cannot derive a project name from {self._directory}: set one with -p")
@@ -623,6 +625,7 @@ class _Loader:
             warnings=tuple(self._report.warnings),
             files=tuple(self._read),
             given_files=self._files,
+            has_own_name=self._has_own_name,
             variables=tuple(self._variables.values()),
             contents={
                 (kind, key): self._content(node)

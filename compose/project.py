@@ -45,6 +45,8 @@ class Project:
     models: Mapping[str, LanguageModel]
     environment: Mapping[str, str]
     """The variables used for interpolation: the caller's environment merged over the .env files."""
+    has_own_name: bool = False
+    """Whether the name was set, as opposed to taken from the directory."""
     warnings: tuple[Problem, ...] = ()
     files: tuple[str, ...] = ()
     """Every Compose file that was read, including included and extended ones."""

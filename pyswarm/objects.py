@@ -796,6 +796,8 @@ class GitSettings(Message):
     privileged: bool = False
     """Whether the stack's services may have access to their nodes, such as bind mounts. Only administrators can allow
     it."""
+    compose_defaults: bool = False
+    """Whether the stack gets Compose's defaults instead of Swarm's, if a commit creates it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

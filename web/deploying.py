@@ -13,13 +13,13 @@ import json
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from aiohttp import web
 
-from pyswarm.api import DeployRequest, Release, StackSources
+from pyswarm.api import Release, StackSources
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Invalid
 from pyswarm.status.convergence.progress import Progress
@@ -31,6 +31,8 @@ if TYPE_CHECKING:
     from compose.convert import StackSpecs
     from compose.errors import Problem
     from compose.project import Project
+    from deployer.deployment import Deployment
+    from deployer.loading import Stack
 
 UPLOAD_DIR = "/.files-of-the-page"
 """The virtual directory that holds the uploaded files."""
@@ -139,9 +141,7 @@ class Loaded:
     warnings: Sequence[Problem] = ()
     missing: Sequence[str] = ()
     """Files that are referenced but were not uploaded."""
-    project: Project | None = None
-    specs: StackSpecs | None = None
-    sources: StackSources | None = None
+    stack: Stack | None = None
     root: str = UPLOAD_DIR
 
     @property
@@ -150,17 +150,15 @@ class Loaded:
             "problems": [_serialize_problem(problem, self.root) for problem in self.problems],
             "warnings": [_serialize_problem(each, self.root) for each in dict.fromkeys(self.warnings)],
             "missing": [_file_name(each, self.root) for each in self.missing],
-            "services": sorted(self.project.services) if self.project is not None else [],
+            "services": sorted(self.stack.project.services) if self.stack and self.stack.project else [],
         }
 
 
 def load(given: Submission) -> Loaded:
     """Load the uploaded files the same way as `pyswarm stack deploy`."""
     from compose import start
-    from compose.deployment import specs_of
     from compose.errors import ComposeErrors
-    from compose.load import load_project
-    from compose.sources import Recorder
+    from deployer import loading
 
     class Sent(start.MemoryDisk):
         """Serves the uploaded files to the loader, and records each file that the loader asks for but that was not
@@ -172,9 +170,6 @@ def load(given: Submission) -> Loaded:
                 missing.append(path)
             return super().read(path, most)
 
-    def specs(project: Project) -> StackSpecs:
-        return specs_of(project, given.stack or project.name)
-
     def path(name: str) -> str:
         return posixpath.normpath(posixpath.join(given.root, name))
 
@@ -182,30 +177,21 @@ def load(given: Submission) -> Loaded:
     origin = given.origin or StackSources(
         directory=posixpath.dirname(given.main), compose_files=(given.main,)
     )
-    files = Recorder(Sent({path(name): data for name, data in given.files.items()}))
-    environ = {"HOME": f"{UPLOAD_DIR}/~", "PWD": given.root, **origin.variables}
-    env_files = [path(name) for name in origin.env_files]
-    found = Loaded(missing=missing, root=given.root)
     try:
-        found.project = load_project(
-            [path(name) for name in origin.compose_files],
+        stack = loading.load(
+            *map(path, origin.compose_files),
+            stack_name=given.stack or None,
             project_directory=Path(path(origin.directory)),
-            env_files=[Path(each) for each in env_files],
+            env_files=[path(name) for name in origin.env_files],
             profiles=origin.profiles,
-            environ=environ,
-            disk=files,
-            use=specs,
+            environ={"HOME": f"{UPLOAD_DIR}/~", "PWD": given.root, **origin.variables},
+            disk=Sent({path(name): data for name, data in given.files.items()}),
         )
-        found.warnings = found.project.warnings
-        found.problems = _relative_binds(found.project)
-        found.specs = specs(found.project)
-        found.sources = files.sources(
-            found.project, found.specs, origin.variables, env_files, origin.profiles
-        )
-        found.warnings = [*found.warnings, *found.specs.warnings, *_unbuilt(found.project, found.specs)]
     except ComposeErrors as errors:
-        found.problems = [*found.problems, *errors.problems]
-    return found
+        return Loaded(problems=errors.problems, missing=missing, root=given.root)
+    assert stack.project is not None
+    warnings = [*stack.specs.warnings, *_unbuilt(stack.project, stack.specs)]
+    return Loaded(_relative_binds(stack.project), warnings, missing, stack, given.root)
 
 
 def _relative_binds(project: Project) -> list[Problem]:
@@ -275,39 +261,34 @@ async def check(call: Call) -> web.StreamResponse:
     return json_response(found.serialized)
 
 
-async def _valid_specs(call: Call) -> tuple[Submission, Loaded, StackSpecs]:
-    """Return the stack's specs. Raises Invalid with all errors."""
+async def _prepare(call: Call) -> tuple[Loaded, Deployment]:
+    """Load the uploaded files for a deploy. Raises Invalid with all errors.
+
+    If the upload edits the files of an earlier deploy and does not ask to resolve images, a service stays pinned to its
+    image digest as long as its image name is the same.
+    """
+    from deployer.deployment import Deployment, Options
+
     given = read(await call.body())
     check_name(given.stack)
     found = await asyncio.to_thread(load, given)
-    if found.problems or found.specs is None:
+    if found.problems or found.stack is None:
         raise Invalid("\n".join(_strip_upload_dir(str(problem)) for problem in found.problems))
-    return given, found, found.specs
-
-
-def _request(given: Submission, found: Loaded, specs: StackSpecs) -> DeployRequest:
-    """Build the deploy request for an upload.
-
-    A user can edit the files of an earlier deploy and upload them again. In that case, unless `given.resolve` is set, a
-    service stays pinned to its image digest if its image name has not changed.
-    """
-    from compose.deployment import request_of
-
-    resolve = "always" if given.resolve else "never" if given.origin is None else "changed"
-    request = request_of(
-        specs if given.origin is None else replace(specs, builds=()), prune=given.prune, resolve_image=resolve
+    options = Options(
+        prune=given.prune,
+        build=given.origin is None,  # nothing is built here, but a new upload uses the last build
+        resolve_image="always" if given.resolve else "never" if given.origin is None else "changed",
+        release=Release(trigger="web", atomic=given.atomic),
     )
-    return replace(request, release=Release(trigger="web", sources=found.sources, atomic=given.atomic))
+    return found, await Deployment.prepare(call.client, found.stack, options)
 
 
 async def plan(call: Call) -> web.StreamResponse:
     """Return what a deploy would change, in order, without changing anything."""
-    given, found, specs = await _valid_specs(call)
-    from compose.deployment import planned
     from compose.plan import render_json
-    from web import planner
 
-    changes = await planned(call.client, specs, given.prune, planner.plan, _request(given, found, specs))
+    found, deployment = await _prepare(call)
+    changes = await deployment.plan()
     return json_response(
         {
             **found.serialized,
@@ -326,19 +307,18 @@ async def deploy(call: Call) -> web.StreamResponse:
     the `progress` endpoint. If `supervised` is true, it follows the stack's history instead. A deploy is supervised if
     the managers must first run a `pre_deploy` command, or must roll it back on failure (an atomic deploy).
     """
-    given, found, specs = await _valid_specs(call)
-    from compose import deployment
+    from compose.deployment import waited_for
 
-    request = _request(given, found, specs)
-    await deployment.check(call.client, request, specs.external_volumes)
-    done = await call.client.deploy(request)
+    _, deployment = await _prepare(call)
+    await deployment.check()
+    done = await deployment.submit()
     revision = done.stack_revision
     return json_response(
         {
             "actions": [line for line in map(action_line, done.actions) if line],
             "warnings": done.warnings,
             "supervised": revision is not None and (revision.atomic or revision.state == "pre_deploy"),
-            "services": await deployment.waited_for(call.client, request, done),
+            "services": await waited_for(call.client, deployment.request, done),
         }
     )
 

@@ -87,11 +87,10 @@ async def diff(call: Call) -> web.StreamResponse:
 async def _changes(
     stack: str, old: RevisionContent, new: RevisionContent, labels: tuple[str, str]
 ) -> dict[str, Any]:
-    from compose.plan import render_json
+    from compose.plan import plan_stack, render_json
     from compose.revisions import file_diffs, plan_inputs
-    from web import planner
 
-    plan = await planner.plan(*plan_inputs(stack, old, new))
+    plan = await asyncio.to_thread(plan_stack, *plan_inputs(stack, old, new))
     diffs = await asyncio.to_thread(file_diffs, old, new, labels)
     return {
         **json.loads(render_json(plan)),

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli import credentials, pruning
+from cli import pruning
 from cli.app import (
     connected,
     current_app,
@@ -22,8 +22,8 @@ from cli.app import (
     prune_filter_option,
     quiet_option,
     read_only,
+    show_warning,
 )
-from cli.builds.submit import build_on
 from cli.commands.completion import complete, complete_images
 from cli.lazy import Entry, LazyGroup, ignored_option, unsupported_option
 from cli.output import inspection
@@ -31,6 +31,8 @@ from cli.output.activity import activity, is_interactive
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from cli.parsing.service_flags import BYTES
+from deployer import credentials
+from deployer.builds.submit import build_on
 from engine_api import structs
 from pyswarm.api.node_commands import (
     Answer,
@@ -481,7 +483,9 @@ async def build(
         limits={flag.replace("_", "-"): value for flag, value in limits.items() if value},
     )
     for node_id, name in await targets(client, node, all_nodes):
-        response = await build_on(client, request, node_id, stderr_printer(quiet, name))
+        response = await build_on(
+            client, request, node_id, stderr_printer(quiet, name), credentials.registry_auths(show_warning)
+        )
         click.echo(response["id"])
         if iidfile is not None:
             Path(iidfile).write_text(f"sha256:{response['id']}")

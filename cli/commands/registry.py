@@ -6,9 +6,9 @@ import sys
 
 import click
 
-from cli import credentials
 from cli.app import current_app, warn
 from cli.lazy import GoCommand
+from deployer import credentials
 from pyswarm.errors import Invalid, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.images.registries import check, domain, key
 

@@ -16,6 +16,7 @@ from cli.lazy import GoCommand
 from cli.output.domains import show_addresses
 from cli.parsing import values
 from cli.parsing.service_flags import apply, create_options, update_options
+from deployer.credentials import with_login
 from pyswarm.clock import RandomIds
 from pyswarm.docker.names import random_name
 from pyswarm.objects import Service
@@ -23,13 +24,6 @@ from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
-
-
-def with_auth(spec: ServiceSpec) -> ServiceSpec:
-    """Return the spec with the credentials for its image's registry, taken from Docker's configuration."""
-    from cli.credentials import registry_auth
-
-    return replace(spec, task=replace(spec.task, registry_auth=registry_auth(spec.task.container.image)))
 
 
 BLANK = ServiceSpec(task=TaskSpec(container=ContainerSpec(init=False)))
@@ -49,7 +43,7 @@ async def create(client: Client, image: str, **options: Any) -> None:
     if not spec.name:
         spec = replace(spec, name=random_name(RandomIds()))
     if options["with_registry_auth"]:
-        spec = with_auth(spec)
+        spec = with_login(spec)
     service = cast("Service", await client.create(spec, resolve_image=_resolve(options)))
     click.echo(service.id)
     _warn_unpinned(service, options)
@@ -84,7 +78,7 @@ async def update(client: Client, name: str, **options: Any) -> None:
     else:
         spec = apply(found.spec, options, os.environ, await _network_ids(client, options))
         if options["with_registry_auth"]:
-            spec = with_auth(spec)
+            spec = with_login(spec)
         changed = cast(
             "Service",
             await client.update(

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -58,24 +57,7 @@ def stack() -> None:
     """Manage stacks."""
 
 
-def _reject_file_name(context: click.Context, parameter: click.Parameter, name: str) -> str:
-    """Catch `stack deploy compose.yml`, where the user has given the Compose file in place of the stack's name."""
-    reads = any(param.name == "files" for param in context.command.params)
-    if (
-        reads
-        and not context.params.get("files")
-        and str(name).endswith((".yml", ".yaml"))
-        and Path(name).is_file()
-    ):
-        raise click.UsageError(
-            f"{name} is a file, not a stack name: use {context.command_path} -c {name} STACK"
-        )
-    return name
-
-
-stack_argument = click.argument(
-    "name", metavar="STACK", callback=_reject_file_name, shell_complete=complete_stacks()
-)
+stack_argument = click.argument("name", metavar="STACK", shell_complete=complete_stacks())
 
 
 async def suggestion(client: Client, name: str) -> str:

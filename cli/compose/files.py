@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from compose.interpolate import Variable
     from compose.load import Passes
     from compose.project import Project
-    from compose.sources import Recorder
 
 _KEY = "pyswarm.compose"
 
@@ -63,18 +62,13 @@ class Sources:
         self,
         passes: Passes | None = None,
         use: Callable[[Project], object] | None = None,
-        recorder: Recorder | None = None,
     ) -> Project:
         """Load the Compose project. `passes` selects the steps of the loader to run; by default, all of them run.
 
         `use` is the caller's next step, such as converting the project to specs. If loading fails, the loader may try
         that step too, so that its errors appear in the same report (see `compose.load.load_project`)."""
         from compose.load import ALL_PASSES, load_project
-        from compose.start import DISK
 
-        arguments = self._load_arguments()
-        if recorder is not None:
-            arguments["stdin"] = lambda: recorder.stdin(sys.stdin.read())
         with explained():
             return load_project(
                 self.files,
@@ -82,8 +76,7 @@ class Sources:
                 strict=self.strict,
                 use=use,
                 passes=passes or ALL_PASSES,
-                disk=recorder or DISK,
-                **arguments,
+                **self._load_arguments(),
             )
 
     def template(self, passes: Passes | None = None) -> dict[str, object]:

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli import credentials
 from cli.app import warn
 from cli.compose.files import settings
 from cli.compose.local import checked, closure, select_services
@@ -17,6 +16,7 @@ from cli.compose.state import containers
 from cli.output.activity import activity, is_interactive
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
+from deployer import credentials
 from pyswarm.api.node_commands import InspectImage, PullImage, PushImage
 from pyswarm.docker import human
 from pyswarm.errors import Invalid, NoSuchObject, NotFound, PyswarmError
@@ -47,18 +47,27 @@ def build_all_services(builds: Sequence[Build]) -> list[Build]:
 
 async def build_images(scope: Scope, builds: Sequence[Build], *, quiet: bool = False) -> None:
     """Build the images on the project's node."""
-    from cli.builds.parallel import run_builds
-    from cli.commands.stack_deploy import build_one
+    from cli.output.deploy import deploy_display
+    from compose.builds import in_order
+    from deployer import events
+    from deployer.builds import images
 
-    async def build(each: Build) -> None:
-        report_step("Image", each.image, "Building")
-        if not settings().dry_run:
-            await build_one(
-                scope.client, each, quiet=quiet or not _allows_free_text(), node=await scope.node()
-            )
-            report_step("Image", each.image, "Built")
+    if settings().dry_run:
+        for build in in_order(builds):
+            report_step("Image", build.image, "Building")
+        return
 
-    await run_builds(builds, build)
+    def on_event(event: events.Event) -> None:
+        if isinstance(event, events.BuildStarted):
+            report_step("Image", event.image, "Building")
+        if isinstance(event, events.Notice) or (not quiet and _allows_free_text()):
+            show(event)
+        if isinstance(event, events.BuildFinished):
+            report_step("Image", event.image, "Built")
+
+    if builds:
+        async with deploy_display() as show:
+            await images.build_images(scope.client, builds, on_event, node=await scope.node())
 
 
 async def pull_image(scope: Scope, reference: str, quiet: bool = False) -> None:

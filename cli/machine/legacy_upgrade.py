@@ -18,7 +18,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
-from cli.builds import context_archive
+from deployer.builds import context_archive
 from node_agent.self_update import standalone
 from pyswarm.api import LogsRequest
 from pyswarm.api.node_commands import LoadImages, RemoveImages

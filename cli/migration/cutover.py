@@ -14,7 +14,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, TypedDict, TypeVar
 
-from cli.credentials import registry_auth
 from cli.migration import desired
 from cli.migration.docker_side import DockerSide, for_all
 from cli.migration.inventory import Inventory
@@ -22,8 +21,9 @@ from cli.migration.journal import Journal, Phase, Record, Spare
 from cli.migration.plan import SLOT, Group, Stack, VolumeCopy, copies, names
 from cli.migration.preparation import Preparation
 from cli.removal import wait_until_gone
-from compose.deployment import check, request_of
-from pyswarm.api import DeployRequest
+from compose.convert import StackSpecs
+from deployer import loading
+from deployer.deployment import Deployment, Options
 from pyswarm.api import node_commands as ask
 from pyswarm.clock import Clock
 from pyswarm.docker.labels import ANONYMOUS
@@ -97,9 +97,9 @@ class Cutover:
         raised."""
         try:
             self._record = await Preparation(self._client, self._record, self._report).run(inventory)
-            requests = [self._request(each) for each in self._record.group]
-            for request in requests:
-                await check(self._client, request, ())
+            deployments = await self._deployments()
+            for deployment in deployments:
+                await deployment.check()
             for volume in self._volumes:
                 self._report(f"Copying volume {volume.name} on {volume.node}")
                 await self._copy_in(volume, "1")
@@ -125,7 +125,7 @@ class Cutover:
         except (PyswarmError, OSError) as error:
             raise await self._revert_after_failure(error) from None
         self._enter(Phase.STARTING)
-        await self._start(timeout, requests, started_at)
+        await self._start(timeout, deployments, started_at)
 
     async def continue_start(self, timeout: float | None) -> None:
         """Continue a migration that was interrupted while it was starting the stacks in pyswarm."""
@@ -134,16 +134,16 @@ class Cutover:
                 f"{', '.join(changed)} was started or removed in Docker since the migration was interrupted: to keep "
                 f"Docker's data, run `pyswarm migrate --back --discard-changes {self._names}`"
             )
-        await self._start(timeout, [self._request(each) for each in self._record.group])
+        await self._start(timeout, await self._deployments())
 
     async def _start(
-        self, timeout: float | None, requests: Sequence[DeployRequest], started_at: float | None = None
+        self, timeout: float | None, deployments: Sequence[Deployment], started_at: float | None = None
     ) -> None:
         """Deploy the stacks in pyswarm and wait until they are healthy. If that fails, return them to Docker."""
         try:
             self._report(f"Starting {self._names} in pyswarm")
-            for request in requests:
-                for text in (await self._client.deploy(request)).warnings:
+            for deployment in deployments:
+                for text in (await deployment.submit()).warnings:
                     self._report(f"warning: {text}")
             healthy = await self._wait_until_healthy(timeout)
         except (PyswarmError, OSError) as error:
@@ -156,19 +156,19 @@ class Cutover:
         )
         self._report(f"pyswarm runs {self._names}{took}. To go back: pyswarm migrate --back {self._names}")
 
-    def _request(self, stack: Stack) -> DeployRequest:
+    async def _deployments(self) -> list[Deployment]:
+        options = Options(resolve_image="never", with_registry_auth=True)
+        stacks = (loading.Stack(self._specs(stack)) for stack in self._record.group)
+        return [await Deployment.prepare(self._client, stack, options) for stack in stacks]
+
+    def _specs(self, stack: Stack) -> StackSpecs:
         specs = desired.specs_of(stack, self._record.engines[0].node_id)
         services = (
             with_container(spec, image=self._record.images.get(spec.name, spec.task.container.image))
             for spec in specs.services
         )
-        logged_in = (
-            replace(
-                service, task=replace(service.task, registry_auth=registry_auth(service.task.container.image))
-            )
-            for service in services
-        )
-        return request_of(replace(specs, services=tuple(logged_in)), resolve_image="never")
+        # The migration itself creates the external volumes, after the check.
+        return replace(specs, services=tuple(services), external_volumes=())
 
     def _pair(self, volume: VolumeCopy) -> _Pair:
         return _Pair(

@@ -26,6 +26,7 @@ class Activity:
     title: str
     step: str = ""
     last_line: str = ""
+    started: float = 0.0
 
     def feed(self, line: str) -> bool:
         """Update the progress from one line of output. Returns whether the line starts a new step."""
@@ -46,8 +47,8 @@ class Activity:
         return [line if len(line) <= width else f"{line[: width - 1]}…" for line in lines]
 
 
-_running: list[tuple[Activity, float]] = []
-"""The builds and pulls that are currently shown on the terminal, each with its start time."""
+_running: list[Activity] = []
+"""The builds and pulls that are currently shown on the terminal."""
 
 
 def is_interactive() -> bool:
@@ -62,31 +63,40 @@ async def activity(title: str, clock: Clock) -> AsyncGenerator[Callable[[str], N
     On a terminal, the progress is redrawn in place and erased at the end. Otherwise one line is printed per
     step, prefixed with `title` while other builds or pulls are running too.
     """
-    state, started = Activity(title), clock.monotonic()
+    state = begin(title, clock)
+    try:
+        async with run_concurrently(redraw(clock)):
+            yield lambda line: show_line(state, line)
+    finally:
+        end(state)
 
-    def on_line(line: str) -> None:
-        if state.feed(line) and not is_interactive():
-            print(
-                f"  {title}: {state.step}" if len(_running) > 1 else f"  {state.step}",
-                file=sys.stderr,
-                flush=True,
-            )
 
-    async def redraw() -> None:
-        while is_interactive():
+def begin(title: str, clock: Clock) -> Activity:
+    """Add a build or pull to the display, until `end`. It appears on a terminal while `redraw` runs."""
+    _running.append(state := Activity(title, started=clock.monotonic()))
+    return state
+
+
+def show_line(state: Activity, line: str) -> None:
+    if state.feed(line) and not is_interactive():
+        prefix = f"{state.title}: " if len(_running) > 1 else ""
+        print(f"  {prefix}{state.step}", file=sys.stderr, flush=True)
+
+
+def end(state: Activity) -> None:
+    _running.remove(state)
+    if is_interactive():
+        _draw([])
+
+
+async def redraw(clock: Clock) -> None:
+    """Keep the running builds and pulls up to date on a terminal, until cancelled."""
+    while is_interactive():
+        if _running:
             width = os.get_terminal_size(sys.stderr.fileno()).columns or 80
             now = clock.monotonic()
-            _draw([line for each, since in _running for line in each.lines(now - since, width)])
-            await asyncio.sleep(_REDRAW)
-
-    _running.append((state, started))
-    try:
-        async with run_concurrently(redraw()):
-            yield on_line
-    finally:
-        _running.remove((state, started))
-        if is_interactive():
-            _draw([])
+            _draw([line for state in _running for line in state.lines(now - state.started, width)])
+        await asyncio.sleep(_REDRAW)
 
 
 def _draw(lines: list[str]) -> None:

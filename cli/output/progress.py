@@ -24,14 +24,14 @@ BAR = 30
 
 async def wait(client: Client, goal: Wait, clock: Clock) -> None:
     """Show the services' progress until they have converged. Raises the same errors as `converged`."""
-    view = _view(sys.stderr, goal.quiet)
+    view = open_view(sys.stderr, goal.quiet)
     try:
         await converged(client, goal, clock, view)
     finally:
         view.close()
 
 
-class _View:
+class View:
     """The base progress display, which shows nothing. It is used for `--quiet`."""
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
@@ -44,7 +44,7 @@ class _View:
         pass
 
 
-class _Lines(_View):
+class _Lines(View):
     """A progress display that prints a line whenever a service's status changes, but not for each tick of a
     restart countdown.
     """
@@ -73,7 +73,7 @@ class _Lines(_View):
             print(line, file=self._out, flush=True)
 
 
-class _Bars(_View):
+class _Bars(View):
     """A progress display for terminals, with one bar per service that is redrawn in place."""
 
     def __init__(self, out: TextIO) -> None:
@@ -103,9 +103,9 @@ class _Bars(_View):
         self._out.flush()
 
 
-def _view(out: TextIO, quiet: bool) -> _View:
+def open_view(out: TextIO, quiet: bool) -> View:
     if quiet:
-        return _View()
+        return View()
     terminal = out.isatty() and os.environ.get("TERM", "dumb") != "dumb"
     return _Bars(out) if terminal else _Lines(out)
 

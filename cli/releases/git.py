@@ -7,16 +7,20 @@ import asyncio
 import os
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli import credentials
-from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
+from cli.app import connected, current_app, format_option, quiet_option, read_only, show_warning, warn
 from cli.commands.completion import complete_stacks
 from cli.lazy import LazyGroup
 from cli.output.activity import activity
+from cli.output.deploy import deploy_display
 from cli.output.table import Layout, formatted, row
+from cli.releases.project import show_target
+from deployer import credentials
+from deployer.rollout import Rollout
 from pyswarm.api import ChangeGitRequest, ConnectGitRequest, GitInputs, RunningBuild
 from pyswarm.concurrency import run_concurrently
 from pyswarm.docker import human
@@ -40,10 +44,9 @@ LAYOUT = Layout(
 stack_argument = click.argument("name", metavar="STACK", shell_complete=complete_stacks())
 
 
-def deploy_from_git(name: str, options: Mapping[str, Any]) -> None:
+def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
     """Connect the stack to a git repository, and show the progress while the repository's current commit is
     deployed."""
-    check_name(name)
     settings = GitSettings(
         url=options["git"],
         ref=options["ref"],
@@ -55,13 +58,20 @@ def deploy_from_git(name: str, options: Mapping[str, Any]) -> None:
         poll=GitSettings().poll if options["poll"] is None else options["poll"],
         prune=options["prune"],
         privileged=options["privileged"],
+        compose_defaults=stack_name is None,
     )
     check_settings(settings)
-    logins = credentials.registry_auths(warn) if options["with_registry_auth"] else {}
+    derived = stack_name is None and not options["project_name"]
+    name = _derived_name(settings) if derived else stack_name or options["project_name"]
+    check_name(name)
+    show_target(settings.url, name)
+    logins = credentials.registry_auths(show_warning) if options["with_registry_auth"] else {}
     inputs = GitInputs(variables=_variables(options["env_files"]), logins=logins)
 
     async def work(client: Client) -> None:
         previous = await _source(client, name)
+        if derived:
+            await _refuse_other_project(client, name, settings, previous)
         await client.connect_git(ConnectGitRequest(stack=name, settings=settings, inputs=inputs))
         if settings.follow:
             click.echo(f"Stack {name} follows {settings.ref or 'the default branch'} of {settings.url}")
@@ -72,6 +82,26 @@ def deploy_from_git(name: str, options: Mapping[str, Any]) -> None:
         await _show_deploy(client, name, options)
 
     current_app().run(work)
+
+
+def _derived_name(settings: GitSettings) -> str:
+    """Return the name of the project's directory in a clone of the repository."""
+    from compose.load import project_name
+
+    repository = settings.url.rstrip("/").replace(":", "/").rpartition("/")[2].removesuffix(".git")
+    return project_name(PurePosixPath(repository, settings.path).name)
+
+
+async def _refuse_other_project(
+    client: Client, name: str, settings: GitSettings, previous: GitSource | None
+) -> None:
+    from deployer.ownership import name_taken
+
+    if previous is None:
+        if name in await client.stacks():
+            raise name_taken(name, "was not deployed from git")
+    elif (previous.settings.url, previous.settings.path) != (settings.url, settings.path):
+        raise name_taken(name, f"was deployed from {previous.settings.url} {previous.settings.path}".rstrip())
 
 
 def _variables(env_files: Sequence[str]) -> dict[str, str]:
@@ -96,8 +126,6 @@ async def _source(client: Client, name: str) -> GitSource | None:
 async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) -> None:
     """Show the deploy's progress until the requested commit is live. Raises an error if the commit cannot be deployed,
     or was rolled back."""
-    from cli.releases import rollout
-
     if options["detach"]:
         return
     try:
@@ -113,8 +141,9 @@ async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) ->
             if not source.revision or source.paused != options.get("paused", False):
                 raise PyswarmError(f"the deploy of stack {name} was cancelled")
             revision = await releases.until(client, name, source.revision, lambda _: True)
-            await rollout.pre_deploy(client, revision, options)
-            await rollout.follow(client, revision, options)
+            async with deploy_display(quiet=options["quiet"]) as show:
+                rollout = Rollout(client, show)
+                await rollout.follow(await rollout.pre_deploy(revision))
     except TimeoutError:
         raise PyswarmError(
             f"timed out; the managers continue the deploy: see `pyswarm stack history {name}`"

@@ -144,8 +144,9 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
 
     Services, configs and secrets are restored in one transaction. Volumes and their data are not touched.
     """
-    from cli.releases import rollout
+    from cli.output.deploy import deploy_display
     from compose.revisions import restored
+    from deployer.rollout import Rollout
 
     await history_of(client, name)
     target = _revision_of(await client.rollback_stack(name, number or 0, dry_run=True)).restores
@@ -162,7 +163,8 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
     for line in filter(None, map(action_line, response.actions)):
         click.echo(line)
     if not options["detach"]:
-        await rollout.follow(client, _revision_of(response), options)
+        async with deploy_display(quiet=options["quiet"]) as show:
+            await Rollout(client, show, options["timeout"]).follow(_revision_of(response))
 
 
 def _revision_of(response: DeployResponse) -> StackRevision:

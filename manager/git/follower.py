@@ -223,7 +223,7 @@ class GitFollower:
             control=f"unix:{self._workspace.control}",
         )
         environment = {**os.environ, "TMPDIR": str(checkout.parent), "XDG_CACHE_HOME": str(checkout.parent)}
-        command = (sys.executable, "-m", "cli.releases.git_job")
+        command = (sys.executable, "-m", "deployer.git_job")
         try:
             done = await child_process.run(
                 command, input=to_bytes(job), environment=environment, timeout=JOB_TIMEOUT

@@ -66,7 +66,7 @@ class GitWebhookRequest(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GitJob(Message):
-    """What the leader gives to the process that deploys one commit (`cli.releases.git_job`)."""
+    """What the leader gives to the process that deploys one commit (`deployer.git_job`)."""
 
     source: GitSource
     inputs: GitInputs = field(default_factory=GitInputs)

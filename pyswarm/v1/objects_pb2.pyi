@@ -1594,7 +1594,7 @@ class StackRevision(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., restores: _Optional[int] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., output: _Optional[str] = ..., rolled_back_by: _Optional[int] = ..., rollback_refusal: _Optional[_Union[Reason, _Mapping]] = ..., started_at: _Optional[float] = ..., applied_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., services: _Optional[_Iterable[str]] = ..., changed: _Optional[_Iterable[str]] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., job: _Optional[str] = ..., started_early: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., files: _Optional[_Iterable[str]] = ..., reported: _Optional[bool] = ..., has_sources: _Optional[bool] = ..., content: _Optional[bytes] = ...) -> None: ...
 
 class GitSettings(_message.Message):
-    __slots__ = ("url", "ref", "path", "files", "profiles", "secret", "follow", "poll", "prune", "privileged")
+    __slots__ = ("url", "ref", "path", "files", "profiles", "secret", "follow", "poll", "prune", "privileged", "compose_defaults")
     URL_FIELD_NUMBER: _ClassVar[int]
     REF_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
@@ -1605,6 +1605,7 @@ class GitSettings(_message.Message):
     POLL_FIELD_NUMBER: _ClassVar[int]
     PRUNE_FIELD_NUMBER: _ClassVar[int]
     PRIVILEGED_FIELD_NUMBER: _ClassVar[int]
+    COMPOSE_DEFAULTS_FIELD_NUMBER: _ClassVar[int]
     url: str
     ref: str
     path: str
@@ -1615,7 +1616,8 @@ class GitSettings(_message.Message):
     poll: float
     prune: bool
     privileged: bool
-    def __init__(self, url: _Optional[str] = ..., ref: _Optional[str] = ..., path: _Optional[str] = ..., files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., secret: _Optional[str] = ..., follow: _Optional[bool] = ..., poll: _Optional[float] = ..., prune: _Optional[bool] = ..., privileged: _Optional[bool] = ...) -> None: ...
+    compose_defaults: bool
+    def __init__(self, url: _Optional[str] = ..., ref: _Optional[str] = ..., path: _Optional[str] = ..., files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., secret: _Optional[str] = ..., follow: _Optional[bool] = ..., poll: _Optional[float] = ..., prune: _Optional[bool] = ..., privileged: _Optional[bool] = ..., compose_defaults: _Optional[bool] = ...) -> None: ...
 
 class BrokenCommit(_message.Message):
     __slots__ = ("commit", "subject", "error", "at")

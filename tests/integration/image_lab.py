@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.builds.submit import build_on
+from deployer.builds.submit import build_on
 from node_agent.images.buildah import Images
 from node_agent.interfaces import Paths
 from node_agent.storage import mounts

@@ -30,7 +30,7 @@ _TESTS = (
 _TEST_TOOLS = ("pytest", "pytest-asyncio", "pytest-timeout", "hypothesis")
 _IMPORT_EVERYTHING = """
 import importlib, pkgutil
-for top in ("cli", "compose", "engine_api", "manager", "node_agent", "pyswarm", "web"):
+for top in ("cli", "compose", "deployer", "engine_api", "manager", "node_agent", "pyswarm", "web"):
     for module in pkgutil.walk_packages([top], top + "."):
         if not module.name.endswith("__main__"):
             importlib.import_module(module.name)

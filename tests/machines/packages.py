@@ -18,7 +18,7 @@ CONSTRAINTS = CHECKOUT / "constraints.txt"
 OFFLINE_PIP = "export PIP_NO_INDEX=1 PIP_FIND_LINKS=/wheels PIP_DISABLE_PIP_VERSION_CHECK=1"
 """Shell command after which pip installs only from /wheels."""
 
-_PACKAGES = ("cli", "compose", "engine_api", "manager", "node_agent", "pyswarm", "web")
+_PACKAGES = ("cli", "compose", "deployer", "engine_api", "manager", "node_agent", "pyswarm", "web")
 _PACKAGING = ("docs", "packaging", "scripts", "constraints.txt", "LICENSE", "pyproject.toml", "README.md")
 _GLIBC_MINOR = 36
 """Debian 12 has glibc 2.36, so wheels for up to that version run on every supported release."""

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from cli import credentials
+from deployer import credentials
 from tests.unit.cli_manager import Program
 
 GOOD = "Basic " + base64.b64encode(b"me:right").decode()

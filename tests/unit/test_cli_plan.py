@@ -52,6 +52,19 @@ def test_a_built_image_is_always_pinned(swarm, tmp_path, resolve):
     assert swarm.played.asked[0][0] == "image.build"
 
 
+@pytest.mark.parametrize("resolve", ["always", "never", "changed"])
+def test_a_deploy_runs_its_own_build_after_another_build_took_the_name(swarm, tmp_path, resolve):
+    (tmp_path / "app").mkdir()
+    (tmp_path / "app/Dockerfile").write_text("FROM scratch\n")
+    (tmp_path / "compose.yml").write_text("services: {web: {image: app, build: app}, worker: {image: app}}")
+    name, _, digest = OLD.partition("@")
+    swarm.played.answers["image.build"] = {"id": "sha256:1", "digests": {name: digest}}
+    swarm.played.answers["image.resolve"] = {"pinned": NEW, "created": 2.0}
+    swarm("stack", "deploy", "-d", "--resolve-image", resolve, "shop")
+    assert images(swarm) == [OLD, OLD]
+    assert swarm.objects(lambda view: view.service_named("shop_web").spec.task.pull_policy) == "build"
+
+
 def test_a_retry_shows_in_the_plan_and_the_deploy(swarm, tmp_path):
     (tmp_path / "compose.yml").write_text("services: {migrate: {image: app, restart: 'no'}}")
     swarm("stack", "deploy", "-d", "shop")

@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from cli.builds import context_archive
 from cli.commands.network import pools
 from cli.lazy import GoCommand
 from cli.output.table import Layout, aligned, formatted, inspected, row
 from cli.parsing import values
 from cli.parsing.parameters import DURATION
 from cli.parsing.service_flags import BYTES
+from deployer.builds import context_archive
 from pyswarm.api import LogMessage
 from pyswarm.client import whole_lines
 from pyswarm.docker import human

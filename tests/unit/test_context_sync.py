@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
-from cli.builds import context_sync
-from cli.builds.parallel import predecessors, run_builds
-from cli.builds.submit import build_on
 from compose.builds import Build
+from deployer.builds import context_sync
+from deployer.builds.parallel import predecessors, run_builds
+from deployer.builds.submit import build_on
 from node_agent.images.context_files import read_listing
 from node_agent.images.mirror_update import MirrorUpdate, read_part
 from node_agent.images.mirrors import Mirrors
@@ -46,6 +46,9 @@ class Node:
         if files := options.get("files"):
             assert await files.digest(request.context, ["."]) == sources_digest(self.seen[-1], "", ["."])
         return "id"
+
+    def digests_of(self, image, names):
+        return {}
 
     async def sync(self, context: Path, **options: Any) -> int:
         """Build, and return the number of bytes sent."""

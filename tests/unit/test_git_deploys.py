@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from cli.releases.checkout import Checkout
 from compose import deployment
 from compose.errors import ComposeErrors
 from compose.load import load_project
+from deployer.checkout import Checkout
 from manager.git import follower, remote
 from pyswarm.api import (
     ChangeGitRequest,

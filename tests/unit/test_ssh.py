@@ -268,7 +268,7 @@ def load(group):
         if isinstance(command := group.get_command(ctx, name), click.Group):
             load(command)
 load(cli)
-for name in ("cli.ssh.provisioning", "cli.ssh.tunnel", "cli.ssh.backup", "cli.builds.submit", "web.app"):
+for name in ("cli.ssh.provisioning", "cli.ssh.tunnel", "cli.ssh.backup", "deployer.builds.submit", "web.app"):
     importlib.import_module(name)
 host, file = sys.argv[1:]
 sys.exit(run(["-H", host, "stack", "deploy", "-d", "-c", file, "shop"]) or run(["-H", host, "service", "ls"]))

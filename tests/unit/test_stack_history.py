@@ -9,7 +9,9 @@ from dataclasses import replace
 
 import pytest
 
-from cli.releases.directory import deploy_directory
+from deployer import events
+from deployer.deployment import Options, deploy
+from deployer.loading import load
 from manager.releases import content
 from pyswarm.api import Release
 from pyswarm.client import Client
@@ -102,18 +104,19 @@ def test_a_revision_records_the_commit(swarm, project):
 
 
 async def test_a_program_deploys_a_directory(swarm, project):
-    async def build(builds):
-        built.extend(each.image for each in builds)
-
-    built, release = [], Release(trigger="git", commit="a" * 40)
+    seen, options = [], Options(release=Release(trigger="git", commit="a" * 40))
+    swarm.played.answers["image.build"] = {"id": "sha256:1"}
+    (project / "Dockerfile").write_text("FROM scratch\n")
     write(project, {"web": {**service(), "image": "app", "build": "."}})
     async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
-        answer = await deploy_directory(client, "shop", project, ["compose.yml"], release, build)
+        answer = await deploy(client, load(project, project_name="shop"), options, seen.append)
         ended = await releases.outcome(client, "shop", answer.stack_revision.number)
+        built = [event.image for event in seen if isinstance(event, events.BuildFinished)]
+        assert isinstance(seen[-1], events.Converged)
         assert (ended.state, ended.trigger, ended.commit, built) == ("succeeded", "git", "a" * 40, ["app"])
         (project / "compose.yml").write_text("services: [")
         with pytest.raises(Invalid, match=r"compose\.yml"):
-            await deploy_directory(client, "shop", project, ["compose.yml"], release, build)
+            await deploy(client, load(project, project_name="shop"), options, seen.append)
         assert [each.number for each in await client.revisions()] == [1]
 
 

@@ -12,11 +12,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
-from cli import credentials
-from cli.app import warn
-from cli.builds import context_archive
-from cli.builds.context_sync import LocalContext
-from pyswarm.api.node_commands import BuildImage, Identified, build_secret
+from deployer.builds import context_archive
+from deployer.builds.context_sync import LocalContext
+from pyswarm.api.node_commands import BuildImage, Built, build_secret
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import PACKED
 from pyswarm.images.dockerignore import dockerfile_text
@@ -60,10 +58,10 @@ async def build_on(
     node: str,
     on_progress: node_client.ProgressCallback,
     logins: Mapping[str, str] | None = None,
-) -> Identified:
+) -> Built:
     """Build an image on a node. The build context is a local directory, standard input ("-") or a URL.
 
-    `logins` holds the registry credentials for the build. By default, the local user's saved credentials are sent.
+    `logins` holds the registry credentials for the build.
     """
     contexts = request.additional_contexts
     folders = {name: Path(location).resolve() for name, location in contexts.items() if not _remote(location)}
@@ -71,7 +69,7 @@ async def build_on(
     locations = {name: f"{PACKED}/{n}" if is_local else str(folders[name]) for n, name in enumerate(folders)}
     request = replace(
         request,
-        auths=credentials.registry_auths(warn) if logins is None else logins,
+        auths=logins or {},
         ssh=tuple(map(_agent, request.ssh)),
         additional_contexts={**contexts, **locations},
     )
@@ -98,7 +96,7 @@ async def _build_from_mirror(
     extra_contexts: Sequence[tuple[str, Path]],
     node: str,
     on_progress: node_client.ProgressCallback,
-) -> Identified | None:
+) -> Built | None:
     """Build an image from the node's copy of the build context (its mirror), sending only the files that changed.
 
     Returns None if the context must be sent as an archive instead: it contains devices or named pipes, it has too many

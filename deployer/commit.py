@@ -24,6 +24,19 @@ def checked_out(directory: Path) -> tuple[str, str]:
     return (f"{commit}-dirty", "") if dirty else (commit, subject)
 
 
+def is_clone(directory: Path, other: str, commit: str) -> bool:
+    """Return whether `directory` is the same project as the directory `other`, which was checked out at `commit`: its
+    repository has that commit, and both have the same path within the repository."""
+    commit = commit.removesuffix("-dirty")
+    if not commit.isalnum():
+        return False
+    try:
+        _git(directory, "cat-file", "-e", f"{commit}^{{commit}}")
+        return f"{other}/".endswith("/" + _git(directory, "rev-parse", "--show-prefix"))
+    except (OSError, subprocess.SubprocessError):
+        return False
+
+
 def _git(directory: Path, *arguments: str) -> str:
     command = ["git", "--no-optional-locks", "-c", "core.fsmonitor=false", "-C", str(directory), *arguments]
     done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, timeout=TIMEOUT, check=True)

@@ -8,7 +8,7 @@ import json
 import os
 import subprocess
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, cast
 
@@ -17,6 +17,7 @@ from pyswarm.host import durable
 from pyswarm.images import registries
 from pyswarm.images.references import registry_of
 from pyswarm.images.registries import key
+from pyswarm.specs import ServiceSpec
 
 HELPER_TIMEOUT = 30.0
 
@@ -150,7 +151,7 @@ def erase(server: str) -> bool:
     return True
 
 
-def registry_auths(warn: Callable[[str], None]) -> dict[str, str]:
+def registry_auths(warn: Callable[[str], object]) -> dict[str, str]:
     """Return X-Registry-Auth for every registry that has a login, since a build may need any of them.
 
     A login that cannot be read is skipped with a warning: most builds do not need it."""
@@ -161,7 +162,7 @@ def registry_auths(warn: Callable[[str], None]) -> dict[str, str]:
         try:
             found[server] = _header(server)
         except Invalid as error:
-            warn(f"warning: building without the login for {server}: {error}")
+            warn(f"building without the login for {server}: {error}")
     return {server: header for server, header in found.items() if header}
 
 
@@ -169,6 +170,16 @@ def registry_auth(image: str) -> str:
     """Return the X-Registry-Auth value for an image's registry, or "" if there is no login for it."""
     registry = registry_of(image)
     return _header(key(registry)) if registry else ""
+
+
+def with_login(spec: ServiceSpec, logins: Mapping[str, str] | None = None) -> ServiceSpec:
+    """Return the spec with the login for its image's registry, from `logins` or else from Docker's configuration."""
+    image = spec.task.container.image
+    if logins is None:
+        login = registry_auth(image)
+    else:
+        login = logins.get(key(registry), "") if (registry := registry_of(image)) else ""
+    return replace(spec, task=replace(spec.task, registry_auth=login))
 
 
 def _header(server: str) -> str:

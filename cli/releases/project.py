@@ -1,0 +1,111 @@
+"""Interprets the arguments with which `stack deploy` and `stack plan` select a project and name its stack."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import current_app, warn
+from cli.compose.files import Sources, explained, show_warnings
+from pyswarm.errors import Invalid
+from pyswarm.one_off import ONE_OFF_LABEL
+from pyswarm.specs import STACK_LABEL
+
+if TYPE_CHECKING:
+    from deployer.loading import Stack
+    from pyswarm.client import Client
+
+
+def split_arguments(arguments: Sequence[str], sources: Sources) -> tuple[Sources, str | None]:
+    """Return the sources with the arguments that are paths, and the stack's name if Docker's form gives one.
+
+    The spelling alone decides: `shop` is a stack even if a directory has that name, and `./shop` is the directory.
+    """
+    paths = [argument for argument in arguments if _is_path(argument)]
+    names = [argument for argument in arguments if not _is_path(argument)]
+    command = click.get_current_context().command_path
+    if len(names) > 1:
+        raise click.UsageError(f"{' and '.join(names)} cannot both name the stack: write a file as ./FILE")
+    if names and paths:
+        raise click.UsageError(f"name the stack with -p: {command} -p {names[0]} {' '.join(paths)}")
+    if names and sources.project_name:
+        raise click.UsageError(
+            f"both -p {sources.project_name} and {names[0]} name the stack: write a directory as ./{names[0]}"
+        )
+    return replace(sources, files=(*sources.files, *paths)), names[0] if names else None
+
+
+def _is_path(argument: str) -> bool:
+    return (
+        argument in ("-", ".", "..")
+        or "/" in argument
+        or argument.lower().endswith((".yml", ".yaml", ".json"))
+    )
+
+
+def load(sources: Sources, name: str | None) -> Stack:
+    """Load the stack, and print what is used and any warnings. Raises Invalid with all errors found."""
+    from compose.start import DEFAULT_FILES, shown_path
+    from deployer import loading
+
+    if name and not sources.files and any(Path(name, file).is_file() for file in DEFAULT_FILES):
+        warn(f"note: {name} is taken as the stack's name: write ./{name} for the project in that directory")
+    with explained():
+        stack = loading.load(
+            *sources.files,
+            stack_name=name,
+            project_name=sources.project_name,
+            project_directory=sources.directory,
+            env_files=sources.env_files,
+            profiles=sources.profiles,
+            strict=sources.strict,
+            stdin=sys.stdin.read,
+        )
+    assert stack.project is not None
+    files = ("standard input" if file == "-" else shown_path(file) for file in stack.project.given_files)
+    show_target(" and ".join(files), stack.name)
+    if override := loading.unused_override(stack.project):
+        warn(f"note: {override} is not used, because you named the files: name it too, or only the directory")
+    show_warnings(list(dict.fromkeys(stack.specs.warnings)))
+    _warn_of_bound_files(stack.project.directory, stack)
+    return stack
+
+
+def _warn_of_bound_files(directory: str, stack: Stack) -> None:
+    """Warn about bind mounts of the project's files. A deploy does not restart a service when such a file changes."""
+    for service in stack.specs.services:
+        for source in (Path(mount.source) for mount in service.task.container.mounts if mount.type == "bind"):
+            if source.is_relative_to(directory) and source.is_file():
+                warn(
+                    f"warning: {service.name} binds the file {source}: a deploy does not notice when it changes. "
+                    "Declare it under `configs:` to send it to every node and update the service with it"
+                )
+
+
+def show_target(source: str, stack: str) -> None:
+    warn(f"Using {source} for stack {stack} on {current_app().cluster_description}")
+
+
+async def refuse_foreign_file(client: Client, sources: Sources, stack: Stack) -> None:
+    """Guard against deploying another project's Compose file to a stack that the user has named.
+
+    The search for a Compose file continues in the parent directories. Raises Invalid if the file was found there and
+    does not define all the services that the stack already runs.
+    """
+    if sources.files or stack.derived_name or stack.project is None:
+        return
+    file = Path(stack.project.files[0]).absolute()
+    if file.parent not in Path.cwd().parents:
+        return
+    services = await client.services([("label", f"{STACK_LABEL}={stack.name}")])
+    deployed = {service.spec.name for service in services if ONE_OFF_LABEL not in service.spec.labels}
+    if missing := sorted(deployed - {spec.name for spec in stack.specs.services}):
+        raise Invalid(
+            f"this directory has no Compose file, and the nearest one, {file}, seems to belong to another project: "
+            f"it does not define {', '.join(missing)}, which stack {stack.name} runs. Choose the file with -c FILE"
+        )

@@ -1,0 +1,81 @@
+"""Builds a project's images, and pins its services to the results."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from compose.builds import Build
+from compose.convert import StackSpecs
+from deployer import credentials
+from deployer.builds.parallel import run_builds
+from deployer.builds.submit import build_on, request_for
+from deployer.events import BuildFinished, BuildOutput, BuildStarted, Listener, Notice
+from pyswarm.errors import PyswarmError, reworded
+from pyswarm.images.references import tagged
+from pyswarm.specs import ServiceSpec, with_container
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+ERROR_LINES, ERROR_LINE_LENGTH = 15, 160
+"""How much of a failed build's output its error quotes."""
+
+
+async def build_images(
+    client: Client,
+    builds: Sequence[Build],
+    on_event: Listener,
+    *,
+    node: str = "",
+    logins: Mapping[str, str] | None = None,
+    git_stack: str = "",
+) -> Mapping[str, str]:
+    """Build each image once, by default on the manager's node, and return the digests by image name.
+
+    `git_stack` is the stack whose git settings decide whether the builds run in a sandbox.
+    """
+    if not builds:
+        return {}
+    auths = credentials.registry_auths(lambda text: on_event(Notice(text))) if logins is None else logins
+    digests: dict[str, str] = {}
+
+    async def run(build: Build) -> None:
+        lines: deque[str] = deque(maxlen=ERROR_LINES)
+
+        def on_line(line: str) -> None:
+            lines.append(line[:ERROR_LINE_LENGTH])
+            on_event(BuildOutput(build.image, line))
+
+        if len(build.platforms) > 1:
+            on_event(
+                Notice(f"services.{build.service}.build.platforms: building only for the node's own platform")
+            )
+        on_event(BuildStarted(build.image))
+        try:
+            built = await build_on(client, replace(request_for(build), stack=git_stack), node, on_line, auths)
+        except PyswarmError as error:
+            output = "".join(f"\n  {line}" for line in lines)
+            raise reworded(error, f"services.{build.service}.build: {error}{output}") from None
+        digests.update(built.get("digests", {}))
+        on_event(BuildFinished(build.image))
+
+    await run_builds(builds, run)
+    return digests
+
+
+def with_built_images(specs: StackSpecs, digests: Mapping[str, str]) -> StackSpecs:
+    """Refer to the built images by digest, because another build can take their names at any moment."""
+
+    def pinned(image: str) -> str:
+        name = tagged(image)
+        return f"{name}@{digests[name]}" if name in digests else image
+
+    def with_pins(spec: ServiceSpec) -> ServiceSpec:
+        container = spec.task.container
+        mounts = (replace(m, source=pinned(m.source)) if m.type == "image" else m for m in container.mounts)
+        return with_container(spec, image=pinned(container.image), mounts=tuple(mounts))
+
+    return replace(specs, services=tuple(map(with_pins, specs.services)))

@@ -1,0 +1,129 @@
+"""The sequence of a deploy: prepare, check, build, submit, wait."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from compose import deployment as requests
+from compose.plan import plan_stack
+from deployer import credentials, defaults, ownership
+from deployer.builds.images import build_images, with_built_images
+from deployer.events import Accepted, Listener, Notice, ignore
+from deployer.loading import Stack
+from deployer.rollout import Rollout
+from pyswarm.api import DeployRequest, DeployResponse, Release
+from pyswarm.one_off import ONE_OFF_LABEL
+from pyswarm.specs import STACK_LABEL
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Options:
+    prune: bool = False
+    """Remove the services, networks, secrets and configs that the project no longer defines."""
+    build: bool = True
+    resolve_image: str = "always"
+    """When to resolve tags to digests: always, changed or never."""
+    with_registry_auth: bool = False
+    """Give the services the logins for their images' registries. Builds always get them."""
+    logins: Mapping[str, str] | None = None
+    """The X-Registry-Auth value for each registry. By default, the local user's saved logins are used."""
+    release: Release = field(default_factory=Release)
+    wait: bool = True
+    timeout: float | None = None
+    """Seconds to wait for the rollout. By default, the wait lasts while the services make progress."""
+
+
+async def deploy(
+    client: Client, stack: Stack, options: Options | None = None, on_event: Listener = ignore
+) -> DeployResponse:
+    """Deploy a stack and wait until it runs. Raises NotConverged if the rollout fails."""
+    deployment = await Deployment.prepare(client, stack, options, on_event)
+    await deployment.check()
+    await deployment.build()
+    response = await deployment.submit()
+    if deployment.options.wait:
+        await deployment.wait(response)
+    return response
+
+
+@dataclass(slots=True)
+class Deployment:
+    """One deploy, step by step. The stack does not change before `submit`."""
+
+    client: Client
+    stack: Stack
+    options: Options
+    on_event: Listener
+
+    @classmethod
+    async def prepare(
+        cls, client: Client, stack: Stack, options: Options | None = None, on_event: Listener = ignore
+    ) -> Deployment:
+        """Fit the stack to what the cluster runs under its name. Raises Invalid if that is another project."""
+        options = options or Options()
+        services = await client.services([("label", f"{STACK_LABEL}={stack.name}")])
+        running = [s.spec for s in services if ONE_OFF_LABEL not in s.spec.labels and not s.pending_delete]
+        await ownership.check(client, stack, running, on_event)
+        specs = defaults.applied(stack, running)
+        if not options.build:
+            specs = replace(specs, builds=())
+        if options.with_registry_auth:
+            specs = replace(
+                specs, services=tuple(credentials.with_login(s, options.logins) for s in specs.services)
+            )
+        return cls(client, replace(stack, specs=specs), options, on_event)
+
+    async def plan(self) -> requests.Planned:
+        """Return what the deploy would change. Before `build`, the plan uses the images that were last built."""
+        planner = partial(asyncio.to_thread, plan_stack)
+        return await requests.planned(
+            self.client, self.stack.specs, self.options.prune, planner, self.request
+        )
+
+    async def check(self) -> None:
+        """Raise the error with which the managers would refuse the deploy."""
+        await requests.check(self.client, self.request, self.stack.specs.external_volumes)
+
+    async def build(self) -> None:
+        """Build the images, and pin the services to exactly these builds."""
+        specs, options = self.stack.specs, self.options
+        owner = self.stack.name if options.release.git_attempt else ""
+        digests = await build_images(
+            self.client, specs.builds, self.on_event, logins=options.logins, git_stack=owner
+        )
+        self.stack = replace(self.stack, specs=with_built_images(specs, digests))
+
+    async def submit(self) -> DeployResponse:
+        """Send the stack to the managers, which record it as a revision in one transaction."""
+        response = await self.client.deploy(self.request)
+        self.on_event(Accepted(self.stack.name, response.actions))
+        for text in response.warnings:
+            self.on_event(Notice(text))
+        await self._rollout.announce(self.stack.name, response)
+        return response
+
+    async def wait(self, response: DeployResponse) -> None:
+        """Wait for the `pre_deploy` commands and the rollout. Raises NotConverged if either fails."""
+        await self._rollout.wait(self.request, response)
+
+    @property
+    def request(self) -> DeployRequest:
+        options = self.options
+        release = replace(options.release, sources=self.stack.sources)
+        if release.atomic and options.timeout:
+            release = replace(release, timeout=options.timeout)
+        request = requests.request_of(
+            self.stack.specs, prune=options.prune, resolve_image=options.resolve_image
+        )
+        return replace(request, release=release)
+
+    @property
+    def _rollout(self) -> Rollout:
+        return Rollout(self.client, self.on_event, self.options.timeout)

@@ -1,0 +1,104 @@
+"""The events with which a deploy reports its progress."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Literal
+
+if TYPE_CHECKING:
+    from pyswarm.api import DeployAction
+    from pyswarm.status.convergence.progress import Progress
+
+
+@dataclass(frozen=True, slots=True)
+class Notice:
+    """Something that the user should know, and that does not stop the deploy."""
+
+    text: str
+    level: Literal["note", "warning"] = "warning"
+
+
+@dataclass(frozen=True, slots=True)
+class BuildStarted:
+    image: str
+
+
+@dataclass(frozen=True, slots=True)
+class BuildOutput:
+    image: str
+    line: str
+
+
+@dataclass(frozen=True, slots=True)
+class BuildFinished:
+    image: str
+
+
+@dataclass(frozen=True, slots=True)
+class Accepted:
+    """The managers have accepted the deploy, and will finish it even if the client goes away."""
+
+    stack: str
+    actions: Sequence[DeployAction]
+
+
+@dataclass(frozen=True, slots=True)
+class PreDeployStarted:
+    service: str
+
+
+@dataclass(frozen=True, slots=True)
+class PreDeployOutput:
+    line: str
+
+
+@dataclass(frozen=True, slots=True)
+class Applied:
+    """Any `pre_deploy` commands have succeeded, and the services have their new specs."""
+
+    stack: str
+    actions: Sequence[DeployAction]
+
+
+@dataclass(frozen=True, slots=True)
+class Converging:
+    """The services' progress. Once all are running, `monitor` counts down the seconds until they are stable."""
+
+    services: Sequence[Progress]
+    monitor: float
+
+
+@dataclass(frozen=True, slots=True)
+class Converged:
+    services: Sequence[Progress]
+
+
+@dataclass(frozen=True, slots=True)
+class RollingBack:
+    """An atomic deploy has failed. `failed` and `restores` are revision numbers."""
+
+    stack: str
+    failed: int
+    restores: int
+
+
+Event = (
+    Notice
+    | BuildStarted
+    | BuildOutput
+    | BuildFinished
+    | Accepted
+    | PreDeployStarted
+    | PreDeployOutput
+    | Applied
+    | Converging
+    | Converged
+    | RollingBack
+)
+Listener = Callable[[Event], object]
+"""Receives each event, on the event loop. Later releases may add kinds of event."""
+
+
+def ignore(event: Event) -> None:
+    """The listener of a deploy that nobody watches."""

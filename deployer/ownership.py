@@ -1,0 +1,67 @@
+"""Keeps a project from taking over another project's stack when both derive the same name, such as `app`."""
+
+from __future__ import annotations
+
+import asyncio
+import posixpath
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from deployer import commit
+from deployer.events import Listener, Notice
+from deployer.loading import Stack
+from pyswarm.api import StackSources
+from pyswarm.errors import Invalid
+from pyswarm.specs import ServiceSpec
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+async def check(client: Client, stack: Stack, running: Sequence[ServiceSpec], on_event: Listener) -> None:
+    """Raise Invalid if the stack's name is derived, and nothing shows that the `running` services are this project's.
+
+    They are if the last deploy came from the same directory. From another directory, the project must have the same
+    files, be a clone of the same repository, or set its own name and define all the running services.
+    """
+    project, sources = stack.project, stack.sources
+    if not (running and stack.derived_name) or project is None or sources is None:
+        return
+    previous, previous_commit = await _last_sources(client, stack.name)
+    if previous is not None and _directory(previous) == _directory(sources):
+        return
+    origin = f"from {_directory(previous)}" if previous is not None else "by another command"
+    names = {spec.name for spec in running}
+    defined = {f"{stack.name}_{name}" for name in (*project.services, *project.disabled)}
+    same_project = project.has_own_name and names <= defined
+    if previous is not None and not same_project:
+        same_project = _contents(previous) == _contents(sources) or await asyncio.to_thread(
+            commit.is_clone, Path(project.directory), _directory(previous), previous_commit
+        )
+    if not same_project:
+        raise name_taken(stack.name, f"runs {', '.join(sorted(names))}, and was deployed {origin}")
+    on_event(Notice(f"stack {stack.name} exists, and was last deployed {origin}", "note"))
+
+
+def name_taken(stack: str, description: str) -> Invalid:
+    return Invalid(
+        f"stack {stack} may belong to another project: it {description}. Nothing was changed.\n"
+        f"To update that stack with this project, add `-p {stack}`. To deploy beside it, add `-p OTHER-NAME`"
+    )
+
+
+async def _last_sources(client: Client, stack: str) -> tuple[StackSources | None, str]:
+    """Return the files and the commit of the newest revision that was deployed from files."""
+    for revision in reversed(await client.revisions(stack)):
+        if revision.has_sources:
+            return (await client.revision(stack, revision.number)).content.sources, revision.commit
+    return None, ""
+
+
+def _directory(sources: StackSources) -> str:
+    return posixpath.normpath(posixpath.join(sources.root, sources.directory))
+
+
+def _contents(sources: StackSources) -> dict[str, list[bytes]]:
+    return {file.name: file.data.splitlines() for file in sources.files if file.kind == "file"}

@@ -1,0 +1,110 @@
+"""The forms of `stack deploy` and `stack plan`: which files they read, and how they name the stack."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+
+import pytest
+
+from tests.unit.stack_releases import project, swarm
+
+__all__ = ["project", "swarm"]
+
+WEB = "services: {web: {image: app}}\n"
+
+
+def create(directory, text=WEB, name="compose.yml"):
+    directory.mkdir(parents=True, exist_ok=True)
+    (directory / name).write_text(text)
+    return directory
+
+
+def restart_conditions(swarm):
+    return swarm.objects(lambda view: {s.spec.name: s.spec.task.restart.condition for s in view.services()})
+
+
+def deploy(swarm, *arguments, code=0):
+    return swarm("stack", "deploy", "-d", *map(str, arguments), code=code)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "header", "stack"),
+    [
+        ("compose.yml", "", "myshop"),
+        ("", "", "myshop"),
+        (".", "", "myshop"),
+        ("-c compose.yml", "", "myshop"),
+        ("compose.yml", "name: store\n", "store"),
+        ("-p other compose.yml", "name: store\n", "other"),
+        ("-c compose.yml given", "name: store\n", "given"),
+        ("./blog", "", "blog"),
+        ("blog/..", "", "myshop"),
+        ("blog/compose.yml", "", "blog"),
+    ],
+)
+def test_the_stack_is_named_like_a_compose_project(swarm, project, monkeypatch, arguments, header, stack):
+    monkeypatch.chdir(create(project / "My Shop", header + WEB))
+    create(project / "My Shop/blog")
+    assert f"+ service {stack}_web" in swarm("stack", "plan", *arguments.split()).stdout
+    assert (
+        f"compose.yml for stack {stack} on this machine's cluster" in deploy(swarm, *arguments.split()).stderr
+    )
+    assert list(restart_conditions(swarm)) == [f"{stack}_web"]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ("./empty", "no Compose file in empty"),
+        ("compsoe.yml", "compsoe.yml: no such file"),
+        ("compose.yml shop", "-p shop compose.yml"),
+        ("-p a b", "both -p a and b"),
+    ],
+)
+def test_wrong_arguments_deploy_nothing(swarm, project, arguments, message):
+    (create(project) / "empty").mkdir()
+    result = deploy(swarm, *arguments.split(), code=None)
+    assert result.exit_code and message in result.stderr
+    assert not restart_conditions(swarm)
+
+
+def test_an_override_file_is_used_or_mentioned(swarm, project):
+    create(create(project), "services: {extra: {image: app}}", "compose.override.yml")
+    assert "compose.override.yml is not used" in deploy(swarm, "-p", "a", "compose.yml").stderr
+    assert "is not used" not in deploy(swarm, "-p", "b").stderr
+    assert sorted(restart_conditions(swarm)) == ["a_web", "b_extra", "b_web"]
+
+
+def test_a_derived_name_does_not_take_over_another_project(swarm, project):
+    deploy(swarm, create(project / "shop/app"))
+    other = create(project / "blog/app", "services: {web: {image: app, restart: always}}")
+    assert "add `-p app`" in deploy(swarm, other, code=1).stderr
+    assert restart_conditions(swarm) == {"app_web": "on-failure"}
+    deploy(swarm, "-p", "app", other)
+    deploy(swarm, other)
+    assert restart_conditions(swarm) == {"app_web": "any"}
+
+
+def test_a_copy_is_the_same_project_unless_its_variables_differ(swarm, project):
+    deploy(swarm, first := create(project / "one/app"))
+    assert f"last deployed from {first}" in deploy(swarm, shutil.copytree(first, project / "two/app")).stderr
+    deploy(swarm, create(create(project / "three/app"), "CUSTOMER=3", ".env"), code=1)
+
+
+def test_a_clone_is_the_same_project_but_a_sibling_in_the_repository_is_not(swarm, project):
+    create(project / "repo/shop/docker")
+    create(project / "repo/blog/docker", WEB + "# blog")
+    script = "git init -q && git add . && git -c user.name=a -c user.email=a@b commit -qm a && git clone -q . ../clone"
+    subprocess.run(script, shell=True, cwd=project / "repo", check=True)
+    deploy(swarm, project / "repo/shop/docker")
+    deploy(swarm, project / "repo/blog/docker", code=1)
+    deploy(swarm, create(project / "clone/shop/docker", WEB + "# edited"))
+
+
+@pytest.mark.parametrize(("first", "second", "default"), [("-p s", "s", "on-failure"), ("s", "-p s", "any")])
+def test_the_first_deploy_decides_the_restart_default(swarm, project, first, second, default):
+    create(project, "services: {seed: {image: app}, web: {image: app, deploy: {replicas: 1}}}")
+    deploy(swarm, *first.split())
+    assert "is up to date" in deploy(swarm, *second.split()).stdout
+    assert restart_conditions(swarm) == {"s_seed": default, "s_web": "any"}
