@@ -18,12 +18,13 @@ from typing import Any
 import click
 import pytest
 
-from cli import context_store, credentials
+from cli import context_store
 from cli.commands.events import line
 from cli.commands.service import service
 from cli.main import run
 from cli.output import rows
 from cli.parsing.service_flags import apply
+from deployer import credentials
 from engine_api import structs
 from manager.control.images import Images
 from pyswarm import __version__
