@@ -49,7 +49,7 @@ MISTAKES = [
     ("node drain alpha", "No such command 'drain'", "'update --availability drain'"),
     ("service restart web", "No such command 'restart'", "'update --force'"),
     ("why wbe", "No such service", "did you mean web?"),
-    ("stack deploy typo.yml shop", "typo.yml is a file", "-c typo.yml STACK"),
+    ("stack deploy typo.yml shop", "name the stack with -p", "-p shop typo.yml"),
     ("stack deploy -f typo.yml shop", "has no option -f", "use -c typo.yml"),
     ("logs --since yesterday web", "invalid time 'yesterday'", "2026-01-02T15:04:05Z"),
     ("context use office", "context not found", "pyswarm context ls"),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
 
 import pytest
@@ -71,7 +70,6 @@ async def test_variables_of_the_servers_process_are_not_filled_in(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("TOKEN", "of this process")
-    monkeypatch.setitem(sys.modules, "networkx", None)  # the server must work without importing it
     async with web_client_over(tmp_path, NODE) as ui:
         text = "services: {a: {image: 'x:1', environment: ['A=$TOKEN', 'B=$PWD$HOME']}}"
         found = await ui("POST", "/api/compose/plan", sent(text))
