@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 PYTHON ?= python3
 BIN := .venv/bin
-SOURCES := cli web engine_api manager node_agent compose pyswarm tests proto benchmarks scripts examples
+SOURCES := cli web deployer engine_api manager node_agent compose pyswarm tests proto benchmarks scripts examples
 
 # Without cached bytecode, each pytest worker spends four seconds rewriting assertions.
 unexport PYTHONDONTWRITEBYTECODE

@@ -17,9 +17,9 @@ from cli.lazy import option_set
 from pyswarm.errors import PyswarmError, Unavailable, Unreachable, Untrusted
 
 if TYPE_CHECKING:
-    from cli.endpoint import Endpoint
     from pyswarm.client import Client
     from pyswarm.clock import Clock
+    from pyswarm.contexts.endpoint import Endpoint
     from pyswarm.host.nodeconfig import NodeConfig
 
 P = ParamSpec("P")
@@ -58,14 +58,14 @@ class App:
     @property
     def is_local(self) -> bool:
         """Return whether commands go to the manager on this machine."""
-        from cli import context_store
+        from pyswarm.contexts import context_store
 
         return not self.host and (self.context or context_store.current()) == context_store.DEFAULT
 
     @property
     def uses_ssh(self) -> bool:
         """Return whether commands go to a manager over SSH."""
-        from cli import context_store
+        from pyswarm.contexts import context_store
 
         if self.is_local:
             return False
@@ -76,7 +76,7 @@ class App:
     @property
     def cluster_description(self) -> str:
         """Name the cluster that commands go to, for a message."""
-        from cli import context_store
+        from pyswarm.contexts import context_store
 
         if self.is_local:
             return "this machine's cluster"
@@ -98,15 +98,13 @@ class App:
             async with self._local(synchronous) as client:
                 yield client
             return
-        from cli import context_store
-        from cli.endpoint import Endpoint
+        from pyswarm.contexts import context_store
+        from pyswarm.contexts.endpoint import Endpoint
 
         name = self.context or ("" if self.host else context_store.current())
         self.endpoint = Endpoint(self.host, "" if name == context_store.DEFAULT else name)
-        with contextlib.closing(self.endpoint) as endpoint:
-            async with await endpoint.connect(synchronous=synchronous) as client:
-                yield client
-                await endpoint.learn(client)
+        async with self.endpoint.connection(show_warning, synchronous=synchronous) as client:
+            yield client
 
     def _local(self, synchronous: bool) -> Client:
         """Connect to the manager on this machine.
@@ -132,7 +130,7 @@ class App:
     def _suggest_context(self) -> str:
         """Return a connection error message that suggests `pyswarm context use`, or "" if the user has no stored
         contexts."""
-        from cli import context_store
+        from pyswarm.contexts import context_store
 
         stored = context_store.names()[1:]
         if not stored:

@@ -43,7 +43,7 @@ def load(
     project_directory: Path | None = None,
     env_files: Sequence[str | Path] = (),
     profiles: Sequence[str] = (),
-    environ: Mapping[str, str] = os.environ,
+    environ: Mapping[str, str] | None = None,
     strict: bool = False,
     stdin: Callable[[], str] | None = None,
     disk: Files = DISK,
@@ -57,6 +57,7 @@ def load(
     """
     if stack_name is not None:
         check_name(stack_name)
+    environ = os.environ if environ is None else environ
     env_paths = [Path(path).absolute() for path in env_files]
     if disk is DISK and len(paths) == 1 and Path(paths[0]).is_dir():
         paths = _files_in(Path(paths[0]), env_paths, environ)

@@ -14,6 +14,7 @@ from types import CodeType, ModuleType
 from typing import Any
 
 MOVED: Mapping[str, str] = {
+    "cli.ssh.relay": "pyswarm.contexts.ssh.relay",
     "compose.parts": "compose.convert_fields",
     "compose.refusals": "compose.spec_validation",
     "compose.short": "compose.short_syntax",

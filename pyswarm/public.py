@@ -1,6 +1,6 @@
 """Declares the public Python API. docs/reference/python-api.md is generated from these tables.
 
-Other names in the packages `pyswarm` and `compose` keep working once released, but are not meant for new programs."""
+Any other name is internal. Those that `pyswarm` and `compose` had in release 0.3.0 keep working all the same."""
 
 from __future__ import annotations
 
@@ -10,11 +10,18 @@ DATA_MODULES: Mapping[str, str] = {
     "pyswarm.specs": "Specs: the desired state that you send, such as `ServiceSpec`",
     "pyswarm.objects": "Objects: a spec with its id, version and status, such as `Service` and `Task`",
     "pyswarm.api": "Requests and responses, such as `LogsRequest` and `DeployResponse`",
+    "deployer.events": "The progress of a deploy, such as `BuildOutput` and `Converging`",
     "pyswarm.errors": "Exceptions",
 }
 """Modules whose classes are all public."""
 
 NAMES: Mapping[str, str] = {
+    "pyswarm.contexts.connecting.connect": "Connect through a context, with `async with`",
+    "deployer.loading.load": "Load Compose files or a project's directory as a stack",
+    "deployer.deployment.deploy": "Build and deploy that stack, and wait until it runs",
+    "deployer.deployment.Options": "The options of a deploy",
+    "deployer.deployment.Deployment.prepare": "Begin a deploy whose steps you call yourself",
+    "pyswarm.status.convergence.wait.NotConverged": "Raised when a rollout fails",
     "pyswarm.client.Client": "A connection to a manager",
     "pyswarm.transport.rpc.TLS": "The certificates for a remote connection",
     "compose.load.load_project": "Load and validate Compose files",

@@ -175,6 +175,8 @@ def python_reference() -> str:
 def _signature(name: str, value: Any) -> str:
     """Return `name(required, optional=...)`, preceded by `await` for a coroutine function."""
     parameters: list[str] = []
+    if inspect.isclass(value) and issubclass(value, Exception):
+        return f"`{name}`"
     for each in inspect.signature(value).parameters.values():
         if each.kind is each.KEYWORD_ONLY and "*" not in parameters:
             parameters.append("*")

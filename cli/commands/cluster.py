@@ -212,7 +212,8 @@ def init(
     from dataclasses import replace
 
     from cli.app import SOCKET_NAME
-    from cli.ssh import address, provisioning
+    from cli.ssh import provisioning
+    from pyswarm.contexts.ssh import address
 
     login = address.parse(server)
     if flags["run"]:
@@ -547,7 +548,7 @@ Server:
 )
 def version(format: str) -> None:
     """Show the versions of the client and the manager."""
-    from cli import context_store
+    from pyswarm.contexts import context_store
     from pyswarm.validation.constraints import normal_architecture
 
     app = current_app()

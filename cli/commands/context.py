@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli import context_store
 from cli.app import connected, current_app, format_option, inspect_format_option, quiet_option
 from cli.lazy import LazyGroup, option_set
 from cli.output.inspection import Failures
 from cli.output.table import Layout, formatted, inspected, row
 from cli.parsing.values import pairs
-from cli.ssh import address as ssh_address
+from pyswarm.contexts import context_store
+from pyswarm.contexts.ssh import address as ssh_address
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
 

@@ -12,7 +12,8 @@ import click
 from cli.app import current_app
 from cli.commands.cluster import join_options, manager_ports
 from cli.lazy import GoCommand
-from cli.ssh import address, options
+from cli.ssh import options
+from pyswarm.contexts.ssh import address
 
 
 @click.command(cls=GoCommand)

@@ -15,7 +15,7 @@ from cli.lazy import option_set
 from pyswarm.errors import Invalid
 
 if TYPE_CHECKING:
-    from cli.ssh.address import Address
+    from pyswarm.contexts.ssh.address import Address
 
 
 def _networks(

@@ -16,15 +16,16 @@ from pathlib import Path
 
 import click
 
-from cli import context_store, known_nodes
 from cli.app import App, warn
-from cli.ssh import checks, connection, firewall, payload
-from cli.ssh.address import Address, parse_list
+from cli.ssh import checks, firewall, payload
 from cli.ssh.checks import Facts
 from cli.ssh.server import AskPassword, Server, log_in
 from pyswarm import __version__
 from pyswarm.api import InfoResponse, JoinTokensResponse
 from pyswarm.client import Client
+from pyswarm.contexts import context_store, known_nodes
+from pyswarm.contexts.ssh import connection
+from pyswarm.contexts.ssh.address import Address, parse_list
 from pyswarm.docker import human
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Node

@@ -13,7 +13,7 @@ from cli.app import current_app
 from pyswarm.errors import Invalid
 
 if TYPE_CHECKING:
-    from cli.ssh.address import Address
+    from pyswarm.contexts.ssh.address import Address
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -38,8 +38,8 @@ def on_selected_machine(command: Callable[P, T]) -> Callable[P, T]:
         host = current_app().host
         if not host.startswith("ssh://"):
             return command(*args, **kwargs)
-        from cli.ssh.address import parse_list
         from cli.ssh.options import given_arguments, given_flags
+        from pyswarm.contexts.ssh.address import parse_list
 
         ctx, addresses = click.get_current_context(), parse_list(host)
         if len(addresses) > 1:
@@ -55,7 +55,7 @@ def _run(address: Address, arguments: list[str]) -> int:
 
     The SSH session is attached to the local terminal, so that sudo and pyswarm can prompt the user.
     """
-    from cli.ssh import connection
+    from pyswarm.contexts.ssh import connection
 
     terminal = sys.stdin.isatty() and sys.stdout.isatty()
     return connection.attach(address, ["sh", "-c", _AS_ROOT, "sh", *arguments], terminal=terminal)

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
 
-from cli.ssh import connection
-from cli.ssh.address import Address
+from pyswarm.contexts.ssh import connection
+from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import Fatal, PermissionDenied
 
 _SCRIPT = Path(__file__).with_name("server.sh")

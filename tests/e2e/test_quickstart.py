@@ -47,7 +47,7 @@ def test_every_command_works(tmp_path: Path) -> None:
     cluster.directory.mkdir()
     guide = (DOCS / "getting-started" / "quickstart.md").read_text().split("\n## Create a cluster\n")[1]
     steps, clean_up = guide.split("\n## Clean up\n")
-    programs = (DOCS / "reference" / "python-api.md").read_text().replace("/run/pyswarm", str(cluster.run))
+    programs = (DOCS / "reference" / "python-api.md").read_text()
     code = "\n".join(script(steps.replace("8000", str(free_port())) + programs + clean_up))
     try:
         done = subprocess.run(
@@ -66,7 +66,7 @@ def test_every_command_works(tmp_path: Path) -> None:
         )
         print(done.stdout)
         assert done.returncode == 0, done.stdout[-3000:]
-        assert "update service hello_web" in done.stdout
+        assert re.search(r"name='hello_web', id='\w+', action='update'", done.stdout)
         assert cluster.cli("service", "ls", "-q") == ""
     finally:
         cluster.leave()

@@ -18,7 +18,6 @@ from typing import Any
 import click
 import pytest
 
-from cli import context_store
 from cli.commands.events import line
 from cli.commands.service import service
 from cli.main import run
@@ -29,6 +28,7 @@ from engine_api import structs
 from manager.control.images import Images
 from pyswarm import __version__
 from pyswarm.api import EventMessage, LogMessage, ObjectBox
+from pyswarm.contexts import context_store
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig

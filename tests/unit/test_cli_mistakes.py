@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from cli import context_store
 from cli.app import App
+from pyswarm.contexts import context_store
 from pyswarm.errors import Unavailable
 from tests.unit.cli_manager import CliManager
 from tests.unit.docker_engine import world

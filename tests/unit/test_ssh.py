@@ -12,16 +12,17 @@ from pathlib import Path
 
 import pytest
 
-from cli import context_store, endpoint
 from cli.app import App
 from cli.compose.polled_tree import PolledTree
-from cli.known_nodes import KnownNodes
-from cli.ssh import address, checks, connection, firewall, payload, provisioning, server
-from cli.ssh.address import Address
+from cli.ssh import checks, firewall, payload, provisioning, server
 from cli.ssh.checks import Facts, Membership
 from manager.engine_sockets import link_default_socket, unlink_default_socket
 from node_agent.self_update import packing
 from pyswarm import __version__
+from pyswarm.contexts import context_store, endpoint
+from pyswarm.contexts.known_nodes import KnownNodes
+from pyswarm.contexts.ssh import address, connection
+from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import Invalid
 from pyswarm.validation.signals import signal_number
 from tests.unit.cli_manager import CliManager
@@ -268,7 +269,8 @@ def load(group):
         if isinstance(command := group.get_command(ctx, name), click.Group):
             load(command)
 load(cli)
-for name in ("cli.ssh.provisioning", "cli.ssh.tunnel", "cli.ssh.backup", "deployer.builds.submit", "web.app"):
+for name in ("cli.ssh.provisioning", "pyswarm.contexts.ssh.tunnel", "cli.ssh.backup",
+             "deployer.builds.submit", "web.app"):
     importlib.import_module(name)
 host, file = sys.argv[1:]
 sys.exit(run(["-H", host, "stack", "deploy", "-d", "-c", file, "shop"]) or run(["-H", host, "service", "ls"]))

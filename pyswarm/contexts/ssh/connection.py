@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import IO
 
-from cli.ssh.address import Address
+from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import Invalid, MissingProgram, Unavailable
 
 SSH_FAILED = 255

@@ -11,9 +11,9 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cli.ssh import connection, relay
-from cli.ssh.address import Address
 from pyswarm.client import Client
+from pyswarm.contexts.ssh import connection, relay
+from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.transport.sync_grpc import LocalStub
 

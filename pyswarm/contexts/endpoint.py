@@ -6,24 +6,22 @@ import contextlib
 import ipaddress
 import shlex
 import socket
-from collections.abc import Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-import click
-
-from cli import context_store, known_nodes
-from cli.known_nodes import KnownNodes
-from cli.ssh import address as ssh_address
-from cli.ssh.address import Address
 from pyswarm.client import Client
+from pyswarm.contexts import context_store, known_nodes
+from pyswarm.contexts.known_nodes import KnownNodes
+from pyswarm.contexts.ssh import address as ssh_address
+from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import Invalid, Locked, PyswarmError, Unavailable
 from pyswarm.objects import Node
 from pyswarm.transport.sync_grpc import NotUnderstood, without_loop
 
 if TYPE_CHECKING:
-    from cli.ssh.tunnel import Tunnel
+    from pyswarm.contexts.ssh.tunnel import Tunnel
 
 LEARN_TIMEOUT = 2.0
 """The maximum seconds to wait for the list of managers after a command has finished."""
@@ -49,6 +47,18 @@ class Endpoint:
         """The SSH address in use, if any."""
         return self._tunnel.addresses[0] if self._tunnel is not None else None
 
+    @contextlib.asynccontextmanager
+    async def connection(
+        self, warn: Callable[[str], None], *, synchronous: bool = False
+    ) -> AsyncGenerator[Client]:
+        """Yield a client, then update the context's list of managers."""
+        with contextlib.closing(self):
+            async with await self.connect(synchronous=synchronous) as client:
+                yield client
+                if self.login != self._tried_first:
+                    warn(f"{self._tried_first} is unavailable; used {self.login}")
+                await self.learn(client)
+
     async def connect(self, *, synchronous: bool = False) -> Client:
         """Return a client, which is valid until `close`. For `synchronous`, see `Client.local`."""
         if self._over_ssh:
@@ -70,7 +80,7 @@ class Endpoint:
         return Client(grpc_target([*rest.split(","), *self._known.managers]), tls=self._tls)
 
     async def _connect_over_ssh(self, synchronous: bool) -> Client:
-        from cli.ssh.tunnel import Tunnel
+        from pyswarm.contexts.ssh.tunnel import Tunnel
 
         if synchronous and self._tls is not None:
             raise NotUnderstood(f"cannot connect to {self._host} with TLS in synchronous mode")
@@ -125,8 +135,6 @@ class Endpoint:
     async def learn(self, client: Client) -> None:
         """Ask the cluster for its current managers, and save their addresses in the CLI context for later commands. If
         the request fails, the saved addresses stay unchanged."""
-        if self.login != self._tried_first:
-            click.echo(f"warning: {self._tried_first} is unavailable; used {self.login}", err=True)
         if not self._context:
             return
         with contextlib.suppress(PyswarmError, NotUnderstood):

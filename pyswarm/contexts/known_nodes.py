@@ -11,7 +11,7 @@ import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 
-from cli import context_store
+from pyswarm.contexts import context_store
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 DEFAULT = "default"
 KNOWN_NODES = "nodes.json"
-"""The file in a context's directory in which `cli.known_nodes` stores the cluster's managers."""
+"""The file in a context's directory in which `pyswarm.contexts.known_nodes` stores the cluster's managers."""
 
 
 @dataclass(frozen=True, slots=True)

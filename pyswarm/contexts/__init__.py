@@ -1,0 +1,1 @@
+"""Contexts: the stored connections to remote clusters, and how a client connects through one."""

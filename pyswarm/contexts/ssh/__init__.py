@@ -1,0 +1,1 @@
+"""Reaches a manager through the system's `ssh`."""
