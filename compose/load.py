@@ -9,6 +9,7 @@ to one `Report`, so that the user sees every error at once."""
 from __future__ import annotations
 
 import gc
+import os
 import re
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import contextmanager
@@ -196,6 +197,7 @@ class _Loader:
         self._environment = dict(start.environment)
         self._home = environ.get("HOME") or "/"
         self._has_own_name = True
+        self._relative_binds: dict[str, str] = {}
 
     # ------------------------------------------------------------------------------------- the passes
 
@@ -324,7 +326,21 @@ class _Loader:
 
     def _resolver(self, layer: _Layer) -> Resolver:
         project = None if self._passes.paths else self._directory
-        return Resolver(layer.directory, self._home, project, layer.is_main_file)
+        return Resolver(layer.directory, self._home, project, layer.is_main_file, self._note_bind)
+
+    def _note_bind(self, written: str, resolved: str) -> None:
+        """Remember a bind's source if it depends on where the project is loaded. By now, $PWD and $HOME have been
+        replaced with their values."""
+        path = Path(os.path.normpath(resolved))
+
+        def is_below(variable: str) -> bool:
+            value = self._environment.get(variable, "")
+            return variable in self._variables and bool(value.strip("/")) and path.is_relative_to(value)
+
+        if written != resolved or is_below("PWD"):
+            self._relative_binds.setdefault(str(path), written)
+        elif is_below("HOME"):
+            self._relative_binds.setdefault(str(path), f"~/{path.relative_to(self._environment['HOME'])}")
 
     # --------------------------------------------------------------------------------------- extends
 
@@ -626,6 +642,7 @@ class _Loader:
             files=tuple(self._read),
             given_files=self._files,
             has_own_name=self._has_own_name,
+            relative_binds=self._relative_binds,
             variables=tuple(self._variables.values()),
             contents={
                 (kind, key): self._content(node)

@@ -128,18 +128,6 @@ class ImageOptions(Part):
     subpath = TEXT
 
 
-class Mount(Part):
-    type = need(Enum("bind", "volume", "tmpfs", "cluster", "npipe", "image"))
-    source = TEXT
-    target = TEXT
-    read_only = BOOL
-    consistency = TEXT
-    bind = of(Bind)
-    volume = of(VolumeOptions)
-    tmpfs = of(Tmpfs)
-    image = of(ImageOptions)
-
-
 class Device(Part):
     source = need(TEXT)
     target = TEXT
@@ -512,6 +500,35 @@ class PyswarmVolume(Part, extensions=False):
     """How long the home node must be down before the newest replica takes over, at least `30s`. Default: never."""
     backup = maybe(of(VolumeBackup))
     """Backs the volume up with restic."""
+
+
+BIND_MODES = ("files", "data", "copy", "node")
+
+
+class PyswarmMount(PyswarmVolume, extensions=False):
+    """pyswarm's extensions to a relative bind mount (`x-pyswarm`). A volume's keys apply to the path's volume."""
+
+    mode = Enum(*BIND_MODES)
+    """What a deploy does with the path: ship all its `files`, keep `data` there and send nothing, `copy` it into a
+    volume once, or bind the same path on the `node`. Default: depends on its content.
+    """
+    on_conflict = Enum("keep", "replace")
+    """Whether to `keep` or `replace` a shipped file that a container has changed, when a deploy changes it too.
+    Default: the update fails.
+    """
+
+
+class Mount(Part):
+    type = need(Enum("bind", "volume", "tmpfs", "cluster", "npipe", "image"))
+    source = TEXT
+    target = TEXT
+    read_only = BOOL
+    consistency = TEXT
+    bind = of(Bind)
+    volume = of(VolumeOptions)
+    tmpfs = of(Tmpfs)
+    image = of(ImageOptions)
+    pyswarm = called("x-pyswarm", maybe(of(PyswarmMount)))
 
 
 # ----------------------------------------------------------------------------------------------- services

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import posixpath
 import re
+from collections.abc import Callable
 
 from compose.tree import Node, below, changed
 
@@ -34,13 +35,23 @@ class Resolver:
     - Without `project`, paths become absolute.
     - With it, paths in an included or extended file become relative to `project`.
     - With it, paths in one of the project's main files (`own=True`) are left unchanged.
+
+    `on_bind` is called with each bind mount's source, before and after it is resolved.
     """
 
-    def __init__(self, base: str, home: str, project: str | None = None, own: bool = False) -> None:
+    def __init__(
+        self,
+        base: str,
+        home: str,
+        project: str | None = None,
+        own: bool = False,
+        on_bind: Callable[[str, str], None] | None = None,
+    ) -> None:
         self._base = base
         self._home = home
         self._project = project
         self._is_main_file = own
+        self._on_bind = on_bind
 
     def place(self, path: str) -> str:
         """Resolve one path from the Compose file against the file's directory."""
@@ -89,7 +100,15 @@ class Resolver:
 
     def _mount(self, node: Node) -> Node:
         kind = node.get("type")
-        return changed(node, "source", self._path) if kind is not None and kind.value == "bind" else node
+        return (
+            changed(node, "source", self._bind_source) if kind is not None and kind.value == "bind" else node
+        )
+
+    def _bind_source(self, node: Node) -> Node:
+        resolved = self._path(node)
+        if self._on_bind is not None:
+            self._on_bind(node.text(), resolved.text())
+        return resolved
 
     def _volume(self, node: Node) -> Node:
         """Resolve the device path of a local volume that is really a bind mount."""

@@ -53,6 +53,9 @@ class Project:
     given_files: tuple[str, ...] = ()
     """The files that were named or found, in order; `-` is standard input."""
     variables: tuple[Variable, ...] = ()
+    relative_binds: Mapping[str, str] = field(default_factory=dict[str, str])
+    """Maps the resolved source of each bind that was written as a relative path, or with `~`, `$PWD` or `$HOME`, to
+    its written form."""
     contents: Mapping[tuple[str, str], Content] = field(default_factory=dict[tuple[str, str], Content])
     """Maps ("secret" or "config", key) to the data."""
     tree: Node = field(default_factory=lambda: Node({}), repr=False, compare=False)

@@ -195,6 +195,8 @@ class NodeDescription(Message):
     preflight: bool = False
     """Whether the agent can run a preflight check for a replacement task (`Task.preflight_for`). Agents before 0.3.0
     cannot."""
+    project_files: bool = False
+    """Whether the agent supports mounts with a `project_path`. Agents before 0.4.0 do not."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -67,9 +67,9 @@ BIND_READ_ONLY: Mapping[str, str] = {"writable": "top", "readonly": "whole"}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mount(Message):
-    """One entry of `mounts`: a named volume, a bind, a tmpfs or a read-only image mount."""
+    """One entry of `mounts`: a named volume, a bind, a tmpfs, or a read-only image or bundle."""
 
-    type: Literal["bind", "volume", "tmpfs", "image", "cluster", "npipe"] = "volume"
+    type: Literal["bind", "volume", "tmpfs", "image", "cluster", "npipe", "bundle"] = "volume"
     source: str = ""
     """Volume name or path on the node; empty for tmpfs and for anonymous volumes."""
     target: str = ""
@@ -93,6 +93,14 @@ class Mount(Message):
     """Permission bits; 0 means 1777."""
     tmpfs_options: tuple[str, ...] = ()
     """Other tmpfs(5) options, as written there: `exec`, `uid=1000`. Later ones win."""
+    project_path: str = ""
+    """The relative bind that this volume or bundle stands for, such as `./data`."""
+    bundle: str = ""
+    """The id of a set of files that a deploy has shipped. A mount of type `bundle` shows them read-only. For a volume,
+    they are written into it before the container starts."""
+    on_conflict: str = ""
+    """What happens to a file in a volume that both a container and the bundle have changed: `keep` the container's
+    version, `replace` it, or fail the update ("")."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -24,26 +24,11 @@ from pyswarm.errors import Invalid, PyswarmError, reworded
 from pyswarm.objects import Task, Volume
 from pyswarm.specs import Mount
 from pyswarm.status import docker_socket
+from pyswarm.validation.mount_options import FILE_SUFFIXES
 
 _PROPAGATIONS = ("", "private", "rprivate", "shared", "rshared", "slave", "rslave")
 _MODE_MASK = 0o7777
 _DOCKERS_DATA = Path("/var/lib/docker")
-_SETTINGS = frozenset((".conf", ".cfg", ".cnf", ".ini", ".yml", ".yaml", ".json", ".toml", ".xml", ".env"))
-_FILES = _SETTINGS | {
-    ".sock",
-    ".pem",
-    ".crt",
-    ".key",
-    ".sql",
-    ".sh",
-    ".txt",
-    ".html",
-    ".php",
-    ".py",
-    ".js",
-    ".lua",
-}
-"""Suffixes that suggest that a path is a file, not a directory."""
 
 
 @dataclass(slots=True)
@@ -317,7 +302,7 @@ def _meant_as_file(source: Path, target: str, lower: Path) -> bool:
     """Return whether a missing bind source was meant to be a file, so that creating a directory would do harm.
 
     That is assumed if the image has a file at the target, or if source and target have the same file suffix."""
-    if source.suffix in _FILES and source.suffix == Path(target).suffix:
+    if source.suffix in FILE_SUFFIXES and source.suffix == Path(target).suffix:
         return True
     try:
         with mounts.path_in_root(lower, target) as found:

@@ -30,6 +30,12 @@ _SECRET = re.compile(r"\b((?:password|pass)2?)=(?:[^,]|,,)*")
 """Matches a password in the mount options of a network share. CIFS doubles a comma that is part of a password."""
 _USERINFO = re.compile(r"//([^/@:%]*)[:%][^/@]*@")
 
+FILE_SUFFIXES = (
+    *(".conf", ".cfg", ".cnf", ".ini", ".yml", ".yaml", ".json", ".toml", ".xml", ".env"),
+    *(".sock", ".pem", ".crt", ".key", ".sql", ".sh", ".txt", ".html", ".php", ".py", ".js", ".lua"),
+)
+"""Suffixes that suggest that a missing bind source is a file, not a directory."""
+
 
 def tmpfs(entry: str) -> Mount:
     """Parse `/path[:option,...]` into a mount. Raises Invalid, naming the option."""
