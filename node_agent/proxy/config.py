@@ -24,10 +24,12 @@ also the number of retries.
 
 _NO_TASK = "127.0.0.1:+1"
 """The address of a server that has no task. Nothing listens there."""
+_HTTP2_HEADER = "X-Pyswarm-Http2"
+"""Marks a relayed request whose client uses HTTP/2. Tasks never see it."""
 _LOG_FORMAT = (
     '{"time":%Ts.%ms,"client":"%ci","route":"%[var(txn.route),json(utf8s)]","host":"%[var(txn.host),json(utf8s)]",'
-    '"method":"%[capture.req.method,json(utf8s)]","path":"%[var(txn.uri),json(utf8s)]","protocol":"%HV",'
-    '"status":%ST,"bytes":%B,"ms":%Ta}'
+    '"method":"%[capture.req.method,json(utf8s)]","path":"%[var(txn.uri),json(utf8s)]",'
+    '"protocol":"%[var(txn.protocol),json(utf8s)]","status":%ST,"bytes":%B,"ms":%Ta}'
 )
 
 
@@ -126,9 +128,8 @@ def _frontend(process: Process, timeout: float) -> str:
         "option dontlognull",
         f"log-format '{_LOG_FORMAT}'",
         "# After a reload, this process no longer learns of new tasks. Its successor serves the next requests.",
-        "http-request set-log-level silent if { stopping }",
         "http-request set-var-fmt(txn.backend) handover_%[so_name]_%[fc_http_major] if { stopping }",
-        "http-request allow if { var(txn.backend) -m found }",
+        *_relay(),
         "http-request set-var(txn.host) req.fhdr(host),field(1,:/),lower,rtrim(.)",
         "http-request set-var(txn.uri) pathq,bytes(0,1024)",
         f"http-request return status 200 content-type text/plain lf-string %[{challenge}] "
@@ -155,9 +156,35 @@ def _frontend(process: Process, timeout: float) -> str:
     )
 
 
+def _relay() -> Iterator[str]:
+    """Yield the rules that pass a request with side effects through the frontend again, on a new HTTP/1.1 connection.
+
+    HAProxy treats the first request of an HTTP/1.1 connection specially: it opens a new connection to the task, and
+    answers 502 if the task drops it. For any other request it drops the client's connection or refuses the stream,
+    which makes clients send the request again. Only the last pass routes, counts and logs the request.
+    """
+    yield "acl direct method GET HEAD OPTIONS"
+    # gRPC needs HTTP/2 throughout: over HTTP/1.1, a response that has only trailers loses its status.
+    yield "acl direct req.hdr(content-type) -m reg '^application/grpc([+;]|$)'"
+    yield "acl relayed fc_rcvd_proxy"
+    yield "acl http2 fc_http_major 2"
+    yield f"acl marked req.hdr({_HTTP2_HEADER}) -m found"
+    yield "acl handover var(txn.backend) -m found"
+    yield "http-request set-var-fmt(txn.backend) handover_%[so_name]_1 if !direct !relayed || !direct http2"
+    yield f"http-request del-header {_HTTP2_HEADER} if !relayed"
+    yield f"http-request set-header {_HTTP2_HEADER} 1 if handover http2"
+    yield "http-request set-log-level silent if handover"
+    yield "http-request allow if handover"
+    yield "http-request set-var(txn.protocol) capture.req.ver"
+    yield "http-request set-var(txn.protocol) str(HTTP/2.0) if http2 || relayed marked"
+    yield f"http-request del-header {_HTTP2_HEADER} if relayed"
+    # Otherwise each of these requests would leave an idle connection open at its task.
+    yield "http-request set-header Connection close if !direct !{ req.hdr(upgrade) -m found }"
+
+
 def _handover() -> Iterator[str]:
-    """Yield the backends through which an old HAProxy process, after a reload, forwards requests to the newest
-    process. There is one backend for each scheme and HTTP version.
+    """Yield the backends that forward requests to the newest HAProxy process, after a reload and for `_relay`.
+    There is one backend for each scheme and HTTP version.
     """
     for scheme in ("http", "https"):
         for version in (1, 2):

@@ -82,7 +82,6 @@ def _access(route: Route, users: tuple[tuple[str, str], ...]) -> Iterator[str]:
         yield f"http-request deny deny_status 413 if {{ req.hdr_val(content-length) gt {route.max_body_size} }}"
         unsized = "http-request return status 411 if !{ req.hdr(content-length) -m found }"
         yield f"{unsized} {{ req.hdr(transfer-encoding) -m found }}"
-        yield f"{unsized} {{ fc_http_major 2 }} !{{ method GET HEAD OPTIONS DELETE CONNECT }}"
 
 
 def _strip_prefix(route: Route) -> Iterator[str]:

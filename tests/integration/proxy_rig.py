@@ -61,6 +61,8 @@ class App:
     name: str
     port: int = 0
     seen: list[str] = field(default_factory=list)
+    connections: list[asyncio.Transport] = field(default_factory=list)
+    """The connection of each request."""
     drops: bool = False
     """Whether it closes the connection instead of responding."""
     status: int = 200
@@ -70,7 +72,8 @@ class App:
 
     async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
         self.seen.append(request.method)
-        if self.drops:
+        self.connections.append(request.transport)
+        if self.drops or request.path == "/drop":
             request.transport.close()
         if request.path == "/ws":
             stream = web.WebSocketResponse()

@@ -231,7 +231,8 @@ async def test_size_and_time_limits(rig):
     assert (
         await curl(rig, "shop.test", "--http1.1", "-d", "a", "-H", "Transfer-Encoding: chunked") == "1.1 411"
     )
-    assert await curl(rig, "shop.test", "-X", "POST") == "2 411"
+    assert await curl(rig, "shop.test", "-X", "POST") == "2 200"
+    assert await curl(rig, "shop.test", "-d", "a", "-H", "Content-Length:") == "2 411"
     assert (await rig.fetch("slow.test/silent")).status == 504
 
 
@@ -282,6 +283,7 @@ async def test_grpc_passes_before_and_after_a_reload(rig):
                     grpc.StatusCode.NOT_FOUND,
                     "from the trailers",
                 )
+            assert await channel.unary_unary("/test/Missing")(b"").code() == grpc.StatusCode.UNIMPLEMENTED
     finally:
         await server.stop(None)
 
@@ -309,6 +311,31 @@ async def test_only_idempotent_requests_are_retried(rig):
         ]
     assert sorted(statuses) == [200, 200, 502, 502]
     assert good.seen == dying.seen == ["POST", "POST"]
+
+
+@pytest.mark.parametrize("reused", [False, True])
+@pytest.mark.parametrize(("version", "logged"), [("1.1", "HTTP/1.1"), ("2", "HTTP/2.0")])
+async def test_a_dropped_post_is_delivered_once_answered_and_logged(rig, version, logged, reused):
+    app = await rig.app("web")
+    await rig.serve(service("web", [Route(host="shop.test")], app), certificates=(certificate("shop.test"),))
+    earlier = (rig.url("shop.test", "https"), "-o", "/dev/null") if reused else ()
+    output = await curl(rig, "shop.test/drop", f"--http{version}", "-d", "order", *earlier)
+    assert app.seen == ["POST"] * (1 + reused)
+    assert output.endswith(f"{version} 502")
+    await until(lambda: rig.log.read_text().count("\n") >= len(app.seen))
+    entries = map(json.loads, rig.log.read_text().splitlines())
+    assert sorted((entry["status"], entry["protocol"], entry["client"]) for entry in entries) == [
+        (status, logged, "127.0.0.1") for status in ([200, 502] if reused else [502])
+    ]
+
+
+async def test_requests_with_side_effects_never_use_or_leave_an_idle_connection(rig):
+    app, methods = await rig.app("web"), ("GET", "POST", "POST", "PATCH", "PUT", "DELETE")
+    await rig.serve(service("web", [plain("shop.test")], app))
+    for method in methods:
+        await rig.seen("shop.test", method=method)
+    assert len(set(app.connections)) == len(methods)
+    await until(lambda: all(connection.is_closing() for connection in app.connections[1:]))
 
 
 async def test_a_request_waits_for_the_first_task(rig):
