@@ -28,7 +28,22 @@ from pyswarm import api, objects, specs  # noqa: E402
 from pyswarm.transport import wire  # noqa: E402
 
 FILES = {
-    "objects": (specs, objects),
+    "objects": (
+        specs,
+        objects.meta,
+        objects.nodes,
+        objects.services,
+        objects.tasks,
+        objects.networks,
+        objects.volumes,
+        objects.secrets,
+        objects.releases,
+        objects.notifications,
+        objects.cluster,
+        objects.certificates,
+        objects.proxy,
+        objects.assignments,
+    ),
     "api": (
         api.control,
         api.releases,

@@ -23,6 +23,8 @@ import click
 PACKAGES = ("compose", "pyswarm")
 INNER = ("pyswarm.v1", "pyswarm.cli")
 """Packages that are not public: code generated from proto/, and the command line's internals."""
+FACADES = ("pyswarm.objects", "pyswarm.api.node_commands")
+"""Packages that re-export the names of their modules. Programs import those names from the package."""
 
 
 def commands() -> Mapping[str, Sequence[str]]:
@@ -63,17 +65,18 @@ def functions() -> Mapping[str, Sequence[str] | None]:
     parameters and `!` marks required ones. The value is None for anything that is not a plain function."""
     found: dict[str, Sequence[str] | None] = {}
     for module in _modules():
+        path = module.__package__ if module.__package__ in FACADES else module.__name__
         for name, value in vars(module).items():
             if name.startswith("_") or getattr(value, "__module__", None) != module.__name__:
                 continue
             if inspect.isfunction(value) or inspect.isclass(value):
-                found[f"{module.__name__}:{name}"] = parameters(value)
+                found[f"{path}:{name}"] = parameters(value)
             if inspect.isclass(value):
                 for member, inner in vars(value).items():
                     if not member.startswith("_") and isinstance(
                         inner, (property, classmethod, staticmethod, type(parameters))
                     ):
-                        found[f"{module.__name__}:{name}.{member}"] = parameters(inner)
+                        found[f"{path}:{name}.{member}"] = parameters(inner)
     return found
 
 

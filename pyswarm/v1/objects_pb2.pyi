@@ -7,6 +7,13 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
+class NodeState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    NODE_STATE_UNKNOWN: _ClassVar[NodeState]
+    NODE_STATE_DOWN: _ClassVar[NodeState]
+    NODE_STATE_READY: _ClassVar[NodeState]
+    NODE_STATE_DISCONNECTED: _ClassVar[NodeState]
+
 class TaskState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     TASK_STATE_NEW: _ClassVar[TaskState]
@@ -23,13 +30,10 @@ class TaskState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     TASK_STATE_REJECTED: _ClassVar[TaskState]
     TASK_STATE_REMOVE: _ClassVar[TaskState]
     TASK_STATE_ORPHANED: _ClassVar[TaskState]
-
-class NodeState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
-    __slots__ = ()
-    NODE_STATE_UNKNOWN: _ClassVar[NodeState]
-    NODE_STATE_DOWN: _ClassVar[NodeState]
-    NODE_STATE_READY: _ClassVar[NodeState]
-    NODE_STATE_DISCONNECTED: _ClassVar[NodeState]
+NODE_STATE_UNKNOWN: NodeState
+NODE_STATE_DOWN: NodeState
+NODE_STATE_READY: NodeState
+NODE_STATE_DISCONNECTED: NodeState
 TASK_STATE_NEW: TaskState
 TASK_STATE_PENDING: TaskState
 TASK_STATE_ASSIGNED: TaskState
@@ -44,10 +48,6 @@ TASK_STATE_FAILED: TaskState
 TASK_STATE_REJECTED: TaskState
 TASK_STATE_REMOVE: TaskState
 TASK_STATE_ORPHANED: TaskState
-NODE_STATE_UNKNOWN: NodeState
-NODE_STATE_DOWN: NodeState
-NODE_STATE_READY: NodeState
-NODE_STATE_DISCONNECTED: NodeState
 
 class Driver(_message.Message):
     __slots__ = ("name", "options")
@@ -1391,6 +1391,46 @@ class Task(_message.Message):
     preflight_for: str
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., spec: _Optional[_Union[TaskSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., service_name: _Optional[str] = ..., service_labels: _Optional[_Mapping[str, str]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., desired_state: _Optional[_Union[TaskState, str]] = ..., networks: _Optional[_Iterable[_Union[NetworkAttachment, _Mapping]]] = ..., assigned_generic: _Optional[_Iterable[_Union[GenericResource, _Mapping]]] = ..., job_iteration: _Optional[int] = ..., not_before: _Optional[float] = ..., restarts: _Optional[int] = ..., window_start: _Optional[float] = ..., window_restarts: _Optional[int] = ..., waiting_for: _Optional[str] = ..., slot_volumes: _Optional[bool] = ..., backoff: _Optional[int] = ..., layer: _Optional[str] = ..., evicted: _Optional[bool] = ..., rollout: _Optional[str] = ..., waiting_reason: _Optional[_Union[Reason, _Mapping]] = ..., failing_since: _Optional[float] = ..., proxied: _Optional[bool] = ..., preflight_for: _Optional[str] = ...) -> None: ...
 
+class TaskStatusUpdate(_message.Message):
+    __slots__ = ("task_id", "status")
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    STATUS_FIELD_NUMBER: _ClassVar[int]
+    task_id: str
+    status: TaskStatus
+    def __init__(self, task_id: _Optional[str] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ...) -> None: ...
+
+class ContainerStats(_message.Message):
+    __slots__ = ("task_id", "timestamp", "cpu_nanos", "memory", "memory_limit", "pids", "network_rx", "network_tx", "block_read", "block_write", "memory_cache", "memory_rss", "probes", "failed_probes")
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    TIMESTAMP_FIELD_NUMBER: _ClassVar[int]
+    CPU_NANOS_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_LIMIT_FIELD_NUMBER: _ClassVar[int]
+    PIDS_FIELD_NUMBER: _ClassVar[int]
+    NETWORK_RX_FIELD_NUMBER: _ClassVar[int]
+    NETWORK_TX_FIELD_NUMBER: _ClassVar[int]
+    BLOCK_READ_FIELD_NUMBER: _ClassVar[int]
+    BLOCK_WRITE_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_CACHE_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_RSS_FIELD_NUMBER: _ClassVar[int]
+    PROBES_FIELD_NUMBER: _ClassVar[int]
+    FAILED_PROBES_FIELD_NUMBER: _ClassVar[int]
+    task_id: str
+    timestamp: float
+    cpu_nanos: int
+    memory: int
+    memory_limit: int
+    pids: int
+    network_rx: int
+    network_tx: int
+    block_read: int
+    block_write: int
+    memory_cache: int
+    memory_rss: int
+    probes: int
+    failed_probes: int
+    def __init__(self, task_id: _Optional[str] = ..., timestamp: _Optional[float] = ..., cpu_nanos: _Optional[int] = ..., memory: _Optional[int] = ..., memory_limit: _Optional[int] = ..., pids: _Optional[int] = ..., network_rx: _Optional[int] = ..., network_tx: _Optional[int] = ..., block_read: _Optional[int] = ..., block_write: _Optional[int] = ..., memory_cache: _Optional[int] = ..., memory_rss: _Optional[int] = ..., probes: _Optional[int] = ..., failed_probes: _Optional[int] = ...) -> None: ...
+
 class AllocatedPool(_message.Message):
     __slots__ = ("subnet", "gateway")
     SUBNET_FIELD_NUMBER: _ClassVar[int]
@@ -1414,6 +1454,124 @@ class Network(_message.Message):
     vni: int
     pending_delete: bool
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[NetworkSpec, _Mapping]] = ..., pools: _Optional[_Iterable[_Union[AllocatedPool, _Mapping]]] = ..., vni: _Optional[int] = ..., pending_delete: _Optional[bool] = ...) -> None: ...
+
+class Member(_message.Message):
+    __slots__ = ("task_id", "service_id", "node_id", "node_addr", "address", "mac_address", "healthy", "names", "address6", "starting", "lost", "stack")
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    NODE_ADDR_FIELD_NUMBER: _ClassVar[int]
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    MAC_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    HEALTHY_FIELD_NUMBER: _ClassVar[int]
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    ADDRESS6_FIELD_NUMBER: _ClassVar[int]
+    STARTING_FIELD_NUMBER: _ClassVar[int]
+    LOST_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    task_id: str
+    service_id: str
+    node_id: str
+    node_addr: str
+    address: str
+    mac_address: str
+    healthy: bool
+    names: _containers.RepeatedScalarFieldContainer[str]
+    address6: str
+    starting: bool
+    lost: bool
+    stack: str
+    def __init__(self, task_id: _Optional[str] = ..., service_id: _Optional[str] = ..., node_id: _Optional[str] = ..., node_addr: _Optional[str] = ..., address: _Optional[str] = ..., mac_address: _Optional[str] = ..., healthy: _Optional[bool] = ..., names: _Optional[_Iterable[str]] = ..., address6: _Optional[str] = ..., starting: _Optional[bool] = ..., lost: _Optional[bool] = ..., stack: _Optional[str] = ...) -> None: ...
+
+class ServiceEntry(_message.Message):
+    __slots__ = ("service_id", "name", "mode", "vip", "names", "vip6", "stack")
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    VIP_FIELD_NUMBER: _ClassVar[int]
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    VIP6_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    name: str
+    mode: str
+    vip: str
+    names: _containers.RepeatedScalarFieldContainer[str]
+    vip6: str
+    stack: str
+    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., mode: _Optional[str] = ..., vip: _Optional[str] = ..., names: _Optional[_Iterable[str]] = ..., vip6: _Optional[str] = ..., stack: _Optional[str] = ...) -> None: ...
+
+class TunnelEnd(_message.Message):
+    __slots__ = ("node_addr", "key")
+    NODE_ADDR_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    node_addr: str
+    key: str
+    def __init__(self, node_addr: _Optional[str] = ..., key: _Optional[str] = ...) -> None: ...
+
+class NetworkTable(_message.Message):
+    __slots__ = ("network", "members", "services", "node_addrs", "tunnel_ends")
+    NETWORK_FIELD_NUMBER: _ClassVar[int]
+    MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    SERVICES_FIELD_NUMBER: _ClassVar[int]
+    NODE_ADDRS_FIELD_NUMBER: _ClassVar[int]
+    TUNNEL_ENDS_FIELD_NUMBER: _ClassVar[int]
+    network: Network
+    members: _containers.RepeatedCompositeFieldContainer[Member]
+    services: _containers.RepeatedCompositeFieldContainer[ServiceEntry]
+    node_addrs: _containers.RepeatedScalarFieldContainer[str]
+    tunnel_ends: _containers.RepeatedCompositeFieldContainer[TunnelEnd]
+    def __init__(self, network: _Optional[_Union[Network, _Mapping]] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[ServiceEntry, _Mapping]]] = ..., node_addrs: _Optional[_Iterable[str]] = ..., tunnel_ends: _Optional[_Iterable[_Union[TunnelEnd, _Mapping]]] = ...) -> None: ...
+
+class NetworkChange(_message.Message):
+    __slots__ = ("network_id", "members", "removed_members", "services", "removed_services", "node_addrs", "tunnel_ends")
+    NETWORK_ID_FIELD_NUMBER: _ClassVar[int]
+    MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    SERVICES_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_SERVICES_FIELD_NUMBER: _ClassVar[int]
+    NODE_ADDRS_FIELD_NUMBER: _ClassVar[int]
+    TUNNEL_ENDS_FIELD_NUMBER: _ClassVar[int]
+    network_id: str
+    members: _containers.RepeatedCompositeFieldContainer[Member]
+    removed_members: _containers.RepeatedScalarFieldContainer[str]
+    services: _containers.RepeatedCompositeFieldContainer[ServiceEntry]
+    removed_services: _containers.RepeatedScalarFieldContainer[str]
+    node_addrs: StringList
+    tunnel_ends: TunnelEndList
+    def __init__(self, network_id: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., removed_members: _Optional[_Iterable[str]] = ..., services: _Optional[_Iterable[_Union[ServiceEntry, _Mapping]]] = ..., removed_services: _Optional[_Iterable[str]] = ..., node_addrs: _Optional[_Union[StringList, _Mapping]] = ..., tunnel_ends: _Optional[_Union[TunnelEndList, _Mapping]] = ...) -> None: ...
+
+class IngressTarget(_message.Message):
+    __slots__ = ("address", "node_addr", "mac_address", "node_id")
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    NODE_ADDR_FIELD_NUMBER: _ClassVar[int]
+    MAC_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    address: str
+    node_addr: str
+    mac_address: str
+    node_id: str
+    def __init__(self, address: _Optional[str] = ..., node_addr: _Optional[str] = ..., mac_address: _Optional[str] = ..., node_id: _Optional[str] = ...) -> None: ...
+
+class IngressPort(_message.Message):
+    __slots__ = ("service_id", "port", "targets", "more_ports")
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    PORT_FIELD_NUMBER: _ClassVar[int]
+    TARGETS_FIELD_NUMBER: _ClassVar[int]
+    MORE_PORTS_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    port: PortConfig
+    targets: _containers.RepeatedCompositeFieldContainer[IngressTarget]
+    more_ports: _containers.RepeatedCompositeFieldContainer[PortConfig]
+    def __init__(self, service_id: _Optional[str] = ..., port: _Optional[_Union[PortConfig, _Mapping]] = ..., targets: _Optional[_Iterable[_Union[IngressTarget, _Mapping]]] = ..., more_ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ...) -> None: ...
+
+class IngressChange(_message.Message):
+    __slots__ = ("service_id", "ports")
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    PORTS_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    ports: _containers.RepeatedCompositeFieldContainer[IngressPort]
+    def __init__(self, service_id: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[IngressPort, _Mapping]]] = ...) -> None: ...
 
 class VolumeMove(_message.Message):
     __slots__ = ("to", "group", "phase", "since", "known", "error", "snapshot", "backup", "series")
@@ -1914,164 +2072,6 @@ class Issuer(_message.Message):
     key: bytes
     root: str
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., key: _Optional[bytes] = ..., root: _Optional[str] = ...) -> None: ...
-
-class TaskStatusUpdate(_message.Message):
-    __slots__ = ("task_id", "status")
-    TASK_ID_FIELD_NUMBER: _ClassVar[int]
-    STATUS_FIELD_NUMBER: _ClassVar[int]
-    task_id: str
-    status: TaskStatus
-    def __init__(self, task_id: _Optional[str] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ...) -> None: ...
-
-class ContainerStats(_message.Message):
-    __slots__ = ("task_id", "timestamp", "cpu_nanos", "memory", "memory_limit", "pids", "network_rx", "network_tx", "block_read", "block_write", "memory_cache", "memory_rss", "probes", "failed_probes")
-    TASK_ID_FIELD_NUMBER: _ClassVar[int]
-    TIMESTAMP_FIELD_NUMBER: _ClassVar[int]
-    CPU_NANOS_FIELD_NUMBER: _ClassVar[int]
-    MEMORY_FIELD_NUMBER: _ClassVar[int]
-    MEMORY_LIMIT_FIELD_NUMBER: _ClassVar[int]
-    PIDS_FIELD_NUMBER: _ClassVar[int]
-    NETWORK_RX_FIELD_NUMBER: _ClassVar[int]
-    NETWORK_TX_FIELD_NUMBER: _ClassVar[int]
-    BLOCK_READ_FIELD_NUMBER: _ClassVar[int]
-    BLOCK_WRITE_FIELD_NUMBER: _ClassVar[int]
-    MEMORY_CACHE_FIELD_NUMBER: _ClassVar[int]
-    MEMORY_RSS_FIELD_NUMBER: _ClassVar[int]
-    PROBES_FIELD_NUMBER: _ClassVar[int]
-    FAILED_PROBES_FIELD_NUMBER: _ClassVar[int]
-    task_id: str
-    timestamp: float
-    cpu_nanos: int
-    memory: int
-    memory_limit: int
-    pids: int
-    network_rx: int
-    network_tx: int
-    block_read: int
-    block_write: int
-    memory_cache: int
-    memory_rss: int
-    probes: int
-    failed_probes: int
-    def __init__(self, task_id: _Optional[str] = ..., timestamp: _Optional[float] = ..., cpu_nanos: _Optional[int] = ..., memory: _Optional[int] = ..., memory_limit: _Optional[int] = ..., pids: _Optional[int] = ..., network_rx: _Optional[int] = ..., network_tx: _Optional[int] = ..., block_read: _Optional[int] = ..., block_write: _Optional[int] = ..., memory_cache: _Optional[int] = ..., memory_rss: _Optional[int] = ..., probes: _Optional[int] = ..., failed_probes: _Optional[int] = ...) -> None: ...
-
-class Member(_message.Message):
-    __slots__ = ("task_id", "service_id", "node_id", "node_addr", "address", "mac_address", "healthy", "names", "address6", "starting", "lost", "stack")
-    TASK_ID_FIELD_NUMBER: _ClassVar[int]
-    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
-    NODE_ID_FIELD_NUMBER: _ClassVar[int]
-    NODE_ADDR_FIELD_NUMBER: _ClassVar[int]
-    ADDRESS_FIELD_NUMBER: _ClassVar[int]
-    MAC_ADDRESS_FIELD_NUMBER: _ClassVar[int]
-    HEALTHY_FIELD_NUMBER: _ClassVar[int]
-    NAMES_FIELD_NUMBER: _ClassVar[int]
-    ADDRESS6_FIELD_NUMBER: _ClassVar[int]
-    STARTING_FIELD_NUMBER: _ClassVar[int]
-    LOST_FIELD_NUMBER: _ClassVar[int]
-    STACK_FIELD_NUMBER: _ClassVar[int]
-    task_id: str
-    service_id: str
-    node_id: str
-    node_addr: str
-    address: str
-    mac_address: str
-    healthy: bool
-    names: _containers.RepeatedScalarFieldContainer[str]
-    address6: str
-    starting: bool
-    lost: bool
-    stack: str
-    def __init__(self, task_id: _Optional[str] = ..., service_id: _Optional[str] = ..., node_id: _Optional[str] = ..., node_addr: _Optional[str] = ..., address: _Optional[str] = ..., mac_address: _Optional[str] = ..., healthy: _Optional[bool] = ..., names: _Optional[_Iterable[str]] = ..., address6: _Optional[str] = ..., starting: _Optional[bool] = ..., lost: _Optional[bool] = ..., stack: _Optional[str] = ...) -> None: ...
-
-class ServiceEntry(_message.Message):
-    __slots__ = ("service_id", "name", "mode", "vip", "names", "vip6", "stack")
-    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
-    NAME_FIELD_NUMBER: _ClassVar[int]
-    MODE_FIELD_NUMBER: _ClassVar[int]
-    VIP_FIELD_NUMBER: _ClassVar[int]
-    NAMES_FIELD_NUMBER: _ClassVar[int]
-    VIP6_FIELD_NUMBER: _ClassVar[int]
-    STACK_FIELD_NUMBER: _ClassVar[int]
-    service_id: str
-    name: str
-    mode: str
-    vip: str
-    names: _containers.RepeatedScalarFieldContainer[str]
-    vip6: str
-    stack: str
-    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., mode: _Optional[str] = ..., vip: _Optional[str] = ..., names: _Optional[_Iterable[str]] = ..., vip6: _Optional[str] = ..., stack: _Optional[str] = ...) -> None: ...
-
-class TunnelEnd(_message.Message):
-    __slots__ = ("node_addr", "key")
-    NODE_ADDR_FIELD_NUMBER: _ClassVar[int]
-    KEY_FIELD_NUMBER: _ClassVar[int]
-    node_addr: str
-    key: str
-    def __init__(self, node_addr: _Optional[str] = ..., key: _Optional[str] = ...) -> None: ...
-
-class NetworkTable(_message.Message):
-    __slots__ = ("network", "members", "services", "node_addrs", "tunnel_ends")
-    NETWORK_FIELD_NUMBER: _ClassVar[int]
-    MEMBERS_FIELD_NUMBER: _ClassVar[int]
-    SERVICES_FIELD_NUMBER: _ClassVar[int]
-    NODE_ADDRS_FIELD_NUMBER: _ClassVar[int]
-    TUNNEL_ENDS_FIELD_NUMBER: _ClassVar[int]
-    network: Network
-    members: _containers.RepeatedCompositeFieldContainer[Member]
-    services: _containers.RepeatedCompositeFieldContainer[ServiceEntry]
-    node_addrs: _containers.RepeatedScalarFieldContainer[str]
-    tunnel_ends: _containers.RepeatedCompositeFieldContainer[TunnelEnd]
-    def __init__(self, network: _Optional[_Union[Network, _Mapping]] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[ServiceEntry, _Mapping]]] = ..., node_addrs: _Optional[_Iterable[str]] = ..., tunnel_ends: _Optional[_Iterable[_Union[TunnelEnd, _Mapping]]] = ...) -> None: ...
-
-class NetworkChange(_message.Message):
-    __slots__ = ("network_id", "members", "removed_members", "services", "removed_services", "node_addrs", "tunnel_ends")
-    NETWORK_ID_FIELD_NUMBER: _ClassVar[int]
-    MEMBERS_FIELD_NUMBER: _ClassVar[int]
-    REMOVED_MEMBERS_FIELD_NUMBER: _ClassVar[int]
-    SERVICES_FIELD_NUMBER: _ClassVar[int]
-    REMOVED_SERVICES_FIELD_NUMBER: _ClassVar[int]
-    NODE_ADDRS_FIELD_NUMBER: _ClassVar[int]
-    TUNNEL_ENDS_FIELD_NUMBER: _ClassVar[int]
-    network_id: str
-    members: _containers.RepeatedCompositeFieldContainer[Member]
-    removed_members: _containers.RepeatedScalarFieldContainer[str]
-    services: _containers.RepeatedCompositeFieldContainer[ServiceEntry]
-    removed_services: _containers.RepeatedScalarFieldContainer[str]
-    node_addrs: StringList
-    tunnel_ends: TunnelEndList
-    def __init__(self, network_id: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., removed_members: _Optional[_Iterable[str]] = ..., services: _Optional[_Iterable[_Union[ServiceEntry, _Mapping]]] = ..., removed_services: _Optional[_Iterable[str]] = ..., node_addrs: _Optional[_Union[StringList, _Mapping]] = ..., tunnel_ends: _Optional[_Union[TunnelEndList, _Mapping]] = ...) -> None: ...
-
-class IngressTarget(_message.Message):
-    __slots__ = ("address", "node_addr", "mac_address", "node_id")
-    ADDRESS_FIELD_NUMBER: _ClassVar[int]
-    NODE_ADDR_FIELD_NUMBER: _ClassVar[int]
-    MAC_ADDRESS_FIELD_NUMBER: _ClassVar[int]
-    NODE_ID_FIELD_NUMBER: _ClassVar[int]
-    address: str
-    node_addr: str
-    mac_address: str
-    node_id: str
-    def __init__(self, address: _Optional[str] = ..., node_addr: _Optional[str] = ..., mac_address: _Optional[str] = ..., node_id: _Optional[str] = ...) -> None: ...
-
-class IngressPort(_message.Message):
-    __slots__ = ("service_id", "port", "targets", "more_ports")
-    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
-    PORT_FIELD_NUMBER: _ClassVar[int]
-    TARGETS_FIELD_NUMBER: _ClassVar[int]
-    MORE_PORTS_FIELD_NUMBER: _ClassVar[int]
-    service_id: str
-    port: PortConfig
-    targets: _containers.RepeatedCompositeFieldContainer[IngressTarget]
-    more_ports: _containers.RepeatedCompositeFieldContainer[PortConfig]
-    def __init__(self, service_id: _Optional[str] = ..., port: _Optional[_Union[PortConfig, _Mapping]] = ..., targets: _Optional[_Iterable[_Union[IngressTarget, _Mapping]]] = ..., more_ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ...) -> None: ...
-
-class IngressChange(_message.Message):
-    __slots__ = ("service_id", "ports")
-    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
-    PORTS_FIELD_NUMBER: _ClassVar[int]
-    service_id: str
-    ports: _containers.RepeatedCompositeFieldContainer[IngressPort]
-    def __init__(self, service_id: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[IngressPort, _Mapping]]] = ...) -> None: ...
 
 class ProxyTarget(_message.Message):
     __slots__ = ("task_id", "address", "port", "weight", "route_ports")

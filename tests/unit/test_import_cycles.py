@@ -19,5 +19,5 @@ def test_there_are_no_import_cycles():
         for module in imports.modules
         for imported in imports.find_modules_directly_imported_by(module)
     )
-    assert graph.has_edge("pyswarm.objects", "pyswarm.specs")
+    assert graph.has_edge("pyswarm.objects.services", "pyswarm.specs")
     assert [sorted(each) for each in networkx.strongly_connected_components(graph) if len(each) > 1] == []

@@ -1,0 +1,114 @@
+"""Node commands that create, list, verify and restore backups of volumes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import field
+from typing import TypedDict
+
+from pyswarm.api.node_commands.request import NodeRequest
+from pyswarm.transport.message import dataclass
+
+
+class BackedUp(TypedDict):
+    snapshot: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BackUpVolume(NodeRequest[BackedUp]):
+    """Make a point-in-time backup of a volume. See `pyswarm.specs.BackupSpec`."""
+
+    verb = "volume.backup"
+    name: str
+    to: str
+    secret: str
+    """The contents of the secret with the backup repository's password and credentials."""
+    keep: Mapping[str, str] = field(default_factory=dict[str, str])
+    still: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
+    series: str = ""
+    """The id of the backup series, which tells this volume's backups from those of an earlier volume with the same
+    name. The retention rules in `keep` apply only to backups of this series."""
+    provisional: bool = False
+    """Mark the backup as provisional: a restore of `latest` skips it if the repository also has backups of an earlier
+    volume with the same name (that is, of another series)."""
+
+
+class GroupBackedUp(TypedDict):
+    snapshots: Sequence[str]
+    """The backups' ids, in the order of the request."""
+    freeze: float
+    """Seconds for which the volume's containers were paused."""
+    prune_error: str
+    """Why old backups could not be removed afterwards."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BackUpVolumes(NodeRequest[GroupBackedUp]):
+    """Back up several volumes at the same point in time, so that their backups are consistent with each other."""
+
+    verb = "volume.backup-group"
+    volumes: tuple[str, ...]
+    """One entry per volume: the arguments of a `BackUpVolume` command, as JSON."""
+
+
+class Backup(TypedDict):
+    id: str
+    time: float
+    """The Unix time of the backup. It is the same for all backups that were made together."""
+    series: str
+    """The id of the backup's series (see `pyswarm.objects.VolumeBackups`); "" for a backup made before 0.3.0."""
+    checksum: str
+    """The checksum of the backup's content; "" for a backup made before 0.3.0."""
+    provisional: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListBackups(NodeRequest[Sequence[Backup]]):
+    """List the backups made under a volume's name, oldest first.
+
+    The field `to` is the backup repository, and the field `secret` has its password and credentials. When a client
+    sends this command, the manager fills in both."""
+
+    verb = "volume.backups"
+    name: str
+    to: str = ""
+    secret: str = ""
+
+
+class Verified(TypedDict):
+    backup: Backup
+    size: int
+    """The number of bytes that were restored."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VerifyBackup(NodeRequest[Verified]):
+    """Verify a backup by restoring it to a scratch directory and checking its content.
+
+    The field `to` is the backup repository, and the field `secret` has its password and credentials. When a client
+    sends this command, the manager fills in both."""
+
+    verb = "volume.verify"
+    name: str
+    snapshot: str = "latest"
+    to: str = ""
+    secret: str = ""
+
+
+class Restored(TypedDict):
+    series: str
+    """The series of the backup; "" if it has none."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RestoreVolume(NodeRequest[Restored]):
+    """Download a backup into a staging copy of the volume, like the one that `ReceiveVolume` writes. A later
+    `SettleVolume` replaces the volume's data with that copy."""
+
+    verb = "volume.restore"
+    name: str
+    to: str
+    secret: str
+    snapshot: str
+    number: str = ""
+    """The id of this transfer. Data that has already arrived under this id is not downloaded again."""

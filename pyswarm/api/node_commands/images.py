@@ -1,0 +1,231 @@
+"""Node commands for images and registries."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NotRequired, TypedDict
+
+from pyswarm.api.node_commands.request import Identified, NodeRequest, Nothing, Pruned, Struct
+from pyswarm.transport.message import dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListImages(NodeRequest[Sequence[Struct]]):
+    """List images. Returns the Engine API's ImageSummary objects."""
+
+    verb = "image.ls"
+    all: bool = False
+    """Include the intermediate images of builds."""
+    users: bool = True
+    """Count each image's containers, which takes longer."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class InspectImage(NodeRequest[Struct]):
+    verb = "image.inspect"
+    name: str
+
+
+class Pulled(TypedDict):
+    id: str
+    digest: str
+    newer: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PullImage(NodeRequest[Pulled]):
+    verb = "image.pull"
+    reference: str
+    auth: str = ""
+    """Registry credentials, encoded as in Docker's X-Registry-Auth header. The `auth` field of the other commands has
+    the same form."""
+    platform: str = ""
+    bars: bool = False
+    """Report progress with byte counts."""
+
+
+class Pushed(TypedDict):
+    digest: str
+    size: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PushImage(NodeRequest[Pushed]):
+    verb = "image.push"
+    reference: str
+    auth: str = ""
+    bars: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TagImage(NodeRequest[Nothing]):
+    verb = "image.tag"
+    source: str
+    target: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RemoveImages(NodeRequest[list[dict[str, str]]]):
+    """Remove images. As in the Engine API, the result has an `Untagged` entry for each removed name and a `Deleted`
+    entry for each deleted image."""
+
+    verb = "image.rm"
+    references: tuple[str, ...]
+    force: bool = False
+    keep_parents: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PruneImages(NodeRequest[Pruned]):
+    verb = "image.prune"
+    all: bool = False
+    before: float | None = None
+    """Prune only images created before this Unix time."""
+    labels: tuple[str, ...] = ()
+    without: tuple[str, ...] = ()
+    keep: tuple[str, ...] = ()
+    """References of images to keep."""
+    steps: str = ""
+    """If not "", prune only the build cache (the intermediate images of builds). The value "old" prunes cache that is
+    older than an hour, and "all" prunes all of it. Agents of 0.1.0 ignore this field."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ImageHistory(NodeRequest[Sequence[Struct]]):
+    """Return an image's history as the Engine API's HistoryResponseItem objects."""
+
+    verb = "image.history"
+    name: str
+
+
+class Resolved(TypedDict):
+    pinned: str
+    """The image reference with its digest: `name:tag@sha256:...`."""
+    digest: str
+    created: float
+    platforms: NotRequired[list[str]]
+    """The platforms (`os/architecture`) that can run the image; empty if unknown. Agents before 0.3.0 send neither this
+    nor `warning`."""
+    warning: NotRequired[str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ResolveImage(NodeRequest[Resolved]):
+    verb = "image.resolve"
+    reference: str
+    auth: str = ""
+    built: bool = False
+    """Resolve the image only if it was built in the cluster. The result's `created` is then its build time."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EnsureImage(NodeRequest[Identified]):
+    """Make the image available on the node in the same way as before a task starts, fetching it from another node or
+    from its registry."""
+
+    verb = "image.ensure"
+    reference: str
+    policy: str = ""
+    auth: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DescribeImage(NodeRequest[Struct]):
+    """Describe an image in its registry. Returns the Engine API's DistributionInspect."""
+
+    verb = "image.describe"
+    reference: str
+    auth: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListTags(NodeRequest[list[str]]):
+    """List a repository's tags in its registry."""
+
+    verb = "image.tags"
+    repository: str
+    auth: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckLogin(NodeRequest[Nothing]):
+    verb = "image.login"
+    server: str
+    username: str = ""
+    password: str = ""
+    identity_token: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SearchImages(NodeRequest[Sequence[Struct]]):
+    """Search a registry. Returns the Engine API's search results."""
+
+    verb = "image.search"
+    term: str
+    limit: int = 25
+    auth: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CopyImage(NodeRequest[Nothing]):
+    """Stream the files that make up a stored image to the caller, in chunks. Each chunk carries the name of its
+    file."""
+
+    verb = "image.save"
+    reference: str
+    have: tuple[str, ...] = ()
+    """Digests of uncompressed layers to leave out."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SendImage(NodeRequest[Nothing]):
+    """Send an image directly to another node, and reply with one progress line when the transfer starts. If that node
+    cannot be reached, stream the image to the caller instead, as `CopyImage` does. Requires agent version 0.3.0 or
+    later."""
+
+    verb = "image.send"
+    reference: str
+    have: tuple[str, ...] = ()
+    to: str = ""
+    """The id of the receiving node. That node listens on the address and port in the field `at`, and accepts a
+    connection that presents the value of the field `token`."""
+    at: str = ""
+    token: str = ""
+    arriving: bool = False
+    """Whether the sending node has only just received the image itself, and may still be unpacking it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SaveImages(NodeRequest[Nothing]):
+    """Stream the images as one Docker archive."""
+
+    verb = "image.archive"
+    references: tuple[str, ...] = ()
+
+
+class Loaded(TypedDict):
+    loaded: list[str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LoadImages(NodeRequest[Loaded]):
+    """Load the images in the Docker archive that follows. Returns their names."""
+
+    verb = "image.load"
+    platforms: tuple[str, ...] = ()
+    """Load only images for one of these platforms, such as `linux/arm64`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ImportImage(NodeRequest[Identified]):
+    """Create an image from a root file system."""
+
+    verb = "image.import"
+    source: str
+    """The URL of its tar archive, or "-" if the archive follows."""
+    name: str = ""
+    message: str = ""
+    changes: tuple[str, ...] = ()
+    """Dockerfile instructions to apply."""
+    platform: str = ""
+    """A platform such as `linux/arm/v7`; defaults to the node's own."""

@@ -1,0 +1,123 @@
+"""The cluster object, with its root CA, join tokens and users."""
+
+from __future__ import annotations
+
+from dataclasses import field
+from typing import Literal
+
+from pyswarm.objects.meta import Meta
+from pyswarm.specs import ClusterSpec
+from pyswarm.transport.message import Message, dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JoinTokens(Message):
+    worker: str = ""
+    """The secret part of the worker join token. The CA digest is added when the token is shown."""
+    manager: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Revoked(Message):
+    """A revoked certificate of a node that was demoted or removed."""
+
+    serial: str
+    """The serial number in hexadecimal."""
+    until: float = 0.0
+    """When the certificate would have expired. The entry is dropped then."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RootRotation(Message):
+    """The new root CA during a CA rotation.
+
+    The old and the new root are both trusted until every node trusts the new root and has a certificate from it.
+    Certificates from the new root include `cross_signed` in their chain, so that nodes that still trust only the old
+    root accept them."""
+
+    cert: str
+    """The new root's certificate, in PEM."""
+    key: bytes = b""
+    """The new root's key in PEM, encrypted at rest; empty when an external CA signs."""
+    cross_signed: str = ""
+    """A PEM certificate for the new root's key, signed by the current root."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RootCA(Message):
+    """The cluster's certificate authority. Its key is encrypted at rest."""
+
+    cert: str = ""
+    """The trusted root certificates, as a PEM bundle."""
+    key: bytes = b""
+    """PEM of the signing key, encrypted if an encryption key exists; empty with an external CA."""
+    join_tokens: JoinTokens = field(default_factory=JoinTokens)
+    revoked: tuple[Revoked, ...] = ()
+    rotation: RootRotation | None = None
+    """Set while the root is being rotated."""
+
+
+PersonRole = Literal["viewer", "operator", "admin"]
+"""A viewer can read. An operator can also deploy, scale and restart. An admin can do everything, including managing
+nodes and users."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Grant(Message):
+    """A user's role and its scope."""
+
+    role: PersonRole = "viewer"
+    stack: str = ""
+    """The stack that the role applies to; "" means the whole cluster."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SignedIn(Message):
+    """A web UI session."""
+
+    digest: bytes = b""
+    """SHA-256 of the token that the browser holds."""
+    ends: float = 0.0
+    """When the session ends unless it is renewed, in Unix time."""
+    limit: float = 0.0
+    """The time beyond which the session cannot be renewed; 0 for sessions created by 0.2.0."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class User(Message):
+    """A registered user of the cluster.
+
+    Users are stored in a field of the `Cluster` record, not as separate objects, for two reasons. All managers already
+    watch that record. And managers of older versions, which do not know about users, still preserve them, because they
+    keep the unknown fields of a record."""
+
+    id: str
+    """The id that the user's certificates and sessions refer to. Changing it revokes all of them."""
+    name: str
+    grants: tuple[Grant, ...] = ()
+    password: bytes = b""
+    """The password hash (see `manager.control.auth.passwords`), encrypted at rest; empty if the user cannot sign in to
+    the web UI."""
+    sessions: tuple[SignedIn, ...] = ()
+    created_at: float = 0.0
+
+
+SCHEMA_VERSION = 1
+"""The newest schema of stored state that this version knows (see `manager.store.schema`)."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Cluster(Message):
+    """The single record for the whole cluster. Its id is the cluster id."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    spec: ClusterSpec = field(default_factory=ClusterSpec)
+    root_ca: RootCA = field(default_factory=RootCA)
+    schema_version: int = 1
+    """The schema version of the stored state (see SCHEMA_VERSION). The default must stay 1, because state that was
+    written with schema 1 does not contain this field."""
+    unlock_key: bytes = b""
+    """The key that locks the managers' keys on disk while autolock is enabled; encrypted at rest."""
+    users: tuple[User, ...] = ()
+    """The registered users, sorted by name."""

@@ -1,0 +1,90 @@
+"""The kinds of stored object, and the unique name of an object within its kind."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Literal
+
+from pyswarm.objects.certificates import Certificate, Issuer
+from pyswarm.objects.cluster import Cluster
+from pyswarm.objects.networks import Network
+from pyswarm.objects.nodes import Node
+from pyswarm.objects.notifications import Channel, Incident
+from pyswarm.objects.releases import GitSource, ImageWatch, StackRevision
+from pyswarm.objects.secrets import Config, Secret
+from pyswarm.objects.services import Service
+from pyswarm.objects.tasks import Task
+from pyswarm.objects.volumes import Volume
+
+Object = (
+    Cluster
+    | Node
+    | Service
+    | Task
+    | Network
+    | Volume
+    | Secret
+    | Config
+    | Certificate
+    | Issuer
+    | StackRevision
+    | GitSource
+    | ImageWatch
+    | Channel
+    | Incident
+)
+Kind = Literal[
+    "cluster",
+    "node",
+    "service",
+    "task",
+    "network",
+    "volume",
+    "secret",
+    "config",
+    "certificate",
+    "issuer",
+    "revision",
+    "git",
+    "imagewatch",
+    "channel",
+    "incident",
+]
+
+KINDS: Mapping[Kind, type[Object]] = {
+    "cluster": Cluster,
+    "node": Node,
+    "service": Service,
+    "task": Task,
+    "network": Network,
+    "volume": Volume,
+    "secret": Secret,
+    "config": Config,
+    "certificate": Certificate,
+    "issuer": Issuer,
+    "revision": StackRevision,
+    "git": GitSource,
+    "imagewatch": ImageWatch,
+    "channel": Channel,
+    "incident": Incident,
+}
+INTERNAL_KINDS: frozenset[Kind] = frozenset(
+    {"certificate", "issuer", "revision", "git", "imagewatch", "channel", "incident"}
+)
+"""The kinds of object that List, Get and Events do not serve. Clients see them only through dedicated API methods."""
+_KIND_OF: Mapping[type, Kind] = {cls: kind for kind, cls in KINDS.items()}
+
+
+def kind_of(obj: Object) -> Kind:
+    """Return the kind under which an object is stored."""
+    return _KIND_OF[type(obj)]
+
+
+def unique_name(obj: Object) -> str:
+    """Return the name that must be unique among objects of its kind, or "" for kinds without one (tasks, nodes)."""
+    if isinstance(
+        obj,
+        (Task, Node, Cluster, Certificate, Issuer, StackRevision, GitSource, ImageWatch, Channel, Incident),
+    ):
+        return ""
+    return obj.spec.name

@@ -1,0 +1,156 @@
+"""Nodes, with their description and status."""
+
+from __future__ import annotations
+
+from dataclasses import field
+from enum import IntEnum
+from typing import Literal
+
+from pyswarm.objects.meta import Meta, Reason
+from pyswarm.specs import NodeSpec, Platform, Resources, StrMap
+from pyswarm.transport.message import Message, dataclass
+
+
+class NodeState(IntEnum):
+    UNKNOWN = 0
+    DOWN = 1
+    READY = 2
+    DISCONNECTED = 3
+    """The node's machine is shutting down."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Finding(Message):
+    """A problem on a node's machine, such as a full disk, that one of the agent's checks has found."""
+
+    check: str
+    """The name of the check: `disk`, `clock`, ..."""
+    text: str
+    """A description of the problem, for users."""
+    remedy: str = ""
+    """The command or advice that fixes it."""
+    severe: bool = False
+    """Whether the machine should get no new tasks."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeDescription(Message):
+    """What an agent reports about its machine."""
+
+    hostname: str = ""
+    platform: Platform = field(default_factory=Platform)
+    resources: Resources = field(default_factory=Resources)
+    """The machine's total CPU, memory and generic resources."""
+    engine_version: str = ""
+    engine_labels: StrMap = field(default_factory=dict[str, str])
+    plugins: tuple[str, ...] = ()
+    """The node's plugins, such as `Network/overlay`, `Volume/local` and `Log/json-file`."""
+    root_ca: str = ""
+    """PEM of the CA that the node trusts."""
+    store_roots: str = ""
+    """PEM of the CAs that a manager's etcd trusts, if they differ from `root_ca`. etcd picks up new ones only on
+    restart."""
+    certificate_issuer: str = ""
+    """Key id (hexadecimal) of the CA that signed the current certificate; "" from agents that do not report it."""
+    kernel: str = ""
+    os_name: str = ""
+    cgroup: str = ""
+    """The node's cgroup version (`v1`, `hybrid` or `v2`) and cgroup driver, such as `v1/cgroupfs`."""
+    wireguard_key: str = ""
+    """The node's WireGuard public key (base64), for encrypted networks; "" without WireGuard."""
+    devices: tuple[str, ...] = ()
+    """Container Device Interface (CDI) device names: `nvidia.com/gpu=0`."""
+    subnets: tuple[str, ...] = ()
+    """Subnets (CIDR) that the machine itself has routes to. Cluster networks avoid them."""
+    findings: tuple[Finding, ...] = ()
+    """The problems that the node's agent has found."""
+    volumes: tuple[str, ...] = ()
+    """The named volumes that held data on this node when its agent connected. The managers use this list to locate a
+    volume's data if they have no record of which node holds it. That is the case for volumes of removed stacks, and for
+    volumes created by pyswarm versions that kept no such record."""
+    volume_filesystem: str = ""
+    """The type of the file system that holds the node's volumes. Agents before 0.3.0 report "". The managers also take
+    "" to mean that the agent lacks two features: transferring only the changed blocks of a file, and taking a snapshot
+    of several volumes at once."""
+    volume_reflinks: bool = False
+    """Whether the file system that holds the node's volumes can clone files (reflinks). If so, a volume's snapshot
+    pauses its containers only briefly."""
+    docker_socket: bool = False
+    """Whether a Docker daemon on the machine answers at /var/run/docker.sock."""
+    inherited_volumes: StrMap = field(default_factory=dict[str, str])
+    """The volumes that remain on the machine from an earlier membership in a cluster. Maps each volume's name to the
+    node id that the machine had at that time."""
+    preflight: bool = False
+    """Whether the agent can run a preflight check for a replacement task (`Task.preflight_for`). Agents before 0.3.0
+    cannot."""
+    project_files: bool = False
+    """Whether the agent supports mounts with a `project_path`. Agents before 0.4.0 do not."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeStatus(Message):
+    state: NodeState = NodeState.UNKNOWN
+    message: str = ""
+    addr: str = ""
+    """The observed or advertised address, for display."""
+    since: float = 0.0
+    """The Unix time at which the node entered its current `state`."""
+    restarting_since: float = 0.0
+    """When the agent announced that it is restarting; 0 once it has registered again."""
+    answers: bool = False
+    """For a node that is DOWN: whether its machine is still reachable over the network. If so, only the agent may have
+    stopped, and the containers may still be running."""
+    reason: Reason | None = None
+    """Why the node is not ready; `message` is its text."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ManagerStatus(Message):
+    addr: str = ""
+    """The host:port at which new nodes join through this manager."""
+    api: str = ""
+    """host:port of the manager's API."""
+    leader: bool = False
+    reachability: Literal["unknown", "reachable", "unreachable"] = "unknown"
+    raft_id: str = ""
+    """etcd's member id, in hexadecimal."""
+    etcd_version: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class IssuedCertificate(Message):
+    """A certificate that was issued to a node."""
+
+    serial: str
+    """The serial number in hexadecimal."""
+    until: float = 0.0
+    """The Unix time at which the certificate expires."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Node(Message):
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    spec: NodeSpec = field(default_factory=NodeSpec)
+    description: NodeDescription = field(default_factory=NodeDescription)
+    status: NodeStatus = field(default_factory=NodeStatus)
+    manager_status: ManagerStatus | None = None
+    role: Literal["worker", "manager"] = "worker"
+    """The role in the node's current certificate. It follows `spec.role` once the certificate is renewed."""
+    data_path_addr: str = ""
+    """Address of the VXLAN endpoint, without port."""
+    certificate_serial: str = ""
+    """The serial number of the certificate that the node should use. A node whose certificate has another serial number
+    requests a new certificate."""
+    certificates: tuple[IssuedCertificate, ...] = ()
+    """All of the node's certificates that have neither expired nor been revoked. Each is still valid for anyone who has
+    its key."""
+    certificate_wanted: str = ""
+    """The key id of the CA that should have signed the node's certificate. If another CA signed it, the node renews the
+    certificate."""
+
+    @property
+    def empties(self) -> bool:
+        """Return whether the node's tasks must move elsewhere, because the node is being drained or its machine is
+        shutting down."""
+        return self.spec.availability == "drain" or self.status.state == NodeState.DISCONNECTED

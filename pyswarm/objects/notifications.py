@@ -1,0 +1,59 @@
+"""Notification channels, and the notices and incidents that are reported to them."""
+
+from __future__ import annotations
+
+from dataclasses import field
+from typing import Literal
+
+from pyswarm.objects.meta import Meta
+from pyswarm.transport.message import Message, dataclass
+
+Topic = Literal["deploy", "deploy-failure", "service", "node", "disk", "backup", "certificate"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Notice(Message):
+    """One message to a notification channel."""
+
+    id: str = ""
+    at: float = 0.0
+    topic: Topic = "deploy"
+    stack: str = ""
+    level: Literal["failure", "warning", "success", "info"] = "failure"
+    title: str = ""
+    body: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Channel(Message):
+    """A destination of notifications. Its id is its name. See `manager.notifications`."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    added_at: float = 0.0
+    url: bytes = b""
+    """The destination's URL, encrypted. Empty in every API response."""
+    service: str = ""
+    """The kind of destination, as Apprise names it."""
+    topics: tuple[Topic, ...] = ()
+    stacks: tuple[str, ...] = ()
+    """The stacks to send notifications about; () means all. The field `topics` filters by topic in the same way."""
+    outbox: tuple[Notice, ...] = ()
+    """The undelivered messages, oldest first."""
+    delivered_at: float = 0.0
+    error: str = ""
+    """Why the last delivery attempt failed."""
+    dropped: int = 0
+    """The number of messages that were dropped without being delivered."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Incident(Message):
+    """A problem that has been reported and is not resolved yet."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    notice: Notice = field(default_factory=Notice)
+    """The notification about the problem, without its body. Its `at` field is the time at which the problem began."""
+    channels: tuple[str, ...] = ()
+    """The notification channels that were notified of the problem."""

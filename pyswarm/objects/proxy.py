@@ -1,0 +1,122 @@
+"""The reverse proxy's table, which is sent to agents, and the traffic that they report."""
+
+from __future__ import annotations
+
+from pyswarm.objects.meta import Reason
+from pyswarm.objects.secrets import Secret
+from pyswarm.specs import Route
+from pyswarm.transport.message import Message, dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProxyTarget(Message):
+    """A healthy task that the proxy sends requests to."""
+
+    task_id: str
+    address: str
+    """The task's address on the ingress network."""
+    port: int
+    """The container port to send requests to, for routes that do not specify their own `port`."""
+    weight: int = 100
+    """The task's share of the service's requests relative to the other targets, from 0 to 256."""
+    route_ports: tuple[int, ...] = ()
+    """If not empty, the container ports to use for this task instead of the routes' own: one for each of the service's
+    routes, in the same order. It is set for the old tasks during an update that changes a route's port, because they
+    still listen on the old port."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProxyService(Message):
+    """The data that the reverse proxy needs in order to route requests to one service."""
+
+    service_id: str
+    name: str
+    routes: tuple[Route, ...] = ()
+    targets: tuple[ProxyTarget, ...] = ()
+    """The service's healthy tasks, sorted by task id."""
+    secrets: tuple[Secret, ...] = ()
+    """The secrets that the routes name in `basic_auth`."""
+    rolled_back: bool = False
+    """Whether a rollback has restored the service's earlier routes. While the service did not have those routes,
+    another service may have claimed the same host and path. In such a conflict, the reverse proxy prefers the other
+    service."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProxyCertificate(Message):
+    """A certificate that the proxy presents to clients that ask for one of its names."""
+
+    id: str
+    """The host, which identifies the certificate across renewals."""
+    names: tuple[str, ...] = ()
+    """The host names for which to present the certificate; `*.example.com` is a wildcard."""
+    chain: str = ""
+    """The certificate chain in PEM, with the leaf certificate first."""
+    key: bytes = b""
+    """The private key in PEM. It stays encrypted, as in the store, until the dispatcher sends it to a node."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProxyChallenge(Message):
+    """An ACME HTTP-01 challenge: the proxy responds to `/.well-known/acme-challenge/TOKEN` with `answer`."""
+
+    token: str
+    answer: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProxyTable(Message):
+    """The configuration of a node's reverse proxy: routes, TLS certificates and ACME challenges. A message holds either
+    the complete configuration or only the changes."""
+
+    complete: bool = False
+    """Whether this replaces the node's whole table."""
+    services: tuple[ProxyService, ...] = ()
+    certificates: tuple[ProxyCertificate, ...] = ()
+    challenges: tuple[ProxyChallenge, ...] = ()
+    removed_services: tuple[str, ...] = ()
+    removed_certificates: tuple[str, ...] = ()
+    removed_challenges: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RouteTraffic(Message):
+    """The requests that one node's proxy has answered for one route since its agent started."""
+
+    service_id: str
+    host: str
+    path: str = "/"
+    requests: int = 0
+    client_errors: int = 0
+    """Responses with a 4xx status."""
+    errors: int = 0
+    """Responses with a 5xx status, whether from a task or from the proxy."""
+    latency: float = 0.0
+    """Mean seconds until a task's response headers, over the last 1,024 requests at most."""
+    node: str = ""
+    """The node's host name. Set by the managers, in responses to clients."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TaskTraffic(Message):
+    """The requests that one node's proxy has sent to one task since its agent started."""
+
+    task_id: str
+    requests: int = 0
+    errors: int = 0
+    """Responses with a 5xx status, and attempts that got no response, even if another task then answered."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProxyReport(Message):
+    """The state of one node's proxy. Each report replaces the previous one."""
+
+    challenges: tuple[str, ...] = ()
+    """The tokens of the ACME challenges that the proxy answers."""
+    problems: tuple[Reason, ...] = ()
+    routes: tuple[RouteTraffic, ...] = ()
+    tasks: tuple[TaskTraffic, ...] = ()
+    node_id: str = ""
+    """The id of the reporting node, set by the manager that receives the report."""
+    certificates: tuple[str, ...] = ()
+    """The ids of the certificates that the proxy presents."""

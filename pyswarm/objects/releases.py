@@ -1,0 +1,168 @@
+"""Stack revisions, and the git sources and image watches that create them."""
+
+from __future__ import annotations
+
+from dataclasses import field
+from typing import Literal
+
+from pyswarm.objects.meta import Meta, Reason
+from pyswarm.transport.message import Message, dataclass
+
+RevisionTrigger = Literal["deploy", "web", "git", "image", "rollback", "service", "existing"]
+"""What created a stack revision. `deploy`: `stack deploy`. `web`: the web UI. `git`: a deploy from the stack's git
+repository. `image`: an automatic image update. `rollback`: a rollback. `service`: changes to single services, which is
+how Docker's client deploys a stack. `existing`: a manager found the stack running without any revision, and recorded
+its state."""
+RevisionState = Literal["pre_deploy", "deploying", "succeeded", "failed", "superseded"]
+"""The state of a stack revision. It is `superseded` if the next revision began before this one had succeeded or
+failed."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StackRevision(Message):
+    """One deploy or rollback of a stack. All revisions with the same `stack` form that stack's history. See
+    `manager.releases`."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    stack: str = ""
+    number: int = 0
+    """The revision's number within its stack, starting at 1."""
+    author: str = ""
+    """The name of the user who deployed the revision, as shown in events; "" if the managers created it."""
+    author_id: str = ""
+    """The user id of the revision's author, if the author is a registered user. Whatever the managers later do to carry
+    out the revision, they do with that user's permissions."""
+    trigger: RevisionTrigger = "deploy"
+    commit: str = ""
+    message: str = ""
+    restores: int = 0
+    """For a rollback: the number of the revision that it restores."""
+    atomic: bool = False
+    timeout: float = 0.0
+    """The deploy's timeout. See `pyswarm.api.Release` for this field and `atomic`."""
+    state: RevisionState = "deploying"
+    reason: Reason | None = None
+    """Why the revision failed."""
+    output: str = ""
+    """The last log lines of the revision's `pre_deploy` commands and, if the revision failed, of the task that caused
+    the failure."""
+    rolled_back_by: int = 0
+    """For a failed atomic revision: the number of the revision that rolls it back."""
+    rollback_refusal: Reason | None = None
+    """For a failed atomic revision: why it could not be rolled back."""
+    started_at: float = 0.0
+    applied_at: float = 0.0
+    """When the revision's specs were applied to the services; 0 until its `pre_deploy` commands have succeeded."""
+    finished_at: float = 0.0
+    services: tuple[str, ...] = ()
+    """The names of the services that must converge."""
+    changed: tuple[str, ...] = ()
+    """The names of the services that the revision creates, updates or removes."""
+    pre_deploy: tuple[str, ...] = ()
+    """The names of the services whose `pre_deploy` command has not succeeded yet, in order."""
+    job: str = ""
+    """The id of the job that is running the first pending `pre_deploy` command."""
+    started_early: tuple[str, ...] = ()
+    """The ids of new services that were created early because a `pre_deploy` command depends on them. The rest of the
+    revision is applied only after its `pre_deploy` commands have run."""
+    images: tuple[str, ...] = ()
+    """The images that the revision uses. Pruning keeps them, so that the stack can be rolled back to this revision."""
+    files: tuple[str, ...] = ()
+    """The ids of the secrets and configs that the revision uses. Pruning keeps them, so that the stack can be rolled
+    back to this revision."""
+    reported: bool = False
+    """Whether the revision needs no further notification: one about its outcome has been queued, or none is needed."""
+    has_sources: bool = False
+    """Whether the revision's content includes the Compose files that it was deployed from."""
+    content: bytes = b""
+    """The revision's `RevisionContent`, compressed and encrypted. Empty in every API response."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GitSettings(Message):
+    """Where in a git repository a stack's files are, and how they are deployed."""
+
+    url: str = ""
+    ref: str = ""
+    """A branch, a tag or a full commit id; "" is the repository's default branch."""
+    path: str = ""
+    """The project's directory in the repository."""
+    files: tuple[str, ...] = ()
+    """The Compose files, relative to `path`; empty for the default names."""
+    profiles: tuple[str, ...] = ()
+    secret: str = ""
+    """The name of the secret that holds the repository's credentials."""
+    follow: bool = False
+    """Whether each new commit is deployed."""
+    poll: float = 60.0
+    """Seconds between checks for a new commit. 0 disables polling, so that only the webhook triggers a check."""
+    prune: bool = False
+    privileged: bool = False
+    """Whether the stack's services may have access to their nodes, such as bind mounts. Only administrators can allow
+    it."""
+    compose_defaults: bool = False
+    """Whether the stack gets Compose's defaults instead of Swarm's, if a commit creates it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BrokenCommit(Message):
+    """A git commit that could not be deployed and so created no stack revision: its Compose file was invalid, a build
+    failed or the deploy was refused."""
+
+    commit: str = ""
+    subject: str = ""
+    error: str = ""
+    at: float = 0.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GitSource(Message):
+    """A stack's connection to a git repository. Its id is the stack's name. See `manager.git`."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    settings: GitSettings = field(default_factory=GitSettings)
+    author: str = ""
+    author_id: str = ""
+    """The id of the user who connected the stack to the repository, if registered. Every fetch and deploy runs with
+    that user's permissions."""
+    inputs: bytes = b""
+    """The connection's `GitInputs`, encrypted. Empty in every API response."""
+    webhook_key: bytes = b""
+    """The key with which the git server signs webhooks, encrypted. Empty in every API response."""
+    host_keys: str = ""
+    """The SSH server's `known_hosts` lines, from the first connection."""
+    paused: bool = False
+    requested: bool = False
+    """Whether a user has asked to deploy the commit that `ref` points to, even if that commit was already deployed."""
+    attempt: str = ""
+    """A one-time token for the deploy that is being prepared. The managers accept a deploy from git only if it carries
+    this token."""
+    preparing: str = ""
+    """The commit whose deploy is being prepared."""
+    commit: str = ""
+    """The last commit that the managers tried to deploy, whether or not they succeeded."""
+    revision: int = 0
+    """The number of the stack revision that `commit` created; 0 if it could not be deployed."""
+    failure: str = ""
+    """Why `commit` could not be deployed."""
+    warnings: tuple[str, ...] = ()
+    """The warnings about the files of `commit`."""
+    trouble: str = ""
+    """Why the last check of the repository failed, such as a network error. The next check tries again. Errors in a
+    commit's own files go into `failure` instead."""
+    broken: tuple[BrokenCommit, ...] = ()
+    """The most recent commits that could not be deployed, oldest first. The stack's history lists them."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ImageWatch(Message):
+    """The state of automatic image updates (`auto_update`) for one service. It has the same id as the service."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    rejected: tuple[str, ...] = ()
+    """The pinned images that failed or were rolled back, oldest first. They are not tried again."""
+    trouble: str = ""
+    """Why the image's tag cannot be checked in the registry."""

@@ -1,0 +1,23 @@
+"""Secrets and configs."""
+
+from __future__ import annotations
+
+from dataclasses import field
+
+from pyswarm.objects.meta import Meta
+from pyswarm.specs import ConfigSpec, SecretSpec
+from pyswarm.transport.message import Message, dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Secret(Message):
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    spec: SecretSpec = field(default_factory=SecretSpec)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Config(Message):
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    spec: ConfigSpec = field(default_factory=ConfigSpec)

@@ -1,0 +1,122 @@
+"""Services, with their endpoints and the status of updates, jobs and autoscaling."""
+
+from __future__ import annotations
+
+from dataclasses import field
+from typing import Literal
+
+from pyswarm.objects.meta import Meta, Reason
+from pyswarm.specs import EndpointSpec, PortConfig, ServiceSpec
+from pyswarm.transport.message import Message, dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VirtualIP(Message):
+    network_id: str
+    addr: str
+    """CIDR, as in the Engine API: 10.0.1.2/24."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Endpoint(Message):
+    """The ports and virtual IPs that the allocator assigned to a service for its EndpointSpec."""
+
+    spec: EndpointSpec = field(default_factory=EndpointSpec)
+    """The endpoint spec for which these ports and virtual IPs were allocated."""
+    ports: tuple[PortConfig, ...] = ()
+    """The spec's ports, with `published_port` filled in."""
+    virtual_ips: tuple[VirtualIP, ...] = ()
+
+
+UpdateState = Literal[
+    "updating",
+    "paused",
+    "completed",
+    "rollback_started",
+    "rollback_paused",
+    "rollback_completed",
+]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class UpdateStatus(Message):
+    state: UpdateState
+    started_at: float = 0.0
+    completed_at: float = 0.0
+    message: str = ""
+    progressed_at: float = 0.0
+    """When the update started or resumed after a pause. The progress deadline counts from here."""
+    next_at: float = 0.0
+    """The earliest time at which the update may start its next batch of tasks, given its `delay` and `monitor`
+    settings."""
+    total: int = 0
+    """The number of slots (replicas) that had to be replaced when the update started. `max_failure_ratio` is a share of
+    this number."""
+    reason: Reason | None = None
+    """A structured explanation (`Reason`) of the update's current state. If the update is blocked or has failed, a
+    nested reason gives the cause. The plain text field `message` begins with this reason's text."""
+    stop_first: Reason | None = None
+    """Why the update is stopping old tasks before it starts their replacements, although its order is `start-first`.
+    The plain text field `message` ends with this reason's text."""
+    rollback_reason: Reason | None = None
+    """Why the rollback began. It is kept after the rollback has completed."""
+    canary_untested: Reason | None = None
+    """Why the canary phase ended without having tested the new version. It is kept after the update has completed."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobStatus(Message):
+    iteration: int = 0
+    last_execution: float = 0.0
+    scheduled_since: float = 0.0
+    """The time at which the job's cron schedule was changed, if that was after the job's last run. If the new schedule
+    has run times before this moment, they do not count as missed runs, so the job is not started to catch up on
+    them."""
+    failure: Reason | None = None
+    """Why a cron job's last finished run failed, and since when its runs have been failing. It is stored here because
+    the tasks of old runs are deleted."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AutoscaleStatus(Message):
+    """The replica counts that the autoscaler has recently recommended (`replicas`), and the time of each recommendation
+    (`at`), oldest first. They cover the stabilization window (`Autoscale.cooldown`)."""
+
+    at: tuple[float, ...] = ()
+    replicas: tuple[int, ...] = ()
+    desired: int = 0
+    """The replica count that overrides the spec's; 0 until the autoscaler has decided."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Service(Message):
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    spec: ServiceSpec = field(default_factory=ServiceSpec)
+    spec_version: int = 1
+    """Incremented with each change of `spec`. A task records the version that it was created from."""
+    previous_spec: ServiceSpec | None = None
+    previous_spec_version: int = 0
+    endpoint: Endpoint | None = None
+    update_status: UpdateStatus | None = None
+    job_status: JobStatus | None = None
+    autoscale_status: AutoscaleStatus | None = None
+    pending_delete: bool = False
+    """Set when a user removes the service. Its tasks are shut down, and then the record is deleted."""
+    same_updates: int = 0
+    """The number of update requests that did not change the service's spec. Docker gives a service a new version on
+    every update, even one that changes nothing. Incrementing this counter changes the stored record, which has the same
+    effect."""
+    in_canary: bool = False
+    """Whether the service's update is in its canary phase, in which the new version gets only a share of the requests.
+    The phase must survive a further change of the service's spec. Such a change resets the field `update_status`, so
+    this flag is stored outside it."""
+
+    @property
+    def replicas(self) -> int:
+        """Return a replicated service's desired number of tasks, which the autoscaler decides if it is enabled."""
+        scale, status = self.spec.autoscale, self.autoscale_status
+        if scale is None:
+            return self.spec.mode.replicas
+        decided = status.desired if status is not None and status.desired else self.spec.mode.replicas
+        return max(scale.min, min(scale.max, decided))

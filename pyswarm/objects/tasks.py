@@ -1,0 +1,215 @@
+"""Tasks, their states, and the status and resource usage that agents report for them."""
+
+from __future__ import annotations
+
+from dataclasses import field
+from enum import IntEnum
+from functools import cache
+from typing import Literal
+
+from pyswarm.objects.meta import Meta, Reason
+from pyswarm.specs import EndpointSpec, GenericResource, PortConfig, StrMap, TaskSpec
+from pyswarm.transport.message import Message, dataclass
+
+
+class TaskState(IntEnum):
+    """SwarmKit's ordered task states, with its numbers."""
+
+    NEW = 0
+    PENDING = 64
+    ASSIGNED = 192
+    ACCEPTED = 256
+    PREPARING = 320
+    READY = 384
+    STARTING = 448
+    RUNNING = 512
+    COMPLETE = 576
+    SHUTDOWN = 640
+    FAILED = 704
+    REJECTED = 768
+    REMOVE = 800
+    ORPHANED = 832
+
+
+def terminal(state: TaskState) -> bool:
+    """Return whether a task in this observed state will never run again."""
+    return state > TaskState.RUNNING
+
+
+def alive(state: TaskState) -> bool:
+    """Return whether a task in this observed state is running or may still run. This is the opposite of `terminal`."""
+    return state <= TaskState.RUNNING
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NetworkAttachment(Message):
+    """A task's attachment to one network, as assigned by the allocator."""
+
+    network_id: str
+    addresses: tuple[str, ...] = ()
+    """Addresses in CIDR form: 10.0.1.5/24."""
+    aliases: tuple[str, ...] = ()
+    mac_address: str = ""
+
+
+HealthState = Literal["", "starting", "healthy", "unhealthy"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PreflightResult(Message):
+    """The result of a preflight check, in which a node tests whether it could start the replacement for one of its
+    tasks."""
+
+    task_id: str = ""
+    """The id of the replacement task that was checked."""
+    error: Reason | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TaskStatus(Message):
+    """The task's last observed state, as reported by the agent or, before assignment, by a manager."""
+
+    state: TaskState = TaskState.NEW
+    timestamp: float = 0.0
+    message: str = ""
+    """What the task is doing, for display: `pulling image`, `waiting for db (healthy)`."""
+    err: str = ""
+    """Why the task failed or is not progressing; shown in `ps`."""
+    container_id: str = ""
+    pid: int = 0
+    exit_code: int | None = None
+    oom_killed: bool = False
+    health: HealthState = ""
+    ports: tuple[PortConfig, ...] = ()
+    """Host-mode ports with the published port in use."""
+    started_at: float = 0.0
+    finished_at: float = 0.0
+    running_since: float = 0.0
+    """When RUNNING was entered; 0 if never."""
+    offline_restarts: int = 0
+    """How often the node has restarted the container itself, while no manager could be reached."""
+    paused: bool = False
+    """Whether the container's processes are paused."""
+    image_id: str = ""
+    """The id of the image that the task's container was created from, even if the image's name now refers to another
+    image."""
+    reason: Reason | None = None
+    """Why the task failed or cannot be placed; `err` is its text."""
+    image_volumes: tuple[str, ...] = ()
+    """Paths that the image declares as `VOLUME`. Each one that no mount covers is an anonymous volume."""
+    image_ports: tuple[int, ...] = ()
+    """TCP ports that the image declares with `EXPOSE`, sorted."""
+    preflight: PreflightResult | None = None
+    """The result of the preflight check that this task's node ran for the replacement task (see
+    `Task.preflight_for`)."""
+    previous_exit_code: int = 0
+    """The exit code of the container's previous process, if the container was restarted in place."""
+
+
+@cache
+def _no_spec() -> TaskSpec:
+    """Return one shared, empty `TaskSpec`: the default for tasks that are sent without their spec. Sharing it saves
+    memory, because even an empty spec is larger than the rest of a task."""
+    return TaskSpec()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Task(Message):
+    """One run of one container of a service. It belongs to one slot (replica) of the service or, for a global service,
+    to one node. A task never moves to another node."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    service_id: str = ""
+    slot: int = 0
+    """The replica number: 1 and up for replicated services and jobs, and 0 for global ones."""
+    node_id: str = ""
+    spec: TaskSpec = field(default_factory=_no_spec)
+    spec_version: int = 0
+    service_name: str = ""
+    service_labels: StrMap = field(default_factory=dict[str, str])
+    endpoint: EndpointSpec = field(default_factory=EndpointSpec)
+    """The service's allocated ports, which the node needs for host-mode publishing."""
+    status: TaskStatus = field(default_factory=TaskStatus)
+    desired_state: TaskState = TaskState.RUNNING
+    networks: tuple[NetworkAttachment, ...] = ()
+    assigned_generic: tuple[GenericResource, ...] = ()
+    job_iteration: int | None = None
+    not_before: float = 0.0
+    """The earliest time at which the orchestrator raises `desired_state` from READY to RUNNING (the restart delay)."""
+    restarts: int = 0
+    """The number of earlier restarts in this slot (replica) with this spec version. The restart policy's `max_attempts`
+    is compared with it, unless the policy has a `window`."""
+    window_start: float = 0.0
+    """The Unix time at which the restart policy's current `window` began. `window_restarts` is the number of restarts
+    since then."""
+    window_restarts: int = 0
+    waiting_for: str = ""
+    """Why the orchestrator is holding the task back, such as `waiting for db (healthy)`; "" if it is not."""
+    slot_volumes: bool = False
+    """Whether each replica of the service has its own separate instance of each named volume (see `volume_name`)."""
+    backoff: int = 0
+    """The number of consecutive earlier tasks in this slot (replica) that crashed before they had run stably. The
+    restart delay doubles with each of them."""
+    layer: str = ""
+    """If the task is a run of a standalone container: that container's id. The container's writable layer is stored
+    under this id instead of the task's, so that the layer is kept from one run to the next."""
+    evicted: bool = False
+    """Whether the task was told to stop only because its node went down. It may be kept running if the node returns."""
+    rollout: Literal["", "replacing", "filling", "failed", "moving"] = ""
+    """Why the task was created, if it is part of an update, a drain or a rebalance. `replacing`: it replaces a running
+    task in an update. `filling`: its slot (replica) was empty. `failed`: it replaces a task that failed during the
+    update. `moving`: it takes over from a healthy task on a node that is being drained or rebalanced."""
+    waiting_reason: Reason | None = None
+    """The dependencies or the preflight check that the task is waiting for; `waiting_for` is this reason's text."""
+    failing_since: float = 0.0
+    """The Unix time of the first of the consecutive crashes that the field `backoff` counts; 0 outside a crash loop."""
+    proxied: bool = False
+    """Whether the task's service had domains when the task was created. Such a task is attached to the ingress network,
+    so that the reverse proxy can reach it."""
+    preflight_for: str = ""
+    """The id of this task's replacement, if the replacement cannot be scheduled until this task has stopped. Before
+    this task is stopped, its node checks that the replacement could start (a preflight check): it pulls the
+    replacement's image and checks the replacement's mounts."""
+
+    @property
+    def short_id(self) -> str:
+        """Return the short form of the task's container id, which is also the container's default hostname."""
+        return (self.layer or self.id)[:12]
+
+    @property
+    def name(self) -> str:
+        """Return the task's name as Swarm names containers: `service.slot.id`, or `service.node.id` for a global
+        service."""
+        return f"{self.service_name}.{self.slot or self.node_id}.{self.id}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TaskStatusUpdate(Message):
+    """An agent's report on one task."""
+
+    task_id: str
+    status: TaskStatus
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ContainerStats(Message):
+    """A container's resource usage at one point in time."""
+
+    task_id: str
+    timestamp: float = 0.0
+    cpu_nanos: int = 0
+    """CPU time used since the start."""
+    memory: int = 0
+    """Bytes in use without the page cache that can be dropped, as `docker stats` counts."""
+    memory_limit: int = 0
+    pids: int = 0
+    network_rx: int = 0
+    network_tx: int = 0
+    block_read: int = 0
+    block_write: int = 0
+    memory_cache: int = 0
+    memory_rss: int = 0
+    probes: int = 0
+    """The number of health checks that the current agent process has run for the container."""
+    failed_probes: int = 0

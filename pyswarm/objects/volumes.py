@@ -1,0 +1,147 @@
+"""Volumes, with their moves, copies and backups."""
+
+from __future__ import annotations
+
+from dataclasses import field
+from typing import Literal
+
+from pyswarm.objects.meta import Meta, Reason
+from pyswarm.objects.tasks import Task
+from pyswarm.specs import Mount, VolumeSpec
+from pyswarm.transport.message import Message, dataclass
+
+MovePhase = Literal["copying", "copied", "stopping", "finishing", "finished"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VolumeMove(Message):
+    """A volume's move to another node. See `manager.orchestrator.volume_migration`."""
+
+    to: str
+    """The id of the node that will become the volume's home."""
+    group: str
+    """The id of the group of volumes that move together, because tasks mount them together."""
+    phase: MovePhase = "copying"
+    since: float = 0.0
+    known: str = ""
+    """The id of the last completed incremental transfer. The next transfer sends only what has changed since."""
+    error: str = ""
+    """Why the move cannot be done."""
+    snapshot: str = ""
+    """For a restore: the backup that the data comes from. "" for an ordinary move, whose data comes from the home
+    node."""
+    backup: str = ""
+    """The id of the backup to restore for this volume, when several volumes are restored together (a consistency
+    group). The field `snapshot` cannot hold it, because in such a restore `snapshot` has the same value for all the
+    volumes: the backup of the one volume whose id is in the field `group`."""
+    series: str = ""
+    """For a restore: the series of the restored backup (see `VolumeBackups.series`), set once the backup has been
+    downloaded. The volume's next backups are added to that series."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VolumeCopy(Message):
+    """A replica of a volume on a node other than its home, to start from if the home node is lost."""
+
+    node_id: str
+    at: float
+    """The point in time that the replica reflects."""
+    known: str = ""
+    """The id of the incremental transfer that produced this replica. The next transfer sends only what has changed
+    since."""
+    freeze: float = 0.0
+    """Seconds for which the volume's containers were paused to make this replica; 0 if unknown."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VolumeBackups(Message):
+    """The state of a volume's backups: the last completed one and any pending request."""
+
+    at: float = 0.0
+    """The point in time that the last backup reflects."""
+    snapshot: str = ""
+    """restic's snapshot id of the last backup."""
+    asked: float = 0.0
+    """When a user last requested a backup."""
+    tried: float = 0.0
+    """When the last attempt started, whatever its outcome."""
+    trouble: str = ""
+    """Why the last backup failed, as text (see `reason`)."""
+    reason: Reason | None = None
+    """Why the last backup failed."""
+    series: str = ""
+    """The id of the volume's backup series: a tag that tells its backups from those of an earlier, removed volume with
+    the same name. The retention rules (`BackupSpec.keep`) prune only this series, so the backups of a new, empty volume
+    cannot displace those of the earlier volume. "" until the first backup or restore."""
+    provisional_until: float = 0.0
+    """The Unix time until which a new volume's scheduled backups are marked as provisional. A restore of `latest` skips
+    provisional backups if an earlier volume of the same name has backups, because the user probably wants one of
+    those."""
+    freeze: float = 0.0
+    """Seconds for which the volume's containers were frozen for the last backup; 0 if unknown."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RemovedNode(Message):
+    """A node that stored a volume's data and has since been removed from the cluster. The volume's record keeps these
+    details about it."""
+
+    id: str
+    hostname: str = ""
+    down_since: float = 0.0
+    """The Unix time at which the node went down, or the time of its removal if it was still up then. The node has had
+    no answer from the managers since this time. It may still run its tasks for a while, until it stops them by itself
+    (fencing)."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Volume(Message):
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    spec: VolumeSpec = field(default_factory=VolumeSpec)
+    node_id: str = ""
+    """The id of the volume's home node, which holds its data. It is "" if the volume was never written to, or if each
+    node has its own separate volume of this name.
+
+    The scheduler sets the home node when it places the first task that mounts the volume. Afterwards the home node
+    changes when the volume moves or fails over, or when a user sets it."""
+    scattered: bool = False
+    """Whether several nodes have, or will have, their own independent data for this volume, so that it has no home
+    node."""
+    anywhere: bool = False
+    """Whether a user has cleared the volume's home node (the node that holds its data). The next task that mounts the
+    volume may then start on any node. On a node without the data, it gets an empty volume, even if the data still
+    exists elsewhere."""
+    move: VolumeMove | None = None
+    """The move to another home node that is in progress, if any. The volume's data remains on the current home node
+    until the move changes `node_id`."""
+    trouble: str = ""
+    """Why the volume's last move or restore failed, as text (see `move_reason`)."""
+    copies: tuple[VolumeCopy, ...] = ()
+    copy_trouble: str = ""
+    """Why the volume has fewer or older replicas than it should, as text (see `copy_reason`)."""
+    started_from: float = 0.0
+    """After a failover: the Unix time at which the replica that became the volume's data was taken."""
+    backups: VolumeBackups = field(default_factory=VolumeBackups)
+    stranded: bool = False
+    """Whether the volume failed to move off its home node while that node was being drained. The move is not retried
+    until the node has been set to `active` again."""
+    move_reason: Reason | None = None
+    """Why the volume's last move or restore failed."""
+    copy_reason: Reason | None = None
+    """Why there are fewer or older copies than the spec asks for."""
+    removed_home: RemovedNode | None = None
+    """Details of the node that held the volume's data (its home node), recorded when that node was removed from the
+    cluster. They are out of date once the field `node_id` names a different node."""
+
+
+SLOT_OF_LABEL = "pyswarm.slot-of"
+"""Label on a per-slot volume (one volume per replica). Its value is the volume name in the service's spec."""
+
+
+def volume_name(task: Task, mount: Mount) -> str:
+    """Return the name of the volume that a task's mount refers to: `data.2` for slot 2 of a service with per-slot
+    volumes, and "" for a mount without a named volume."""
+    if mount.type not in ("volume", "cluster") or not mount.source:
+        return ""
+    return f"{mount.source}.{task.slot}" if task.slot_volumes else mount.source
