@@ -111,12 +111,12 @@ secrets: {s: {content: hidden}}
 """
 TESTED_ELSEWHERE = {
     "tests/integration/test_runtime_spec.py": "blkio_config cgroup cgroup_parent runtime",
-    "tests/unit/test_oci_spec.py": "cpu_rt_period cpu_rt_runtime cpus oom_kill_disable userns_mode",
-    "tests/unit/test_cdi.py": "gpus",
+    "tests/unit/node_agent/runtime/test_oci_spec.py": "cpu_rt_period cpu_rt_runtime cpus oom_kill_disable userns_mode",
+    "tests/unit/node_agent/runtime/test_cdi.py": "gpus",
     "tests/integration/test_network_dns.py": "dns",
     "tests/e2e/test_orchestration.py": "depends_on healthcheck restart scale x-pyswarm",
-    "tests/unit/test_worker.py": "pre_stop",
-    "tests/unit/test_log_forwarding.py": "logging",
+    "tests/unit/node_agent/task/test_worker.py": "pre_stop",
+    "tests/unit/node_agent/logs/test_log_forwarding.py": "logging",
     "tests/compose/corpus": "attach build container_name cpu_count develop expose extends label_file "
     "models profiles provider pull_policy use_api_socket volumes_from",
 }

@@ -1,6 +1,6 @@
 """Releases on real containers: rollbacks of built images, `pre_deploy`, `--atomic`, one-off commands, Docker's client.
 
-The decisions are tested in `tests/unit/test_stack_*.py`.
+The decisions are tested in `tests/unit/manager/releases/` and `tests/unit/deployer/`.
 """
 
 from __future__ import annotations

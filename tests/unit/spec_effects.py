@@ -69,7 +69,7 @@ REFUSED: Mapping[str, Any] = {
 """Fields of ContainerSpec with a value that makes a node reject a service's task."""
 
 _TESTED_IN = {
-    "tests/unit/test_worker.py": {
+    "tests/unit/node_agent/task/test_worker.py": {
         "ContainerSpec": "image pull_policy stop_signal stop_grace_period post_start pre_stop attach_first "
         "network_mode",
         "GenericResource": "kind value string_value",
@@ -85,17 +85,22 @@ _TESTED_IN = {
         "Mount": "tmpfs_size tmpfs_mode tmpfs_options",
     },
     "tests/integration/test_runtime_attach.py": {"ContainerSpec": "open_stdin stdin_once"},
-    "tests/unit/test_cdi.py": {"ContainerSpec": "device_requests"},
-    "tests/unit/test_log_forwarding.py": {"ContainerSpec": "labels", "TaskSpec": "log_driver"},
-    "tests/unit/test_orchestrator_restart.py": {"RestartPolicy": "condition delay max_attempts window"},
-    "tests/unit/test_orchestrator_tasks.py": {"TaskSpec": "force_update"},
-    "tests/unit/test_scheduler.py": {"SpreadPreference": "spread_descriptor"},
-    "tests/unit/test_scheduler_filters.py": {
+    "tests/unit/node_agent/runtime/test_cdi.py": {"ContainerSpec": "device_requests"},
+    "tests/unit/node_agent/logs/test_log_forwarding.py": {
+        "ContainerSpec": "labels",
+        "TaskSpec": "log_driver",
+    },
+    "tests/unit/manager/orchestrator/test_orchestrator_restart.py": {
+        "RestartPolicy": "condition delay max_attempts window"
+    },
+    "tests/unit/manager/orchestrator/test_orchestrator_tasks.py": {"TaskSpec": "force_update"},
+    "tests/unit/manager/scheduler/test_scheduler.py": {"SpreadPreference": "spread_descriptor"},
+    "tests/unit/manager/scheduler/test_scheduler_filters.py": {
         "Placement": "constraints max_replicas image_platforms",
         "Platform": "architecture os",
     },
-    "tests/unit/test_assignments.py": {"NetworkAttachmentSpec": "target aliases"},
-    "tests/unit/test_query.py": {"ServiceSpec": "name labels"},
+    "tests/unit/manager/dispatcher/test_assignments.py": {"NetworkAttachmentSpec": "target aliases"},
+    "tests/unit/manager/control/test_query.py": {"ServiceSpec": "name labels"},
     "tests/integration/test_network_ports.py": {"PortConfig": "target_port published_port"},
     "tests/golden": {"ServiceMode": "kind", "UpdateConfig": "parallelism delay monitor max_failure_ratio"},
 }

@@ -1,0 +1,381 @@
+"""Deploys from git, with the real git program, a git server on loopback, and the real child process."""
+
+from __future__ import annotations
+
+import hmac
+import json
+import os
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from aiohttp.test_utils import TestClient, TestServer
+
+from compose import deployment
+from compose.errors import ComposeErrors
+from compose.load import load_project
+from deployer.checkout import Checkout
+from manager.git import follower, remote
+from pyswarm.api import (
+    ChangeGitRequest,
+    ConnectGitRequest,
+    DeployRequest,
+    Empty,
+    GitWebhookKeyRequest,
+    Release,
+    RemoveUserRequest,
+    SaveUserRequest,
+)
+from pyswarm.client import Client
+from pyswarm.clock import SystemClock
+from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
+from pyswarm.objects import Channel, GitSettings, GitSource, Grant, Secret
+from pyswarm.transport.rpc import Peer
+from pyswarm.validation.git import check_settings
+from tests import git_server
+from tests.unit import cli_manager
+from tests.unit.leader_parts import call, eventually, part
+from tests.unit.stack_releases import history, pinned, project, running, service, specs  # noqa: F401
+from web import git_webhook
+from web.app import application
+from web.password_auth import PasswordAuth
+
+pytestmark = pytest.mark.needs("git")
+
+ROOT = Peer("admin")
+
+
+@pytest.fixture
+def repository(tmp_path):
+    with git_server.serving(tmp_path / "shop") as served:
+        yield served
+
+
+@pytest.fixture
+def manager(tmp_path, project, monkeypatch):  # noqa: F811
+    """A manager whose follower is not running."""
+    facts, run = cli_manager._facts, tmp_path / "run"
+    places = {"state_dir": str(project), "run_dir": str(run), "inner_socket": str(run / "pyswarm.sock")}
+    monkeypatch.setattr(cli_manager, "_facts", lambda node: replace(facts(node), **places))
+    monkeypatch.setattr(follower, "RETRY_DELAY", 0.01)
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[4]))
+    with running(run) as found:
+        yield found
+
+
+@pytest.fixture
+def swarm(manager):
+    with part(manager, manager.control.follower.run):
+        yield manager
+
+
+def compose(version: int, **more) -> dict[str, str]:
+    return {"compose.yml": json.dumps({"services": {"web": service(version, **more)}})}
+
+
+def source(manager) -> GitSource:
+    return manager.objects(lambda view: view.get(GitSource, "shop"))
+
+
+def image(manager) -> str:
+    return specs(manager)["shop_web"].task.container.image
+
+
+def connect(manager, repository, *more: str, code: int = 0):
+    return manager("stack", "deploy", "--git", repository.url, "--follow", *more, "shop", code=code)
+
+
+def announce(manager) -> None:
+    manager.objects(lambda view: manager.control.follower.check_soon("shop"))
+
+
+def wait_for_commit(manager, commit: str) -> GitSource:
+    eventually(lambda: source(manager).commit == commit)
+    eventually(lambda: all(each.finished_at for each in history(manager)))
+    return source(manager)
+
+
+def checked_again(manager, repository) -> None:
+    """Wait until one whole check has run. The second begins only after the first has ended."""
+    for _ in range(3):
+        before = repository.requests
+        announce(manager)
+        eventually(lambda before=before: repository.requests >= before + 2)
+
+
+def test_good_commits_go_live_and_bad_ones_leave_the_stack_running(swarm, repository):
+    first = repository.push("First", compose(1))
+    assert f"Commit {first[:7]} is live as revision 1" in connect(swarm, repository, "--poll", "1s").stdout
+
+    broken = wait_for_commit(swarm, repository.push("Typo", {"compose.yml": "services:\n  web: [\n"}))
+    assert broken.failure.startswith("compose.yml:") and not broken.revision
+    assert "compose.yml:" in swarm("stack", "git", "ls").stdout
+    assert f"Commit {broken.commit[:7]}" in swarm("why", "shop", code=1).stdout
+
+    crash = repository.push("Crash", compose(2, environment=["CRASH=1"]))
+    wait_for_commit(swarm, crash)
+    assert image(swarm) == pinned(1)
+
+    good = repository.push("Fix", compose(3))
+    assert not wait_for_commit(swarm, good).failure
+    checked_again(swarm, repository)
+    assert image(swarm) == pinned(3)
+    assert [(r.trigger, r.commit, r.message, r.state) for r in history(swarm)] == [
+        ("git", first, "First", "succeeded"),
+        ("git", crash, "Crash", "failed"),
+        ("rollback", first, "", "succeeded"),
+        ("git", good, "Fix", "succeeded"),
+    ]
+    listed = swarm(
+        "stack", "history", "--format", "{{.Revision}} {{.State}} {{.Description}}: {{.Error}}", "shop"
+    )
+    assert listed.stdout.splitlines()[3].startswith("- failed Typo: compose.yml:")
+    assert swarm("stack", "history", "-q", "shop").stdout.split() == ["4", "3", "2", "1"]
+
+
+def test_a_rollback_pauses_following_and_resuming_does_not_repeat_the_commit(swarm, repository):
+    repository.push("First", compose(1))
+    connect(swarm, repository, "--poll", "0s")
+    second = repository.push("Second", compose(2))
+    announce(swarm)
+    wait_for_commit(swarm, second)
+
+    assert "pyswarm stack git resume shop" in swarm("stack", "rollback", "shop").stderr
+    assert swarm("stack", "git", "ls", "--format", "{{.State}}").stdout == "paused\n"
+    swarm("stack", "git", "resume", "shop")
+    checked_again(swarm, repository)
+    assert image(swarm) == pinned(1)
+
+    swarm("stack", "git", "deploy", "shop")
+    assert image(swarm) == pinned(2)
+    swarm("stack", "rm", "-d", "shop")
+    assert source(swarm) is None
+
+
+def test_a_new_leader_finishes_an_attempt_and_the_old_one_is_refused(manager, repository):
+    commit = repository.push("First", compose(1))
+    connect(manager, repository, "-d")
+    with part(manager, manager.control.follower.run):
+        old = eventually(lambda: source(manager).attempt)
+    control = manager.control
+    new = follower.GitFollower(
+        control._controller, control._builder, SystemClock(), control.follower._workspace
+    )
+    with part(manager, new.run):
+        wait_for_commit(manager, commit)
+    late = DeployRequest(
+        stack="shop", services=(specs(manager)["shop_web"],), release=Release(git_attempt=old)
+    )
+    with pytest.raises(Conflict, match="cancelled"):
+        call(manager, control.deploy(late, ROOT))
+    assert [each.commit for each in history(manager)] == [commit]
+
+
+def test_path_tag_variables_and_credentials(swarm, repository, project):  # noqa: F811
+    repository.login = "ann:p@ss/w:rd"
+    repository.push("First", {"deploy/prod.yml": compose(1, environment=["KEY=${KEY}"])["compose.yml"]})
+    repository.git("tag", "-a", "-m", "Release", "v1")
+    repository.push("Later", {"deploy/prod.yml": "broken: ["})
+    (project / "prod.env").write_text("KEY=from-outside\n")
+    options = ("--ref", "v1", "--path", "deploy", "-c", "prod.yml", "--env-file", "prod.env")
+
+    assert "--git-secret" in connect(swarm, repository, *options, code=1).stderr
+    assert source(swarm) is None
+    swarm("secret", "create", "token", "-", input=f"\ufeff{repository.login}\r\n")
+    assert (
+        "no branch or tag v2"
+        in connect(swarm, repository, "--git-secret", "token", "--ref", "v2", code=1).stderr
+    )
+    connect(swarm, repository, *options, "--git-secret", "token")
+    assert specs(swarm)["shop_web"].task.container.env == ("KEY=from-outside",)
+    listed = call(swarm, swarm.control.git_sources(Empty(), ROOT)).sources[0]
+    assert (listed.inputs, listed.webhook_key) == (b"", b"")
+
+
+def test_a_broken_commit_is_reported_once_and_deploys_resume_after_a_server_outage(swarm, repository):
+    repository.push("First", compose(1))
+    connect(swarm, repository, "--poll", "1s")
+    swarm._call(lambda tx: tx.put(Channel(id="ops")))
+    typo = wait_for_commit(swarm, repository.push("Typo", {"compose.yml": "services: ["})).commit
+    repository.down = True
+    commit = repository.push("Second", compose(2))
+    assert "503" in eventually(lambda: source(swarm).trouble)
+    repository.down = False
+    assert not wait_for_commit(swarm, commit).trouble
+    queued = swarm.objects(lambda view: view.get(Channel, "ops")).outbox
+    assert [each.title for each in queued] == [f"shop: commit {typo[:7]} cannot be deployed"]
+
+
+def test_access_to_nodes_needs_the_privileged_option(swarm, repository, tmp_path):
+    repository.push("Bind", compose(1, volumes=[f"{tmp_path}/data:/data"]))
+    assert "--privileged" in connect(swarm, repository, code=1).stderr
+    assert not specs(swarm)
+    connect(swarm, repository, "--privileged")
+    assert image(swarm) == pinned(1)
+
+
+def test_a_repository_has_only_its_users_permissions(swarm, repository):
+    def person(name: str, role: str, stack: str) -> Peer:
+        request = SaveUserRequest(name=name, grants=(Grant(role=role, stack=stack),), create=True)
+        return Peer("user", call(swarm, swarm.control.save_user(request, ROOT)).id)
+
+    def connect_as(peer: Peer, **more) -> None:
+        settings = GitSettings(url=repository.url, follow=True, **more)
+        call(swarm, swarm.control.connect_git(ConnectGitRequest(stack="shop", settings=settings), peer))
+
+    ann, bob = person("ann", "operator", "shop"), person("bob", "operator", "blog")
+    swarm("secret", "create", "foreign", "-", input="token")
+    files = {"services": {"web": service(1, secrets=["foreign"])}, "secrets": {"foreign": {"external": True}}}
+    commit = repository.push("Foreign", {"compose.yml": json.dumps(files)})
+    with pytest.raises(PermissionDenied):
+        connect_as(bob)
+    with pytest.raises(PermissionDenied, match="admin role"):
+        connect_as(ann, privileged=True)
+    with pytest.raises(NotFound, match="no secret foreign"):
+        connect_as(ann, secret="foreign")
+    connect_as(ann)
+    assert "may not use secret foreign" in wait_for_commit(swarm, commit).failure
+
+    assert not call(swarm, swarm.control.git_sources(Empty(), bob)).sources
+    with pytest.raises(PermissionDenied):
+        call(swarm, swarm.control.git_webhook_key(GitWebhookKeyRequest(stack="shop"), bob))
+    with pytest.raises(PermissionDenied):
+        call(swarm, swarm.control.change_git(ChangeGitRequest(stack="shop"), bob))
+
+    call(swarm, swarm.control.remove_user(RemoveUserRequest(name="ann"), ROOT))
+    repository.push("Good", compose(1))
+    announce(swarm)
+    assert "may no longer deploy" in eventually(lambda: source(swarm).trouble)
+    assert not specs(swarm)
+
+
+def test_prune_keeps_the_secret_with_the_repositorys_credentials(swarm, repository):
+    repository.push("First", compose(1))
+    swarm("secret", "create", "-l", "com.docker.stack.namespace=shop", "shop_token", "-", input="token")
+    connect(swarm, repository, "--prune", "--git-secret", "shop_token")
+    assert swarm.objects(lambda view: view.by_name(Secret, "shop_token")) is not None
+
+
+def test_a_build_names_its_stack_and_submodules_are_pointed_out(swarm, repository):
+    swarm.played.answers["image.build"] = Invalid("no such file: lib/setup.py")
+    files = {"compose.yml": "services: {web: {build: .}}", "Dockerfile": "FROM scratch\n"}
+    repository.push("Build", {**files, ".gitmodules": '[submodule "lib"]\n'})
+    assert "submodules, which are not fetched" in connect(swarm, repository, code=1).stderr
+    assert [each["stack"] for verb, each in swarm.played.asked if verb == "image.build"] == ["shop"]
+
+
+def test_a_commit_past_the_size_limit_is_refused(swarm, repository, monkeypatch):
+    monkeypatch.setattr(remote, "MAX_FILES", 2)
+    repository.push("Large", {**compose(1), "a": "", "b": ""})
+    assert "more than 2 files" in connect(swarm, repository, code=1).stderr
+
+
+async def test_only_a_signed_webhook_starts_a_check(manager, monkeypatch):
+    checked: list[str] = []
+    monkeypatch.setattr(manager.control.follower, "check_soon", checked.append)
+    manager._call(lambda tx: tx.put(GitSource(id="shop", webhook_key=b"key")))
+    signature = "sha256=" + hmac.new(b"key", b"{}", "sha256").hexdigest()
+    async with Client.local(manager.run_dir / "pyswarm.sock") as client:
+        app = application(PasswordAuth(client, SystemClock()), SystemClock())
+        git_webhook.add_route(app, client)
+        async with TestClient(TestServer(app)) as http:
+
+            async def status(headers, body=b"{}", stack="shop") -> int:
+                return (await http.post(f"/hooks/git/{stack}", data=body, headers=headers)).status
+
+            assert await status({}) == await status({"X-Gitlab-Token": "other"}) == 403
+            assert await status({"X-Hub-Signature-256": signature}, b"{ }") == 403
+            assert await status({"X-Hub-Signature-256": signature}, stack="blog") == 403
+            assert not checked
+            assert (
+                await status({"X-Hub-Signature-256": signature})
+                == await status({"X-Gitlab-Token": "key"})
+                == 202
+            )
+    assert checked == ["shop", "shop"]
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        *(
+            {"url": url}
+            for url in ("", "/srv/repo", "file:///srv/repo", "ext::true", "--version", "ssh://-v/x")
+        ),
+        *({"url": url} for url in ("https://ann:token@git.test/x", "https://token@git.test/x", "http://[/")),
+        {"url": "git@git.test:shop.git"},
+        *({"ref": ref} for ref in ("--all", "a:b", "a b", "*", "+main", "a\nb")),
+        *({"path": "../x"}, {"path": "/x"}, {"files": ("a/../../b",)}, {"poll": 0.1}, {"poll": float("nan")}),
+    ],
+)
+def test_bad_settings_are_refused(settings):
+    check_settings(GitSettings(url="https://git.test/shop.git"))
+    check_settings(GitSettings(url="git@git.test:shop.git", secret="key", ref="release/1.0", path="a/b"))
+    with pytest.raises(Invalid):
+        check_settings(GitSettings(**{"url": "https://git.test/shop.git", **settings}))
+
+
+@pytest.mark.parametrize(
+    ("web", "link", "problem"),
+    [
+        ({"env_file": "../outside/file"}, "", "outside the repository"),
+        ({"env_file": "link"}, "link", "outside the repository"),
+        ({"extends": {"file": "link", "service": "x"}}, "link", "outside the repository"),
+        ({"label_file": "link"}, "link", "outside the repository"),
+        ({"secrets": ["linked"]}, "link", "outside the repository"),
+        ({"configs": ["linked"]}, "link", "outside the repository"),
+        ({"build": {"secrets": ["linked"]}}, "link", "outside the repository"),
+        ({"volumes": ["./link:/www"]}, "link", "no checkout"),
+        ({"build": "../outside"}, "", "outside the repository"),
+        ({"build": "."}, "Dockerfile", "outside the repository"),
+        ({"build": "."}, ".dockerignore", "outside the repository"),
+        ({"build": {"dockerfile": "../outside/file"}}, "", "outside the repository"),
+        ({"build": {"additional_contexts": {"x": "../outside"}}}, "", "outside the repository"),
+        ({"build": {"additional_contexts": {"x": "oci-layout:///srv/x"}}}, "", "neither in the repository"),
+        ({"build": {"dockerfile": "outside/file"}}, "", "does not exist"),
+        ({"build": {"ssh": ["default"]}}, "", "own keys"),
+        ({"build": {"network": "host"}}, "", "--privileged"),
+        ({"volumes": ["./html:/www"]}, "", "no checkout"),
+    ],
+)
+def test_a_project_is_confined_to_its_checkout(tmp_path, web, link, problem):
+    root, outside = tmp_path / "files", tmp_path / "outside"
+    root.mkdir()
+    outside.mkdir()
+    (outside / "file").write_text("KEY=private\n")
+    if link:
+        os.symlink(outside / "file", root / link)  # noqa: PTH211
+    top = {kind: {"linked": {"file": "link"}} for kind in ("secrets", "configs") if f"'{kind}'" in str(web)}
+    (root / "compose.yml").write_text(json.dumps({"services": {"web": {"image": "app", **web}}, **top}))
+    with pytest.raises((Invalid, ComposeErrors), match=problem):
+        loaded = load_project([root / "compose.yml"], environ={}, disk=Checkout(root))
+        Checkout(root).check(deployment.specs_of(loaded, "shop"), privileged=False)
+
+
+@pytest.mark.parametrize(
+    "include",
+    [
+        "../outside/compose.yml",
+        "link/compose.yml",
+        {"path": "own.yml", "env_file": "link/compose.yml"},
+        {"path": "own.yml", "project_directory": "link"},
+    ],
+)
+def test_an_include_is_confined_to_its_checkout(tmp_path, include):
+    root, outside = tmp_path / "files", tmp_path / "outside"
+    root.mkdir()
+    outside.mkdir()
+    (outside / "compose.yml").write_text("services: {}\n")
+    (root / "link").symlink_to(outside)
+    (root / "own.yml").write_text("services: {web: {image: app, env_file: compose.yml}}")
+    (root / "compose.yml").write_text(json.dumps({"include": [include]}))
+    with pytest.raises(ComposeErrors, match="outside the repository"):
+        deployment.specs_of(load_project([root / "compose.yml"], environ={}, disk=Checkout(root)), "shop")
+
+
+def test_removing_the_last_service_pauses_following(swarm, repository):
+    """Docker's client removes a stack one service at a time, and the next commit must not bring it back."""
+    repository.push("First", compose(1))
+    connect(swarm, repository)
+    swarm("service", "rm", "shop_web")
+    assert source(swarm).paused

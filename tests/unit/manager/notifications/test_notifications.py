@@ -1,0 +1,232 @@
+"""Notifications: what is reported and how often, and its delivery by the real Apprise to servers on loopback."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from manager.notifications import delivery, outbox, watcher
+from pyswarm.api import Empty
+from pyswarm.clock import SystemClock
+from pyswarm.objects import (
+    Certificate,
+    Channel,
+    Finding,
+    Incident,
+    Node,
+    NodeState,
+    Notice,
+    Volume,
+)
+from pyswarm.specs import BackupSpec, VolumeSpec
+from pyswarm.transport.rpc import Peer
+from pyswarm.transport.wire import to_bytes
+from tests import inbox
+from tests.unit import stack_releases
+from tests.unit.leader_parts import call, eventually, part
+from tests.unit.stack_releases import NODES, QUICK, project, service, swarm, write  # noqa: F401
+
+# ruff: noqa: F811 - the imported fixtures
+
+
+@pytest.fixture(autouse=True)
+def quick(swarm, monkeypatch):
+    for node in NODES:
+        swarm.note(node, status=replace(node.status, state=NodeState.READY), manager_status=None)
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[4]))
+    monkeypatch.setenv("no_proxy", "*")
+    monkeypatch.setattr(watcher, "PERIOD", 0.02)
+    monkeypatch.setattr(watcher, "OPEN_AFTER", 0.0)
+    monkeypatch.setattr(watcher, "RESOLVE_AFTER", 0.0)
+    monkeypatch.setattr(delivery, "FIRST_RETRY_DELAY", 0.05)
+
+
+def new_watcher(swarm) -> watcher.Watcher:
+    async def last_lines(task: str) -> str:
+        return "out of cheese\n"
+
+    return watcher.Watcher(swarm._controller, SystemClock(), {}, last_lines)
+
+
+@contextmanager
+def delivering(swarm):
+    with part(swarm, delivery.Delivery(swarm._controller, SystemClock(), lambda data: data).run):
+        yield
+
+
+def add(swarm, name: str = "ops", **more) -> None:
+    swarm._call(lambda tx: tx.put(Channel(id=name, added_at=tx.now, **more)))
+
+
+def channel(swarm, name: str = "ops") -> Channel:
+    return swarm.objects(lambda view: view.get(Channel, name))
+
+
+def told(swarm, name: str = "ops") -> list[str]:
+    """Let a new leader check the cluster once, and return the titles in the channel's outbox."""
+    call(swarm, new_watcher(swarm)._scan())
+    return [each.title for each in channel(swarm, name).outbox]
+
+
+def change_node(swarm, **fields) -> str:
+    node = swarm.objects(lambda view: view.get(Node, NODES[-1].id))
+    swarm.note(node, **{name: replace(getattr(node, name), **change) for name, change in fields.items()})
+    return node.description.hostname
+
+
+def test_each_deploy_gets_one_message_with_its_cause(swarm, project):
+    write(project, {"web": service(1)})
+    swarm("stack", "deploy", "--atomic", "shop")
+    add(swarm)
+    add(swarm, "failures", topics=("deploy-failure",))
+    add(swarm, "blog", stacks=("blog",))
+    with part(swarm, new_watcher(swarm).run):
+        write(project, {"web": service(2)})
+        swarm("stack", "deploy", "--atomic", "-m", "New prices", "shop")
+        write(project, {"web": service(3, environment=["CRASH=1"])})
+        swarm("stack", "deploy", "--atomic", "shop", code=1)
+        eventually(lambda: len(channel(swarm).outbox) >= 2)
+    assert told(swarm) == ["shop: revision 2 is live", "shop: revision 3 failed"]
+    assert (told(swarm, "failures"), told(swarm, "blog")) == (["shop: revision 3 failed"], [])
+    good, bad = channel(swarm).outbox
+    assert "New prices" in good.body and "shop_web" in good.body
+    assert "(3)" in bad.body and "rolled back to revision 2" in bad.body
+
+
+def test_an_automatic_rollback_gets_no_message_after_the_failed_revision_has_left_the_history(swarm, project):
+    swarm("swarm", "update", "--stack-history-limit", "2")
+    write(project, {"web": service(1)})
+    swarm("stack", "deploy", "--atomic", "shop")
+    add(swarm)
+    write(project, {"web": service(2, environment=["CRASH=1"])})
+    swarm("stack", "deploy", "--atomic", "shop", code=1)
+    assert told(swarm) == ["shop: revision 2 failed"]
+    write(project, {"web": service(3)})
+    swarm("stack", "deploy", "--atomic", "shop")
+    assert told(swarm) == ["shop: revision 2 failed", "shop: revision 4 is live"]
+
+
+def test_a_lost_node_is_reported_and_resolved_once_across_leaders(swarm):
+    add(swarm)
+    assert told(swarm) == []
+    name = change_node(swarm, status={"state": NodeState.DOWN})
+    assert told(swarm) == told(swarm) == [f"Node {name} is down"]
+    assert "pyswarm doctor" in channel(swarm).outbox[0].body
+    change_node(swarm, status={"state": NodeState.UNKNOWN})
+    assert len(told(swarm)) == 1
+    change_node(swarm, status={"state": NodeState.READY})
+    assert told(swarm) == told(swarm) == [f"Node {name} is down", f"Resolved: Node {name} is down"]
+    assert not swarm.objects(lambda view: list(view.all(Incident)))
+
+
+def test_brief_problems_and_brief_recoveries_are_not_reported(swarm, monkeypatch):
+    add(swarm)
+    monkeypatch.setattr(watcher, "OPEN_AFTER", 3600.0)
+    change_node(swarm, status={"state": NodeState.DOWN})
+    assert told(swarm) == []
+    monkeypatch.setattr(watcher, "OPEN_AFTER", 0.0)
+    monkeypatch.setattr(watcher, "RESOLVE_AFTER", 3600.0)
+    for state in (NodeState.DOWN, NodeState.READY, NodeState.DOWN):
+        change_node(swarm, status={"state": state})
+        assert len(told(swarm)) == 1
+
+
+def test_a_full_disk_a_late_backup_and_an_expiring_certificate(swarm, project):
+    write(
+        project, {"web": service(1, **{"x-pyswarm": {"domains": [{"host": "shop.localhost", "port": 80}]}})}
+    )
+    swarm("stack", "deploy", "-d", "shop")
+    add(swarm, topics=("disk", "backup", "certificate"))
+    full = Finding(
+        check="disk", text="the disk of /data is full: 0 B free", remedy="Run `pyswarm system prune`."
+    )
+    name = change_node(swarm, description={"findings": (full,)})
+    volume = Volume(
+        id="v",
+        node_id=NODES[0].id,
+        spec=VolumeSpec(name="db", backup=BackupSpec(to="/backups", secret="restic", every=60)),
+    )
+    swarm._call(lambda tx: tx.put(replace(volume, backups=replace(volume.backups, at=1.0))))
+    record = swarm.wait_for(lambda view: view.get(Certificate, "shop.localhost"))
+    swarm.note(record, chain="PEM", not_before=1.0, not_after=SystemClock().now() + 5 * 86400)
+    assert told(swarm) == [
+        f"Node {name}: the disk of /data is full",
+        "The backup of volume db is late",
+        "The certificate of shop.localhost expires in 5 days",
+    ]
+    assert "pyswarm system prune" in channel(swarm).outbox[0].body
+
+
+def test_a_crash_loop_is_reported_with_its_log_unless_a_failed_deploy_already_was(
+    swarm, project, monkeypatch
+):
+    play = stack_releases._next_status
+    monkeypatch.setattr(
+        stack_releases, "_next_status", lambda *given: (s := play(*given)) and replace(s, container_id="c")
+    )
+    add(swarm)
+    policy = {**QUICK, "restart_policy": {"delay": "1ms"}}
+    write(
+        project,
+        {
+            "web": service(
+                1, environment=["CRASH=1"], deploy=policy, **{"x-pyswarm": {"restart_max_delay": "50ms"}}
+            )
+        },
+    )
+    swarm("stack", "deploy", "--atomic", "--timeout", "1s", "shop", code=1)
+    swarm("service", "create", "-d", "--name", "api", "--restart-delay", "1ms", "-e", "CRASH=1", "app")
+    eventually(lambda: len(told(swarm)) >= 2)
+    assert told(swarm) == ["shop: revision 1 failed", "Service api keeps crashing"]
+    assert "out of cheese" in channel(swarm).outbox[1].body
+    swarm("service", "rm", "api")
+    assert told(swarm)[2:] == ["Resolved: Service api keeps crashing"]
+
+
+def test_a_dead_channel_keeps_its_messages_and_does_not_block_others(swarm):
+    with inbox.webhook() as dead, inbox.webhook() as alive, delivering(swarm):
+        dead.status = 500
+        swarm("notification", "add", "dead", dead.url)
+        swarm("notification", "add", "ops", "-", input=f"\ufeff{alive.url}\r\n")
+        for title in ("One", "Two"):
+            swarm._call(lambda tx, title=title: outbox.post(tx, Notice(title=title, body="<b> & \\n")))
+        eventually(lambda: not channel(swarm).outbox and channel(swarm, "dead").error)
+        assert alive.titles == ["One", "Two"]
+        assert (alive.messages[0]["message"], alive.messages[0]["path"]) == (
+            "<b> & \\n",
+            "/hook?token=private",
+        )
+        listed = swarm("notification", "ls").stdout
+        assert "500" in listed and "private" not in listed
+        assert b"private" not in to_bytes(call(swarm, swarm.control.channels(Empty(), Peer("admin"))))
+        dead.status = 200
+        eventually(lambda: not channel(swarm, "dead").outbox)
+        assert dead.titles == ["One", "Two"]
+
+
+def test_mail_and_the_test_message(swarm):
+    with inbox.mail() as server:
+        swarm("notification", "add", "ops", server.url)
+        swarm("notification", "test", "ops")
+    assert [each["Subject"] for each in server.messages] == ["Test from pyswarm"]
+    assert "cannot deliver to" in swarm("notification", "test", "ops", code=1).stderr
+    swarm("notification", "rm", "ops")
+    assert "No such notification channel" in swarm("notification", "rm", "ops", code=1).stderr
+
+
+def test_bad_input_adds_nothing(swarm):
+    assert "not a notification URL" in swarm("notification", "add", "ops", "nonsense://x", code=1).stderr
+    assert "invalid name" in swarm("notification", "add", "a/b", "json://127.0.0.1", code=1).stderr
+    assert swarm("notification", "ls", "-q").stdout == ""
+
+
+def test_an_outbox_is_bounded(swarm):
+    add(swarm)
+    for number in range(outbox.MAX_WAITING + 2):
+        swarm._call(lambda tx, number=number: outbox.post(tx, Notice(title=str(number), body="x" * 10_000)))
+    full = channel(swarm)
+    assert (len(full.outbox), full.dropped, full.outbox[0].title) == (outbox.MAX_WAITING, 2, "2")
+    assert len(full.outbox[0].body) < 4000

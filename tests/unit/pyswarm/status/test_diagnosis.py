@@ -1,0 +1,199 @@
+"""The output of `pyswarm why`: the problem, its start time, the attempts so far, and the fix."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+import pytest
+
+from pyswarm.objects import (
+    Finding,
+    NodeState,
+    NodeStatus,
+    Service,
+    Task,
+    TaskState,
+    UpdateStatus,
+    Volume,
+    VolumeBackups,
+    VolumeCopy,
+)
+from pyswarm.specs import (
+    STACK_LABEL,
+    BackupSpec,
+    ContainerSpec,
+    Mount,
+    RestartPolicy,
+    ServiceMode,
+    TaskSpec,
+    VolumeSpec,
+)
+from pyswarm.status import diagnosis
+from pyswarm.status.diagnosis import Answer, Cluster
+from pyswarm.status.pending_reasons import advice
+from pyswarm.status.up_to_date import Known
+from tests.unit.pyswarm.status.test_cli_convergence import COMPLETE, FAILED, NODES, RUNNING, service, task
+
+ONE = service(ServiceMode(replicas=1))
+
+
+def cluster(tasks: Sequence[Task] = (), of: Service = ONE, **nodes: object) -> Cluster:
+    return Cluster(known=Known({**NODES, **nodes}, {of.id: of}), tasks=tasks, now=160.0)  # type: ignore[dict-item]
+
+
+def explained(*tasks: Task, of: Service = ONE) -> Answer:
+    return diagnosis.service(of, cluster(tasks, of))
+
+
+def test_a_running_service_is_healthy_and_lists_earlier_failures() -> None:
+    failed = task(1, FAILED, TaskState.SHUTDOWN, age=50, node="n2", timestamp=95.0, err="boom")
+    found = explained(task(1, RUNNING, node="n1", running_since=100.0), failed)
+    assert found.well
+    assert found.said == (
+        "Healthy: 1 of 1 running, the newest for about a minute.",
+        "1 task failed in the last hour, most recently about a minute ago on n2: boom.",
+    )
+
+
+def test_a_crash_loop_shows_the_log_command_and_the_next_attempt() -> None:
+    failed = [
+        task(
+            1,
+            FAILED,
+            TaskState.SHUTDOWN,
+            age=age,
+            node="n1",
+            timestamp=150.0 - age,
+            err="task: non-zero exit (3)",
+        )
+        for age in (10, 20)
+    ]
+    failed = [replace(each, status=replace(each.status, container_id="c")) for each in failed]
+    found = explained(task(1, TaskState.READY, not_before=170.0), *failed)
+    assert not found.well
+    assert found.said[0] == "0 of 1 running, for about a minute."
+    assert "failed 2 times, most recently 20 seconds ago on n1: task: non-zero exit (3)" in " ".join(
+        found.said
+    )
+    assert found.log_of == failed[0].id
+    assert found.todo == ("Check its logs with `pyswarm logs web`.",)
+
+
+def test_a_waiting_task_names_its_dependency() -> None:
+    found = explained(task(1, TaskState.READY, waiting_for="waiting for db (healthy)"))
+    assert found.said[1] == "web.1: waiting for db (healthy)."
+    assert found.todo == ("Check db first: `pyswarm why db`.",)
+
+
+def test_a_pending_task_does_not_suggest_checking_another_service() -> None:
+    message = "update in progress (waiting for a place: no suitable node (1 node: 1 drained))"
+    container = TaskSpec(container=ContainerSpec(image="b"))
+    updated = replace(
+        ONE,
+        spec=replace(ONE.spec, task=container),
+        spec_version=2,
+        update_status=UpdateStatus(state="updating", message=message),
+    )
+    found = explained(task(1, RUNNING), of=updated)
+    assert found.said[1] == "web.1: waiting for a place: no suitable node (1 node: 1 drained)."
+    assert not any("pyswarm why" in each for each in found.todo)
+
+
+@pytest.mark.parametrize(
+    ("problem", "way"),
+    [
+        ("no suitable node (2 nodes: 2 insufficient memory)", "reservations"),
+        ("no suitable node (1 node: 1 not matching node.labels.disk==ssd)", "placement constraint"),
+        ("no suitable node (1 node: 1 drained)", "--availability active"),
+        ("no suitable node (1 node: 1 unwell (disk))", "pyswarm doctor --all"),
+        ("cannot pull image x: manifest unknown", "image name and tag"),
+        ("task: non-zero exit (137): OOM killed", "limits.memory"),
+        ("task: unhealthy container (probe exited 127): x", "not in the image"),
+        ("nobody knows", ""),
+    ],
+)
+def test_each_problem_has_its_advice(problem: str, way: str) -> None:
+    found = advice(problem, "web")
+    assert way in found
+    assert bool(found) == bool(way)
+
+
+def test_nodes() -> None:
+    healthy = diagnosis.node(NODES["n1"], cluster([task(1, RUNNING, node="n1")]))
+    assert (healthy.well, healthy.said) == (True, ("Healthy: it has 1 task.",))
+    down = replace(NODES["n1"], status=NodeStatus(state=NodeState.DOWN, since=100.0, message="no heartbeat"))
+    found = diagnosis.node(down, cluster())
+    assert found.said[0] == "Down for about a minute: no heartbeat."
+    finding = Finding(check="disk", text="the disk is full", remedy="pyswarm system prune", severe=True)
+    full = replace(NODES["n1"], description=replace(NODES["n1"].description, findings=(finding,)))
+    found = diagnosis.node(full, cluster())
+    assert (found.well, found.said[0], found.todo) == (False, "The disk is full.", ("pyswarm system prune",))
+
+
+def test_tasks() -> None:
+    found = diagnosis.task(task(1, COMPLETE, node="n1", timestamp=100.0), cluster())
+    assert (found.well, found.said) == (True, ("Complete on n1, for about a minute.",))
+    lost = replace(NODES["n1"], status=NodeStatus(state=NodeState.DOWN, since=100.0))
+    found = diagnosis.task(task(1, RUNNING, node="n1"), cluster(n1=lost))
+    assert (found.well, found.todo) == (False, ("Run `pyswarm why n1`.",))
+
+
+def test_a_stack_lists_only_its_unhealthy_services() -> None:
+    one = replace(ONE, spec=replace(ONE.spec, labels={STACK_LABEL: "shop"}))
+    (found,) = diagnosis.stack("shop", cluster([task(1, RUNNING, running_since=1.0)], one))
+    assert (found.about, found.well) == ("shop", True)
+    (found,) = diagnosis.stack("shop", cluster([], one))
+    assert (found.about, found.well) == ("web", False)
+    assert [each.about for each in diagnosis.everything(cluster([], one))] == ["web"]
+
+
+def test_a_volume_on_a_down_node_suggests_failover_instead_of_a_move() -> None:
+    held = task(
+        1, TaskState.PENDING, err="waiting for node w1, which holds the volume data: down; copy on w2"
+    )
+    assert "volume update --node w2 data" in explained(held).todo[0]
+
+
+def test_a_failed_backup_is_unhealthy() -> None:
+    good = Volume(id="v", spec=VolumeSpec(name="data", backup=BackupSpec(to="/b", secret="s")))
+    volumes = [good, replace(good, backups=VolumeBackups(trouble="full"))]
+    (found,) = diagnosis.everything(replace(cluster([task(1, RUNNING)]), volumes=volumes))
+    assert not found.well and "failed: full" in found.said[0]
+
+
+def test_a_service_shows_when_its_home_node_was_lost_and_the_age_of_the_replica() -> None:
+    container = ContainerSpec(mounts=(Mount(source="data", target="/data"),))
+    db = replace(ONE, spec=replace(ONE.spec, task=TaskSpec(container=container)))
+    spec = VolumeSpec(name="data", copies=2, failover=50.0)
+    data = Volume(id="v", spec=spec, node_id="n1", copies=(VolumeCopy(node_id="n2", at=115.0),))
+    down = replace(NODES["n1"], status=NodeStatus(state=NodeState.DOWN, since=130.0))
+    tasks = [task(1, RUNNING, TaskState.SHUTDOWN, age=50, node="n1"), task(1, TaskState.PENDING)]
+    assert diagnosis.service(db, replace(cluster(tasks, db, n1=down), volumes=[data])).said == (
+        "0 of 1 running, for 30 seconds.",
+        "The volume data has a copy from 45 seconds ago. Failover starts in 20 seconds.",
+    )
+    held = [tasks[0], task(1, TaskState.PENDING, err="no suitable node"), task(1, FAILED, age=90, err="boom")]
+    found = diagnosis.service(db, replace(cluster(held, db, n1=down), volumes=[data]))
+    assert (found.summary, len(found.said)) == (" ".join(found.said[:3]), 4) and "The volume" in found.said[2]
+    saved = replace(cluster(tasks, db, n1=down), volumes=[replace(data, backups=VolumeBackups(at=110.0))])
+    assert "volume restore --node NODE data" in diagnosis.service(db, saved).todo[-1]
+    after = replace(cluster([task(1, RUNNING)], db), volumes=[replace(data, copies=(), started_from=115.0)])
+    assert "failed over to a copy from 1970-01-01 00:01:55" in diagnosis.service(db, after).said[-1]
+
+
+def test_failures_are_counted_beyond_the_task_history() -> None:
+    found = explained(
+        replace(task(1, TaskState.READY), backoff=5), task(1, FAILED, TaskState.SHUTDOWN, age=9)
+    )
+    assert "failed 5 times" in " ".join(found.said)
+
+
+def test_a_one_shot_service_is_reported_as_completed() -> None:
+    once = replace(ONE, spec=replace(ONE.spec, task=TaskSpec(restart=RestartPolicy(condition="none"))))
+    assert explained(task(1, COMPLETE), of=once).said == ("Healthy: 1 of 1 completed.",)
+
+
+def test_a_node_with_a_duplicate_name_is_referred_to_by_id() -> None:
+    previous = replace(NODES["n1"], id="former", status=NodeStatus(state=NodeState.DOWN))
+    assert "node rm --force former" in diagnosis.node(previous, cluster(former=previous)).todo[0]

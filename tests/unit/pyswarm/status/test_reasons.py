@@ -1,0 +1,272 @@
+"""Reason codes: decisions do not depend on wording, and reasons survive other versions."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from engine_api.metrics import Scrape, exposition
+from manager.dispatcher.registration import sanitized
+from manager.scheduler import filters
+from node_agent.interfaces import BindSourceMissing
+from node_agent.task.lifecycle import Health, start_error, unhealthy_error
+from pyswarm.api import InfoResponse
+from pyswarm.errors import reworded
+from pyswarm.objects import Reason, Service, Task, TaskState, TaskStatus, UpdateStatus, Volume
+from pyswarm.status import diagnosis, external, released, wording
+from pyswarm.status.codes import Code
+from pyswarm.status.convergence.progress import assess
+from pyswarm.status.diagnosis import Answer, Cluster
+from pyswarm.status.pending_reasons import change_key, pending_reason
+from pyswarm.status.reasons import (
+    copy_failure,
+    reason,
+    same,
+    stop_first,
+    task_error,
+    update_state,
+    with_error,
+)
+from pyswarm.status.tasks import held_up
+from pyswarm.status.up_to_date import Known
+from pyswarm.transport import wire
+from tests.golden.stage import Stage
+from tests.golden.test_scenarios import blocks
+
+SCENARIOS = sorted((Path(__file__).parents[3] / "golden").glob("*.txt"))
+TEXT_FIELDS = re.compile(
+    r"""\b(text|err|message|waiting_for|trouble|copy_trouble)=('([^'\\]|\\.)*'|"([^"\\]|\\.)*")"""
+)
+
+
+def snapshot(stage: Stage) -> Cluster:
+    view = stage.view
+    known = Known({node.id: node for node in view.nodes()}, {each.id: each for each in view.services()})
+    return Cluster(known=known, tasks=list(view.tasks()), now=stage.now, volumes=list(view.volumes()))
+
+
+def decisions(scenario: str) -> list[object]:
+    """Play a scenario. After each command, record all objects without their texts, and every verdict about them."""
+    stage, found = Stage(), []
+    for lines, _ in blocks(scenario):
+        for command in (line for line in lines if line and not line.startswith("#")):
+            stage.do(command)
+            cluster = snapshot(stage)
+            services = list(cluster.known.services.values())
+            found += [TEXT_FIELDS.sub("", repr(each)) for each in (*services, *cluster.volumes)]
+            found += [TEXT_FIELDS.sub("", repr(replace(task, spec=None))) for task in cluster.tasks]
+            for service in services:
+                progress = assess(service, cluster.tasks, cluster.now, cluster.known)
+                found.append((progress.verdict, [(lag.needs, lag.troubled) for lag in progress.lagging]))
+            for answer in diagnosis.everything(cluster):
+                found.append((answer.about, answer.health.level, answer.health.since, answer.todo))
+    return found
+
+
+@pytest.mark.parametrize("path", SCENARIOS, ids=lambda path: path.stem)
+def test_rewording_every_reason_changes_no_decision(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    expected = decisions(path.read_text())
+    # The new texts contain the phrases that earlier versions took decisions from.
+    trap = "no progress for 1 s (stop-first: denied) waiting for a place: (not deployed) {cause}"
+    monkeypatch.setattr(
+        wording, "TEXT", {code: f"{number} {trap}" for number, code in enumerate(reversed(Code))}
+    )
+    monkeypatch.setattr(filters, "_refusal", reason)  # without its cache of rendered reasons
+    assert decisions(path.read_text()) == expected
+
+
+@pytest.mark.parametrize("code", Code)
+def test_every_code_has_a_text(code: Code) -> None:
+    assert reason(code, detail="x", step="x").text
+
+
+def test_a_code_of_a_newer_version_survives_and_is_displayed() -> None:
+    new = Reason(code="quota_exceeded", causes=(reason(Code.NODE_DRAINED),), since=5.0, text="over quota")
+    task = Task(id="t", status=TaskStatus(state=TaskState.FAILED, err="over quota", reason=new))
+    read = task_error(wire.from_bytes(Task, wire.to_bytes(task)).status)
+    assert read == new
+    assert wording.text(read) == "over quota"
+    assert reason(Code.PREVIOUS_TASK_FAILED, read).text.endswith(": over quota")
+    assert "--availability active" in wording.advice(read)
+
+
+def test_a_reason_is_stale_once_an_older_manager_has_changed_the_text() -> None:
+    status = with_error(TaskStatus(), reason(Code.NO_SUITABLE_NODE), 1.0)
+    assert task_error(replace(status, err="")) is None
+    changed = task_error(
+        replace(status, err="waiting for node w1, which holds the volume data: down; copy on w2")
+    )
+    expected = reason(
+        Code.WAITING_FOR_VOLUME_NODE, reason(Code.NODE_DOWN), node="w1", volume="data", copy="w2"
+    )
+    assert same(changed, expected)
+
+
+def test_the_start_time_lasts_as_long_as_the_code() -> None:
+    status = with_error(TaskStatus(), reason(Code.ALLOCATION_FAILED, detail="a"), 1.0)
+    status = with_error(status, reason(Code.ALLOCATION_FAILED, detail="b"), 2.0)
+    assert status.reason.since == 1.0
+    assert with_error(status, reason(Code.NO_SUITABLE_NODE), 3.0).reason.since == 3.0
+
+
+def test_status_messages_of_released_versions_are_parsed() -> None:
+    message = (
+        "update paused due to no progress for 600 s: waiting for a place: no suitable node (3 nodes: 2 insufficient "
+        "memory, 1 drained) (stop-first: the volume data serves one task at a time)"
+    )
+    status = UpdateStatus(state="paused", message=message)
+    assert [each.code for each in update_state(status).walk()] == [
+        Code.UPDATE_PAUSED,
+        Code.NO_PROGRESS,
+        Code.NO_CAPACITY,
+        Code.NO_SUITABLE_NODE,
+        Code.INSUFFICIENT_MEMORY,
+        Code.NODE_DRAINED,
+    ]
+    assert stop_first(status) is not None
+    assert held_up(Service(id="s", update_status=status))
+    volume = Volume(id="v", copy_trouble="2 of its copies are missing: no other node can take its services")
+    assert same(copy_failure(volume), reason(Code.COPIES_MISSING, count=2))
+
+
+def test_texts_that_a_released_leader_matches_are_still_written() -> None:
+    assert "no progress for " in reason(Code.UPDATE_PAUSED, reason(Code.NO_PROGRESS, seconds=1)).text
+    assert reason(Code.UPDATING, reason(Code.NO_CAPACITY)).text.startswith("update in progress")
+    assert reason(Code.STOP_FIRST).text.startswith(" (stop-first: ")
+    assert reason(Code.COPIES_MISSING, count=1).text.endswith("missing: no other node can take its services")
+
+
+def test_a_containers_output_does_not_resume_a_paused_update() -> None:
+    output = "task: unhealthy container (probe exited 1): no progress for 5 s: x"
+    message = f"update paused due to failure or early termination of task t: {output}"
+    assert not held_up(Service(id="s", update_status=UpdateStatus(state="paused", message=message)))
+
+
+@pytest.mark.parametrize(
+    "output", ["Access denied for user 'root'@'localhost'", "curl: (22) 401 Unauthorized"]
+)
+def test_a_health_checks_output_is_not_a_registry_error(output: str) -> None:
+    error = unhealthy_error(Health(exit_code=1, output=output))
+    for found in (error, released.task_error(error.text)):
+        assert "health check" in wording.advice(found)
+
+
+def test_only_a_registrys_refusal_asks_for_a_login() -> None:
+    assert "chmod +x" in wording.advice(released.task_error('exec: "/app/run.sh": permission denied'))
+    assert external.start_error('exec: "x": executable file not found in $PATH') == Code.COMMAND_NOT_FOUND
+    assert external.pull_error("requested access to the resource is denied") == Code.REGISTRY_DENIED
+    assert external.pull_error("open /var/lib/x: permission denied") == Code.IMAGE_UNAVAILABLE
+
+
+@pytest.mark.parametrize(
+    "image", ["shop/access-denied:1", "unauthorized-page", "denied:1", "denied.example/web"]
+)
+def test_an_images_name_is_not_a_registrys_refusal(image: str) -> None:
+    failed = f"cannot pull image {image}: "
+    assert external.pull_error(failed + "manifest unknown") == Code.IMAGE_UNAVAILABLE
+    for refusal in (
+        "denied: no access",
+        "authentication required",
+        "status 401 (Unauthorized)",
+        "Access denied.",
+    ):
+        assert external.pull_error(failed + refusal) == Code.REGISTRY_DENIED
+
+
+def test_a_missing_bind_source_is_named_in_the_advice() -> None:
+    missing = BindSourceMissing("/srv/app.conf")
+    error = start_error(reworded(missing, f"mounts[0]: {missing}"))
+    for found in (error, released.task_error(error.text)):
+        assert "Create /srv/app.conf on every node" in wording.advice(found)
+
+
+def test_a_deeply_nested_reason_from_an_agent_is_not_stored() -> None:
+    nested = reason(Code.ERROR, reason(Code.ERROR, reason(Code.ERROR)), detail="x")
+    assert sanitized(TaskStatus(err="x", reason=nested)) == TaskStatus(err="x")
+
+
+def played(*commands: str) -> tuple[Stage, Answer]:
+    stage = Stage()
+    for command in ("node n1", *commands):
+        stage.do(command)
+    return stage, diagnosis.service(stage.view.by_name(Service, "web"), snapshot(stage))
+
+
+def test_a_missing_label_is_named_in_the_advice() -> None:
+    _, answer = played("create web image=a constraint=node.labels.disk==ssd")
+    assert "--label-add disk=ssd" in answer.todo[0]
+
+
+def test_a_scheduled_job_is_unhealthy_until_a_run_succeeds() -> None:
+    job = "create web mode=job image=crash 'cron=@every 20s' restart.condition=none"
+    stage, answer = played(job, "tick 70")
+    assert not answer.well
+    assert answer.said[0] == "The scheduled job is failing, for 50 seconds."
+    assert "pyswarm logs web" in answer.todo[0]
+    assert "converged" in stage.ends(), "a deploy still does not wait for it"
+    assert played(job, "tick 10")[1].well
+    assert played(job, "tick 70", "update web image=once", "tick 20")[1].well
+
+
+@pytest.mark.parametrize("restart", ["none", "on-failure"])
+@pytest.mark.parametrize("history", [0, 1, 3])
+def test_a_scheduled_job_counts_its_failures_beyond_its_history(history, restart) -> None:
+    job = f"create web mode=job image=crash 'cron=@every 60s' history={history} restart.condition={restart}"
+    failing = (job, "tick 11m", "tick 10")
+    assert played(*failing)[1].said[0] == "The scheduled job is failing, for 10 minutes."
+    assert played(*failing, "force web")[1].said[0] == "The scheduled job is failing, for 10 minutes."
+    still_running = played(*failing, "update web image=a", "tick 60")[1]
+    assert still_running.said[0] == "The scheduled job is failing, for 11 minutes."
+    recovered = (*failing, "update web image=once", "tick 60")
+    assert played(*recovered)[1].well
+    again = played(*recovered, "update web image=crash", "tick 60")[1]
+    assert again.said[0] == "The scheduled job is failing, for 10 seconds."
+
+
+def test_a_requested_rollback_is_healthy() -> None:
+    _, answer = played("create web image=a", "update web image=b", "tick 60", "rollback web", "tick 60")
+    assert answer.well
+    assert answer.health.notice is None
+
+
+def test_an_automatic_rollback_is_a_notice_with_its_cause() -> None:
+    stage, answer = played(
+        "create web image=a update.failure_action=rollback", "update web image=crash", "tick 60"
+    )
+    assert answer.well
+    assert answer.health.notice.find(Code.EXITED) is not None
+    assert "non-zero exit (1)" in answer.said[1]
+    assert "web failed" in stage.ends(), "the deploy that was undone has failed"
+    stage.do("update web image=a")
+    assert "web converged" in stage.ends(), "deploying the previous version again succeeds"
+
+
+def test_a_crash_loop_counts_from_its_first_failure() -> None:
+    _, answer = played("create web image=a", "tick 5m", "update web image=crash", "tick 35m")
+    assert answer.said[0] == "0 of 1 running, for 35 minutes."
+
+
+def test_metrics_report_the_reason_code() -> None:
+    stage, _ = played("create web image=a memory=100", "create db image=a")
+    view = stage.view
+    usage = Scrape(
+        info=InfoResponse(),
+        nodes=list(view.nodes()),
+        services=list(view.services()),
+        tasks=list(view.tasks()),
+        now=stage.now,
+    )
+    lines = exposition(usage).decode().splitlines()
+    assert 'pyswarm_service_unhealthy{reason="no_suitable_node",service_name="web"} 1.0' in lines
+    assert 'pyswarm_service_unhealthy{reason="",service_name="db"} 0.0' in lines
+
+
+def test_a_pull_shows_its_elapsed_time_without_counting_as_a_change() -> None:
+    task = Task(
+        id="t", status=TaskStatus(state=TaskState.PREPARING, message="pulling image a", timestamp=100.0)
+    )
+    assert pending_reason(task, 112.0).text == "pulling image a (12 s)"
+    assert change_key(pending_reason(task, 112.0)) == change_key(pending_reason(task, 100.0))
