@@ -80,8 +80,12 @@ def _access(route: Route, users: tuple[tuple[str, str], ...]) -> Iterator[str]:
         yield f"http-request auth realm {quoted(route.address)}{known}"
     if route.max_body_size:
         yield f"http-request deny deny_status 413 if {{ req.hdr_val(content-length) gt {route.max_body_size} }}"
-        unsized = "http-request return status 411 if !{ req.hdr(content-length) -m found }"
+        unsized = (
+            'http-request return status 411 content-type text/plain string "The request needs a Content-Length.\\n" '
+            "if !{ req.hdr(content-length) -m found }"
+        )
         yield f"{unsized} {{ req.hdr(transfer-encoding) -m found }}"
+        yield f"{unsized} {{ fc_http_major 2 }} !{{ method GET HEAD OPTIONS DELETE CONNECT }}"
 
 
 def _strip_prefix(route: Route) -> Iterator[str]:
