@@ -171,6 +171,9 @@ class Task(Message):
     """The id of this task's replacement, if the replacement cannot be scheduled until this task has stopped. Before
     this task is stopped, its node checks that the replacement could start (a preflight check): it pulls the
     replacement's image and checks the replacement's mounts."""
+    first_start_deadline: float | None = None
+    """If this is the service's very first start: the seconds for which failed health checks do not stop a container
+    that has never been healthy, or 0 for no limit."""
 
     @property
     def short_id(self) -> str:

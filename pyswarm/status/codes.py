@@ -54,6 +54,7 @@ class Code(StrEnum):
     WAITING_FOR_PREVIOUS_TASK = auto()
     PREVIOUS_TASK_FAILED = auto()
     PREFLIGHT = auto()
+    KEEPS_COMPLETING = auto()
 
     # Why a task failed.
     PREFLIGHT_FAILED = auto()

@@ -113,6 +113,8 @@ TEXT: dict[str, Template] = {
     Code.WAITING_FOR_PREVIOUS_TASK: "waiting for the previous task to stop",
     Code.PREVIOUS_TASK_FAILED: "the previous task failed: {cause}",
     Code.PREFLIGHT: "pulling the image and checking the mounts on {node}, while the previous task runs",
+    Code.KEEPS_COMPLETING: "it keeps exiting with 0 and being restarted: to run it once, set `restart: on-failure` "
+    "(or that condition in its restart policy)",
     # Tasks that failed.
     Code.PREFLIGHT_FAILED: "on {node}: {cause}",
     Code.EXITED: "task: non-zero exit ({exit_code})",  # Docker
