@@ -136,6 +136,15 @@ class Controller:
         self.loaded = asyncio.Event()
         """Set once the state was read from the store for the first time."""
 
+    @property
+    def store(self) -> Store:
+        """The store, for bundles' chunks, which are not part of the state. Writes must carry `fence`."""
+        return self._store
+
+    @property
+    def fence(self) -> Fence | None:
+        return self._fence
+
     async def read(self, query: Callable[[View], T]) -> T:
         """Call the function `query` with the committed cluster state, and return its result. Waits while changes are
         uncommitted or a commit's outcome is unknown, because the in-memory state then differs from the store. Raises

@@ -45,8 +45,10 @@ FORWARD_TIMEOUT = 300.0
 FORWARDED_SERVICES = frozenset({"CA", "Raft"})
 """The gRPC services whose calls from nodes are forwarded to the leader, with the caller's identity, instead of being
 redirected."""
-READS = frozenset({"Info", "List", "Get", "Revisions", "GetRevision", "Stats", "Users", "GetRootCA"})
-"""Read-only methods, which are retried on the next leader if the current one is lost."""
+READS = frozenset(
+    {"Info", "List", "Get", "Revisions", "GetRevision", "Stats", "Users", "GetRootCA", "UploadBundle"}
+)
+"""Read-only or idempotent methods, which are retried on the next leader if the current one is lost."""
 READ_ONLY_REQUESTS = (RotateRequest(), UnlockKeyRequest())
 """Read-only requests to methods that can also write."""
 

@@ -271,6 +271,7 @@ class Agent:
             clock=self._clock,
         )
         self._images.fetch_from(partial(self._direct_images.fetch, session.fetch_image))
+        self._worker.bundles.fetch = session.fetch_bundle
         self._docker_relay = DockerRelay(self._paths.docker_relay, session.docker_socket)
         return session
 
@@ -432,6 +433,7 @@ class Agent:
                     self._follow_managers,
                     self._follow_address,
                     self._collect_images,
+                    self._collect_bundles,
                     self._sweep_trash,
                     lambda: self._renew_wireguard_key(session),
                     lambda: self._follow_machine(session),
@@ -470,6 +472,15 @@ class Agent:
                     await asyncio.to_thread(self._storage.trash.sweep)
                 except OSError as error:
                     log.warning("cannot clean up the volume trash: %s", error)
+
+    async def _collect_bundles(self) -> None:
+        while True:
+            await asyncio.sleep(COLLECT_PERIOD)
+            mounts = (mount for task in self._worker.tasks().values() for mount in task.spec.container.mounts)
+            try:
+                await self._worker.bundles.collect({mount.bundle for mount in mounts if mount.bundle})
+            except OSError as error:
+                log.warning("cannot delete unused project files: %s", error)
 
     async def _collect_images(self) -> None:
         """Periodically remove unused images if the disk is nearly full."""

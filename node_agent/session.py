@@ -20,6 +20,8 @@ from pyswarm.api import (
     AssignmentsRequest,
     Demand,
     Empty,
+    FetchBundleRequest,
+    FetchBundleResponse,
     FetchImageRequest,
     HeartbeatRequest,
     ImagePiece,
@@ -398,6 +400,12 @@ class Session:
     async def _until_reconnect(self, requested: asyncio.Event) -> None:
         await requested.wait()
         raise Unavailable(self._reconnect_reason)
+
+    async def fetch_bundle(self, bundle: str, chunks: Sequence[str]) -> FetchBundleResponse:
+        """Fetch a bundle's manifest, or some of its chunks. Raises Unavailable while no manager is connected."""
+        stub, _ = self._connection()
+        request = FetchBundleRequest(bundle=bundle, chunks=tuple(chunks))
+        return await stub.unary("Dispatcher.FetchBundle", request, timeout=120)
 
     async def fetch_image(
         self, reference: str, have: Sequence[str] = (), token: str = ""

@@ -18,6 +18,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
+from node_agent.bundles.cache import BundleCache
 from node_agent.interfaces import (
     ImageConfig,
     ImagePort,
@@ -81,12 +82,14 @@ class Worker:
         self._dependencies = Dependencies(owner=self._owner)
         self.run_watchers: set[Callable[[str], None]] = set()
         """Called before a container's processes start or resume, with the id of its task or standalone container."""
+        self.bundles = BundleCache(paths.state / "bundles")
         self._context = NodeContext(
             paths=paths,
             node=node,
             runtime=runtime,
             images=images,
             storage=storage,
+            bundles=self.bundles,
             network=network,
             clock=clock,
             report=report,

@@ -43,6 +43,7 @@ FILES = {
         objects.certificates,
         objects.proxy,
         objects.assignments,
+        objects.bundles,
     ),
     "api": (
         api.control,
@@ -56,6 +57,7 @@ FILES = {
         api.domains,
         api.dispatcher,
         api.membership,
+        api.bundles,
     ),
 }
 HEADER = """// {title}

@@ -4,3 +4,16 @@ CONTENT = "content"
 """The entry, at the top of a bundle or of a project path's volume, that holds the bound file or directory."""
 MAX_FILES = 100_000
 """The most files and directories that one stack can ship."""
+MAX_STORED = 100 << 20
+"""The most bytes that one stack can ship, after compression."""
+MAX_SIZE = 1 << 30
+"""The most bytes that one stack can ship, before compression."""
+
+
+def exceeded_limit(entries: int, size: int, stored: int = 0) -> str:
+    """Describe the limit that these totals exceed, or return ""."""
+    if entries > MAX_FILES:
+        return f"{MAX_FILES:,} files and directories"
+    if size > MAX_SIZE:
+        return f"{MAX_SIZE >> 20} MiB before compression"
+    return f"{MAX_STORED >> 20} MiB after compression" if stored > MAX_STORED else ""

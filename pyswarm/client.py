@@ -66,6 +66,8 @@ from pyswarm.api import (
     UnlockKeyRequest,
     UnlockRequest,
     UpdateRequest,
+    UploadBundleRequest,
+    UploadBundleResponse,
 )
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
 from pyswarm.objects import (
@@ -449,6 +451,10 @@ class Client:
     async def builds(self) -> tuple[RunningBuild, ...]:
         """Return the image builds that are running, with their current steps."""
         return (await self._stub.unary("Control.Builds", Empty())).builds
+
+    async def upload_bundle(self, request: UploadBundleRequest) -> UploadBundleResponse:
+        """Store chunks of a stack's project files, and report which ones the cluster has."""
+        return await self._stub.unary("Control.UploadBundle", request, timeout=300)
 
     async def git_sources(self) -> tuple[GitSource, ...]:
         """Return the stacks' connections to git repositories."""

@@ -115,7 +115,7 @@ class MemoryServer:
             self._notify()
 
     def read(self, kind: Kind | None) -> Listing:
-        found = sorted((key, obj) for key, obj in self._objects.items() if kind in (None, key[0]))
+        found = sorted((key, obj) for key, obj in self._objects.items() if _selects(kind, key[0]))
         return Listing(tuple(obj for _, obj in found), self.revision)
 
     def get(self, kind: Kind, id: str) -> Object | None:
@@ -291,7 +291,7 @@ class MemoryStore:
             for batch in self.server.since(after) if self._reachable else []:
                 await asyncio.sleep(self.latency() if self.latency is not None else 0)
                 after = batch.revision
-                events = tuple(event for event in batch.events if kind in (None, event.kind))
+                events = tuple(event for event in batch.events if _selects(kind, event.kind))
                 if events:
                     yield Batch(batch.revision, events)
             await changed.wait()
@@ -374,3 +374,7 @@ class _MemoryLeadership:
     async def set_lease_ttl(self, min_ttl: float) -> None:
         await self.confirm()
         self._entry.ttl = min_ttl
+
+
+def _selects(wanted: Kind | None, kind: Kind) -> bool:
+    return kind == wanted or (wanted is None and kind != "chunk")

@@ -62,6 +62,9 @@ async def export(client: Client, name: str, number: int | None, output: Path | N
         )
         for text in losses:
             warn(f"warning: {text}")
+    mounts = (mount for spec in found.content.services for mount in spec.task.container.mounts)
+    if shipped := sorted({mount.project_path for mount in mounts if mount.bundle}):
+        warn(f"note: the export leaves out the shipped files of {', '.join(shipped)}")
     if output is None:
         _print(sources)
     else:

@@ -115,7 +115,7 @@ class _Writer:
             privileged=container.privileged,
             network_mode=container.network_mode.replace(f"service:{self._stack}_", "service:"),
             networks=networks if any(networks.values()) else list(networks),
-            volumes=[swarm_file.mount(found, self._source(mount)) for mount, found in mounts],
+            volumes=[self._mount(mount, found) for mount, found in mounts],
             secrets=[self._file("secrets", each, self._content.secrets) for each in container.secrets],
             configs=[self._file("configs", each, self._content.configs) for each in container.configs],
             depends_on={
@@ -145,6 +145,12 @@ class _Writer:
         )
         aliases = [each for each in attachment.aliases if each != self._key(service.name)]
         return self._declare("networks", attachment.target, entry), present(aliases=aliases)
+
+    def _mount(self, mount: Mount, docker: Entry) -> str | Entry:
+        if not mount.project_path or mount.type == "bind":
+            return swarm_file.mount(docker, self._source(mount))
+        bind = {"Type": "bind", "Target": mount.target, "ReadOnly": mount.read_only}
+        return swarm_file.mount(bind, mount.project_path)
 
     def _source(self, mount: Mount) -> str:
         if mount.type != "volume" or not mount.source:

@@ -22,6 +22,7 @@ from pyswarm.images.context_listing import (
     MAIN,
     MAX_ENTRIES,
     PART_DIGEST_SIZE,
+    Hasher,
     hash_file,
     part_digest,
     scan,
@@ -46,7 +47,8 @@ class DigestCache:
     is noticed even if the mtime was restored afterwards.
     """
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, hasher: Hasher = hash_file) -> None:
+        self._hasher = hasher
         cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")  # noqa: PTH111 - never raises
         self._file = Path(cache, "pyswarm", "contexts", name)
         self._stable_before = time.time_ns() - MIN_FILE_AGE_NS
@@ -58,7 +60,7 @@ class DigestCache:
 
     def digest(self, path: str, status: os.stat_result) -> str:
         key = f"{path} {status.st_ino} {status.st_size} {status.st_mtime_ns} {status.st_ctime_ns}"
-        digest = self._before.get(key) or hash_file(path, status)
+        digest = self._before.get(key) or self._hasher(path, status)
         if max(status.st_ctime_ns, status.st_mtime_ns) < self._stable_before:
             self._now[key] = digest
         return digest

@@ -337,7 +337,10 @@ def read_container(value: object, base: ContainerSpec, where: str) -> ContainerS
         args=texts("Args") or (base.args if base.args == () else None),
         no_new_privileges=no_new,
         security_opt=security + tuple(kept),
-        mounts=as_each(body.get("Mounts"), f"{where}.Mounts", read_mount),
+        mounts=tuple(
+            _with_project_files(mount, base)
+            for mount in as_each(body.get("Mounts"), f"{where}.Mounts", read_mount)
+        ),
         stop_grace_period=None if grace is None else seconds(grace, f"{where}.StopGracePeriod"),
         healthcheck=read_healthcheck(body.get("Healthcheck"), f"{where}.Healthcheck"),
         **read(ContainerSpec, dns, _DNS, f"{where}.DNSConfig"),
@@ -346,6 +349,21 @@ def read_container(value: object, base: ContainerSpec, where: str) -> ContainerS
         ulimits=as_each(body.get("Ulimits"), f"{where}.Ulimits", read_ulimit),
         **extra,
     )
+
+
+def _with_project_files(mount: Mount, base: ContainerSpec) -> Mount:
+    """Restore the fields of a relative bind, which Docker's format lacks, if an update keeps the mount."""
+    for old in base.mounts:
+        same = (old.type, old.source, old.target) == (mount.type, mount.source, mount.target)
+        if same and (old.project_path or old.bundle):
+            return replace(
+                mount,
+                project_path=old.project_path,
+                bundle=old.bundle,
+                on_conflict=old.on_conflict,
+                volume_subpath=mount.volume_subpath or old.volume_subpath,  # older clients drop it
+            )
+    return mount
 
 
 def read_ulimit(value: object, where: str) -> Ulimit:

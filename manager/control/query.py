@@ -31,6 +31,8 @@ from pyswarm.objects import (
     Secret,
     Service,
     StackRevision,
+    StoredBundle,
+    StoredChunk,
     Task,
     TaskState,
     Volume,
@@ -118,11 +120,11 @@ def _prefer_live(matches: list[Object]) -> list[Object]:
 
 
 def labels_of(obj: Object) -> Mapping[str, str]:
-    if isinstance(obj, StackRevision):
+    if isinstance(obj, (StackRevision, StoredBundle)):
         return {STACK_LABEL: obj.stack}
     if isinstance(obj, GitSource):
         return {STACK_LABEL: obj.id}
-    if isinstance(obj, (Certificate, Issuer, ImageWatch, Channel, Incident)):
+    if isinstance(obj, (Certificate, Issuer, ImageWatch, Channel, Incident, StoredChunk)):
         return {}
     return obj.service_labels if isinstance(obj, Task) else obj.spec.labels
 

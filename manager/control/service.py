@@ -15,6 +15,8 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar, cast
 
+from manager.bundles.references import claim_bundles
+from manager.bundles.storage import BundleStorage
 from manager.control import desired, nodes, query, removal, stacks, volumes
 from manager.control.auth import command_permissions
 from manager.control.auth.rbac import Access, access_of, stack_of
@@ -199,6 +201,8 @@ class Control:
         self.updater = ImageUpdater(controller, builder, clock, self._images)
         self._builds = BuildTracker(controller, clock)
         self.builds = self._builds.builds
+        self.bundles = BundleStorage(controller, builder.seal, clock)
+        self.upload_bundle = self.bundles.upload
         channels = ChannelService(controller, builder)
         self.channels, self.add_channel = channels.channels, channels.add
         self.remove_channel, self.test_channel = channels.remove, channels.test
@@ -232,6 +236,7 @@ class Control:
 
         def recorded(tx: Transaction) -> T:
             result = self._authorized(peer, mutation)(tx)
+            claim_bundles(tx)
             history.record_changes(tx, self._builder)
             return result
 
@@ -442,7 +447,7 @@ class Control:
         request = replace(request, services=tuple(services))
         await self.supervisor.advance(request.stack)
         deploy = self._authorized(peer, lambda tx: self._deploy(tx, request, peer))
-        response = await self._when_free(partial(_dry_run, deploy) if request.dry_run else deploy)
+        response = await self._when_free(partial(_dry_run if request.dry_run else _with_bundles, deploy))
         created = (each.id for each in response.actions if (each.kind, each.action) == ("volume", "create"))
         backed_up = any(volume.backup is not None for volume in request.volumes) and not request.dry_run
         existing = await notes_on_existing_backups(
@@ -696,6 +701,13 @@ def _cluster(view: View) -> Cluster:
     if view.cluster is None:
         raise NotFound("the cluster is still initializing: try again in a moment")
     return view.cluster
+
+
+def _with_bundles(mutation: Callable[[Transaction], T], tx: Transaction) -> T:
+    """Make a change whose bundles must have been uploaded. A dry run comes before the upload."""
+    result = mutation(tx)
+    claim_bundles(tx)
+    return result
 
 
 def _dry_run(deploy: Callable[[Transaction], DeployResponse], tx: Transaction) -> DeployResponse:

@@ -16,6 +16,7 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
+from manager.bundles.fetching import read_bundle
 from manager.controller import Controller
 from manager.dispatcher import registration
 from manager.dispatcher.assignments import Tracker
@@ -43,6 +44,8 @@ from pyswarm.api import (
     AssignmentsRequest,
     Demand,
     Empty,
+    FetchBundleRequest,
+    FetchBundleResponse,
     FetchImageRequest,
     HeartbeatRequest,
     HeartbeatResponse,
@@ -518,6 +521,11 @@ class Dispatcher:
         async with contextlib.aclosing(self._broker.answer(peer.node_id, messages)) as inputs:
             async for message in inputs:
                 yield message
+
+    async def fetch_bundle(self, request: FetchBundleRequest, peer: Peer) -> FetchBundleResponse:
+        if peer.node_id not in self._sessions:
+            raise Unavailable("this node has not registered with the leader yet")
+        return await read_bundle(self._controller, self._unseal, request, peer.node_id)
 
     async def fetch_image(self, request: FetchImageRequest, peer: Peer) -> AsyncIterator[ImagePiece]:
         """Yield a copy of an image that one of the node's tasks needs, from a node that has it."""

@@ -7,6 +7,7 @@ import hashlib
 from collections.abc import Iterable
 from dataclasses import replace
 
+from manager.bundles.references import mounted_bundles
 from manager.control.stacks import Builder
 from manager.planner import Transaction
 from manager.releases import content as contents
@@ -47,8 +48,15 @@ def with_content(builder: Builder, revision: StackRevision, content: RevisionCon
         content=contents.pack(builder, content),
         images=contents.images(content),
         files=contents.file_ids(content),
+        bundles=tuple(sorted(mounted_bundles(spec.task for spec in content.services))),
         has_sources=content.sources is not None,
     )
+
+
+def trim_histories(tx: Transaction) -> None:
+    """Apply a lowered `stack_history_limit` now, instead of at each stack's next revision."""
+    for stack in sorted({revision.stack for revision in tx.view.all(StackRevision)}):
+        _trim(tx, stack)
 
 
 def _trim(tx: Transaction, stack: str) -> None:

@@ -119,6 +119,10 @@ class Store(Records, Protocol):
         """Watch the changes made after the store revision `after`. With `kind`, watch only the objects of that kind."""
         ...
 
+    async def compact(self, revision: int) -> None:
+        """Discard the history before `revision`, which frees the space of deleted objects."""
+        ...
+
     def campaign(
         self, candidate: str, ttl: float = 1.0, until_gone: UntilGone | None = None
     ) -> AbstractAsyncContextManager[Leadership]:

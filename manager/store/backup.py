@@ -19,8 +19,8 @@ import os
 import secrets
 import struct
 import zlib
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Container, Iterator, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from cryptography.exceptions import InvalidTag
@@ -32,7 +32,7 @@ from manager.store import Store
 from manager.store.schema import refuse_newer
 from pyswarm.errors import Fatal, Invalid
 from pyswarm.host.nodeconfig import write_private
-from pyswarm.objects import KINDS, Kind, Object, kind_of
+from pyswarm.objects import KINDS, ChunkSummary, Kind, Object, StoredBundle, kind_of
 from pyswarm.transport.wire import decode, encode
 
 MAGIC = b"PYSWARM BACKUP 1\n"
@@ -58,7 +58,17 @@ class Backup:
 async def take(store: Store, now: float, seal_keys: Sequence[bytes] = ()) -> Backup:
     """Read all objects at one revision, while the cluster keeps running."""
     listing = await store.list()
-    return Backup(now, listing.revision, listing.objects, tuple(seal_keys))
+    chunks = {chunk.id: chunk for chunk in (await store.list("chunk")).objects}
+    objects = [_with_only(obj, chunks) if isinstance(obj, StoredBundle) else obj for obj in listing.objects]
+    listed = {obj.chunk_key(c.id) for obj in objects if isinstance(obj, StoredBundle) for c in obj.chunks}
+    objects += [chunk for key, chunk in chunks.items() if key in listed]
+    return Backup(now, listing.revision, tuple(objects), tuple(seal_keys))
+
+
+def _with_only(bundle: StoredBundle, keys: Container[str]) -> StoredBundle:
+    """Mark the chunks that were collected between the two listings as missing, so that a deploy uploads them again."""
+    chunks = (c if bundle.chunk_key(c.id) in keys else ChunkSummary(id=c.id) for c in bundle.chunks)
+    return replace(bundle, chunks=tuple(chunks))
 
 
 def save(backup: Backup, path: Path, passphrase: str = "") -> None:

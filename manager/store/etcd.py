@@ -46,6 +46,7 @@ from pyswarm.transport.wire import decode, encode
 PREFIX = "/pyswarm"
 _FIRST_PAGE = 128
 _PAGE = 2000
+_CHUNK_PAGE = 16
 _PAGE_BYTES = 16 * 1024 * 1024
 _ATTEMPTS = 4
 """The maximum number of attempts for a commit that etcd rejects for a recoverable reason. There are two such reasons:
@@ -106,13 +107,13 @@ class EtcdStore:
         await self._settle()
         while True:
             try:
-                return await self._list(*self._keys.range(kind))
+                return await self._list(*self._keys.range(kind), _CHUNK_PAGE if kind == "chunk" else _PAGE)
             except Compacted:
                 continue  # the first page's revision was compacted while the others were read
 
-    async def _list(self, start: bytes, end: bytes) -> Listing:
+    async def _list(self, start: bytes, end: bytes, max_page: int) -> Listing:
         objects: list[Object] = []
-        request = pb.RangeRequest(key=start, range_end=end, limit=_FIRST_PAGE)
+        request = pb.RangeRequest(key=start, range_end=end, limit=min(max_page, _FIRST_PAGE))
         while True:
             page = await self._client.call(RANGE, request, repeatable=True, attempt=self._client.timeout)
             objects.extend(self._decode(kv) for kv in page.kvs)
@@ -124,7 +125,7 @@ class EtcdStore:
                 key=page.kvs[-1].key + b"\0",
                 range_end=end,
                 revision=revision,
-                limit=min(_PAGE, max(16, _PAGE_BYTES // size)),
+                limit=min(max_page, max(16, _PAGE_BYTES // size)),
             )
 
     async def get(self, kind: Kind, id: str) -> Object | None:

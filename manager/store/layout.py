@@ -2,10 +2,12 @@
 
 <prefix>/obj/<kind>/<id>       the object (pyswarm.transport.wire); its version is etcd's mod_revision
 <prefix>/obj2/<kind>/<id>      the same, for kinds of object that were added after release 0.2.0
+<prefix>/obj3/bundle/<id>      the same, for the kind that was added after release 0.3.0
+<prefix>/data/chunk/<id>       the same, but left out when all kinds are listed or watched
 <prefix>/idx/<kind>/<name>     the id of the object that has this name
 <prefix>/election/<lease>      a candidate for leader, attached to its lease; the oldest key is the leader
 
-Newer kinds are kept out of obj/ because a leader that runs 0.2.0 stops if it finds an unknown kind there."""
+Newer kinds are kept apart because a leader of an older release stops if it finds an unknown kind in its range."""
 
 from __future__ import annotations
 
@@ -26,6 +28,7 @@ MAX_BYTES = 10 * 1024 * 1024 - 65_536
 ObjectKey = tuple[Kind, str]
 _FIRST_KINDS = frozenset({"cluster", "node", "service", "task", "network", "volume", "secret", "config"})
 """The kinds of object that release 0.2.0 knows."""
+_DIRECTORIES: Mapping[Kind, str] = {"bundle": "obj3", "chunk": "data"}
 
 
 class CommitTooLarge(Invalid):
@@ -159,18 +162,18 @@ class Keys:
     """Builds and parses the keys under one prefix."""
 
     def __init__(self, prefix: str) -> None:
-        self._objects = f"{prefix}/obj/".encode()
-        self._later_objects = f"{prefix}/obj2/".encode()
+        self._root = f"{prefix}/".encode()
         self.names = f"{prefix}/idx/".encode()
         self.election = f"{prefix}/election/".encode()
 
     def kind(self, kind: Kind) -> bytes:
-        return (self._objects if kind in _FIRST_KINDS else self._later_objects) + f"{kind}/".encode()
+        directory = "obj" if kind in _FIRST_KINDS else _DIRECTORIES.get(kind, "obj2")
+        return self._root + f"{directory}/{kind}/".encode()
 
     def range(self, kind: Kind | None) -> tuple[bytes, bytes]:
         """Return the start and the end of the keys of one kind's objects, or of all objects."""
         if kind is None:
-            return self._objects, prefix_end(self._later_objects)
+            return self._root + b"obj/", prefix_end(self._root + b"obj3/")
         return self.kind(kind), prefix_end(self.kind(kind))
 
     def object(self, kind: Kind, id: str) -> bytes:
@@ -184,8 +187,8 @@ class Keys:
 
     def parse(self, key: bytes) -> ObjectKey:
         """Return the kind and id in an object's key. Raises Fatal for a key that pyswarm does not write."""
-        start = self._objects if key.startswith(self._objects) else self._later_objects
-        kind, _, id = key[len(start) :].decode(errors="replace").partition("/")
+        _, _, name = key.removeprefix(self._root).partition(b"/")
+        kind, _, id = name.decode(errors="replace").partition("/")
         for known in KINDS:
             if kind == known and id:
                 return known, id

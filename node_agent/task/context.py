@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from node_agent.bundles.cache import BundleCache
 from node_agent.interfaces import ImageConfig, ImagePort, NetworkPort, Paths, RuntimePort, StoragePort
 from node_agent.tables import Tables, update
 from node_agent.task.offline_restart import ManagerLink
@@ -112,6 +113,7 @@ class NodeContext:
     runtime: RuntimePort
     images: ImagePort
     storage: StoragePort
+    bundles: BundleCache
     network: NetworkPort
     clock: Clock
     report: Callable[[TaskStatusUpdate], None]

@@ -6,6 +6,7 @@ file and keeps its field numbers stable. `pyswarm.transport.rpc` builds servers 
 can exist without a list of permitted roles."""
 
 from pyswarm.api.builds import *
+from pyswarm.api.bundles import *
 from pyswarm.api.control import *
 from pyswarm.api.dispatcher import *
 from pyswarm.api.domains import *

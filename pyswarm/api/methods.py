@@ -7,6 +7,12 @@ from collections.abc import Mapping
 from typing import Literal
 
 from pyswarm.api.builds import BuildsResponse
+from pyswarm.api.bundles import (
+    FetchBundleRequest,
+    FetchBundleResponse,
+    UploadBundleRequest,
+    UploadBundleResponse,
+)
 from pyswarm.api.control import (
     CreateRequest,
     DeployRequest,
@@ -136,6 +142,7 @@ METHODS: tuple[Method, ...] = (
     Method("Control", "UnlockKey", UnlockKeyRequest, UnlockKeyResponse, roles=_CONTROL),
     Method("Control", "IssueClient", IssueClientRequest, IssueClientResponse, roles=_CONTROL),
     Method("Control", "Deploy", DeployRequest, DeployResponse, roles=_CONTROL),
+    Method("Control", "UploadBundle", UploadBundleRequest, UploadBundleResponse, roles=_CONTROL),
     Method("Control", "RemoveStack", RemoveStackRequest, DeployResponse, roles=_CONTROL),
     Method("Control", "RollbackStack", RollbackStackRequest, DeployResponse, roles=_CONTROL),
     Method("Control", "Revisions", RevisionsRequest, RevisionsResponse, roles=_CONTROL),
@@ -193,6 +200,7 @@ METHODS: tuple[Method, ...] = (
         server_stream=True,
         roles=_NODE,
     ),
+    Method("Dispatcher", "FetchBundle", FetchBundleRequest, FetchBundleResponse, roles=_NODE),
     Method("Dispatcher", "FetchImage", FetchImageRequest, ImagePiece, server_stream=True, roles=_NODE),
     Method(
         "Dispatcher",

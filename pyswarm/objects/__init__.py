@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pyswarm.moved import moved_names
 from pyswarm.objects.assignments import *
+from pyswarm.objects.bundles import *
 from pyswarm.objects.certificates import *
 from pyswarm.objects.cluster import *
 from pyswarm.objects.kinds import *

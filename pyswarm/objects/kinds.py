@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Literal
 
+from pyswarm.objects.bundles import StoredBundle, StoredChunk
 from pyswarm.objects.certificates import Certificate, Issuer
 from pyswarm.objects.cluster import Cluster
 from pyswarm.objects.networks import Network
@@ -32,6 +33,8 @@ Object = (
     | ImageWatch
     | Channel
     | Incident
+    | StoredBundle
+    | StoredChunk
 )
 Kind = Literal[
     "cluster",
@@ -49,6 +52,8 @@ Kind = Literal[
     "imagewatch",
     "channel",
     "incident",
+    "bundle",
+    "chunk",
 ]
 
 KINDS: Mapping[Kind, type[Object]] = {
@@ -67,9 +72,11 @@ KINDS: Mapping[Kind, type[Object]] = {
     "imagewatch": ImageWatch,
     "channel": Channel,
     "incident": Incident,
+    "bundle": StoredBundle,
+    "chunk": StoredChunk,
 }
 INTERNAL_KINDS: frozenset[Kind] = frozenset(
-    {"certificate", "issuer", "revision", "git", "imagewatch", "channel", "incident"}
+    {"certificate", "issuer", "revision", "git", "imagewatch", "channel", "incident", "bundle", "chunk"}
 )
 """The kinds of object that List, Get and Events do not serve. Clients see them only through dedicated API methods."""
 _KIND_OF: Mapping[type, Kind] = {cls: kind for kind, cls in KINDS.items()}
@@ -82,9 +89,4 @@ def kind_of(obj: Object) -> Kind:
 
 def unique_name(obj: Object) -> str:
     """Return the name that must be unique among objects of its kind, or "" for kinds without one (tasks, nodes)."""
-    if isinstance(
-        obj,
-        (Task, Node, Cluster, Certificate, Issuer, StackRevision, GitSource, ImageWatch, Channel, Incident),
-    ):
-        return ""
-    return obj.spec.name
+    return obj.spec.name if isinstance(obj, (Service, Network, Volume, Secret, Config)) else ""

@@ -71,6 +71,8 @@ class StackRevision(Message):
     files: tuple[str, ...] = ()
     """The ids of the secrets and configs that the revision uses. Pruning keeps them, so that the stack can be rolled
     back to this revision."""
+    bundles: tuple[str, ...] = ()
+    """The ids of the bundles that the revision mounts. They are kept as long as the revision."""
     reported: bool = False
     """Whether the revision needs no further notification: one about its outcome has been queued, or none is needed."""
     has_sources: bool = False

@@ -1164,3 +1164,47 @@ class SealKeysResponse(_message.Message):
     KEYS_FIELD_NUMBER: _ClassVar[int]
     keys: _containers.RepeatedScalarFieldContainer[bytes]
     def __init__(self, keys: _Optional[_Iterable[bytes]] = ...) -> None: ...
+
+class BundleChunk(_message.Message):
+    __slots__ = ("id", "data")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    data: bytes
+    def __init__(self, id: _Optional[str] = ..., data: _Optional[bytes] = ...) -> None: ...
+
+class UploadBundleRequest(_message.Message):
+    __slots__ = ("stack", "manifest", "chunks", "dry_run")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    MANIFEST_FIELD_NUMBER: _ClassVar[int]
+    CHUNKS_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    manifest: _containers.RepeatedScalarFieldContainer[str]
+    chunks: _containers.RepeatedCompositeFieldContainer[BundleChunk]
+    dry_run: bool
+    def __init__(self, stack: _Optional[str] = ..., manifest: _Optional[_Iterable[str]] = ..., chunks: _Optional[_Iterable[_Union[BundleChunk, _Mapping]]] = ..., dry_run: _Optional[bool] = ...) -> None: ...
+
+class UploadBundleResponse(_message.Message):
+    __slots__ = ("chunks",)
+    CHUNKS_FIELD_NUMBER: _ClassVar[int]
+    chunks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.ChunkSummary]
+    def __init__(self, chunks: _Optional[_Iterable[_Union[_objects_pb2.ChunkSummary, _Mapping]]] = ...) -> None: ...
+
+class FetchBundleRequest(_message.Message):
+    __slots__ = ("bundle", "chunks")
+    BUNDLE_FIELD_NUMBER: _ClassVar[int]
+    CHUNKS_FIELD_NUMBER: _ClassVar[int]
+    bundle: str
+    chunks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, bundle: _Optional[str] = ..., chunks: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class FetchBundleResponse(_message.Message):
+    __slots__ = ("stack", "manifest", "chunks")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    MANIFEST_FIELD_NUMBER: _ClassVar[int]
+    CHUNKS_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    manifest: _containers.RepeatedScalarFieldContainer[str]
+    chunks: _containers.RepeatedCompositeFieldContainer[BundleChunk]
+    def __init__(self, stack: _Optional[str] = ..., manifest: _Optional[_Iterable[str]] = ..., chunks: _Optional[_Iterable[_Union[BundleChunk, _Mapping]]] = ...) -> None: ...

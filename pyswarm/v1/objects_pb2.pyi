@@ -1698,7 +1698,7 @@ class Config(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ConfigSpec, _Mapping]] = ...) -> None: ...
 
 class StackRevision(_message.Message):
-    __slots__ = ("id", "meta", "stack", "number", "author", "author_id", "trigger", "commit", "message", "restores", "atomic", "timeout", "state", "reason", "output", "rolled_back_by", "rollback_refusal", "started_at", "applied_at", "finished_at", "services", "changed", "pre_deploy", "job", "started_early", "images", "files", "reported", "has_sources", "content")
+    __slots__ = ("id", "meta", "stack", "number", "author", "author_id", "trigger", "commit", "message", "restores", "atomic", "timeout", "state", "reason", "output", "rolled_back_by", "rollback_refusal", "started_at", "applied_at", "finished_at", "services", "changed", "pre_deploy", "job", "started_early", "images", "files", "bundles", "reported", "has_sources", "content")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
@@ -1726,6 +1726,7 @@ class StackRevision(_message.Message):
     STARTED_EARLY_FIELD_NUMBER: _ClassVar[int]
     IMAGES_FIELD_NUMBER: _ClassVar[int]
     FILES_FIELD_NUMBER: _ClassVar[int]
+    BUNDLES_FIELD_NUMBER: _ClassVar[int]
     REPORTED_FIELD_NUMBER: _ClassVar[int]
     HAS_SOURCES_FIELD_NUMBER: _ClassVar[int]
     CONTENT_FIELD_NUMBER: _ClassVar[int]
@@ -1756,10 +1757,11 @@ class StackRevision(_message.Message):
     started_early: _containers.RepeatedScalarFieldContainer[str]
     images: _containers.RepeatedScalarFieldContainer[str]
     files: _containers.RepeatedScalarFieldContainer[str]
+    bundles: _containers.RepeatedScalarFieldContainer[str]
     reported: bool
     has_sources: bool
     content: bytes
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., restores: _Optional[int] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., output: _Optional[str] = ..., rolled_back_by: _Optional[int] = ..., rollback_refusal: _Optional[_Union[Reason, _Mapping]] = ..., started_at: _Optional[float] = ..., applied_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., services: _Optional[_Iterable[str]] = ..., changed: _Optional[_Iterable[str]] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., job: _Optional[str] = ..., started_early: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., files: _Optional[_Iterable[str]] = ..., reported: _Optional[bool] = ..., has_sources: _Optional[bool] = ..., content: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., restores: _Optional[int] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., output: _Optional[str] = ..., rolled_back_by: _Optional[int] = ..., rollback_refusal: _Optional[_Union[Reason, _Mapping]] = ..., started_at: _Optional[float] = ..., applied_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., services: _Optional[_Iterable[str]] = ..., changed: _Optional[_Iterable[str]] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., job: _Optional[str] = ..., started_early: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., files: _Optional[_Iterable[str]] = ..., bundles: _Optional[_Iterable[str]] = ..., reported: _Optional[bool] = ..., has_sources: _Optional[bool] = ..., content: _Optional[bytes] = ...) -> None: ...
 
 class GitSettings(_message.Message):
     __slots__ = ("url", "ref", "path", "files", "profiles", "secret", "follow", "poll", "prune", "privileged", "compose_defaults")
@@ -2230,6 +2232,42 @@ class Assignments(_message.Message):
     proxy: ProxyTable
     successors: _containers.RepeatedCompositeFieldContainer[Task]
     def __init__(self, complete: _Optional[bool] = ..., sequence: _Optional[int] = ..., tasks: _Optional[_Iterable[_Union[Task, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[Config, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[NetworkTable, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., ingress: _Optional[_Union[IngressPortList, _Mapping]] = ..., network_changes: _Optional[_Iterable[_Union[NetworkChange, _Mapping]]] = ..., ingress_changes: _Optional[_Iterable[_Union[IngressChange, _Mapping]]] = ..., removed_tasks: _Optional[_Iterable[str]] = ..., removed_secrets: _Optional[_Iterable[str]] = ..., removed_configs: _Optional[_Iterable[str]] = ..., removed_networks: _Optional[_Iterable[str]] = ..., removed_volumes: _Optional[_Iterable[str]] = ..., acknowledge: _Optional[int] = ..., released: _Optional[_Iterable[str]] = ..., proxy: _Optional[_Union[ProxyTable, _Mapping]] = ..., successors: _Optional[_Iterable[_Union[Task, _Mapping]]] = ...) -> None: ...
+
+class ChunkSummary(_message.Message):
+    __slots__ = ("id", "entries", "size", "stored")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    SIZE_FIELD_NUMBER: _ClassVar[int]
+    STORED_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    entries: int
+    size: int
+    stored: int
+    def __init__(self, id: _Optional[str] = ..., entries: _Optional[int] = ..., size: _Optional[int] = ..., stored: _Optional[int] = ...) -> None: ...
+
+class StoredBundle(_message.Message):
+    __slots__ = ("id", "meta", "stack", "chunks", "reserved_until")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    CHUNKS_FIELD_NUMBER: _ClassVar[int]
+    RESERVED_UNTIL_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    meta: Meta
+    stack: str
+    chunks: _containers.RepeatedCompositeFieldContainer[ChunkSummary]
+    reserved_until: float
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., chunks: _Optional[_Iterable[_Union[ChunkSummary, _Mapping]]] = ..., reserved_until: _Optional[float] = ...) -> None: ...
+
+class StoredChunk(_message.Message):
+    __slots__ = ("id", "meta", "data")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    meta: Meta
+    data: bytes
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., data: _Optional[bytes] = ...) -> None: ...
 
 class StringList(_message.Message):
     __slots__ = ("values",)

@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import PurePosixPath
 
+from pyswarm.bundle_format import DIGEST
 from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields
 from pyswarm.specs import (
     AUTOSCALE_METRICS,
@@ -79,7 +80,7 @@ ULIMITS = (
 """The resource names of getrlimit(2)."""
 _MAC = re.compile(r"(?!(00:){5}00)[0-9a-f][02468ace](:[0-9a-f]{2}){5}", re.IGNORECASE)
 _TEMPLATE = re.compile(r"\{\{.*?\}\}")
-_ABSOLUTE_TARGETS = ("bind", "volume", "tmpfs", "image", "cluster")
+_ABSOLUTE_TARGETS = ("bind", "volume", "tmpfs", "image", "cluster", "bundle")
 MIN_AUTO_UPDATE = 10.0
 
 
@@ -452,6 +453,22 @@ def _mounts(mounts: Iterable[Mount]) -> Problems:
         if mount.target in targets:
             yield FieldProblem((*where, "target"), f"{mount.target} is used by another mount too")
         targets.add(mount.target)
+        yield from _project_files(where, mount)
+
+
+def _project_files(where: FieldPath, mount: Mount) -> Problems:
+    if (mount.bundle or mount.type == "bundle") and not DIGEST.fullmatch(mount.bundle):
+        yield FieldProblem(
+            (*where, "bundle"), "must be the id of files that `pyswarm stack deploy` has shipped"
+        )
+    if mount.type == "bundle" and (mount.source or not mount.read_only):
+        yield FieldProblem(where, "a bundle has no source, and must be mounted read-only")
+    if mount.bundle and mount.type != "bundle" and not (mount.type == "volume" and mount.source):
+        yield FieldProblem((*where, "bundle"), "can be written only into a named volume")
+    if mount.bundle and (mount.volume_subpath.startswith("/") or ".." in mount.volume_subpath.split("/")):
+        yield FieldProblem((*where, "volume_subpath"), "must be a relative path without '..'")
+    if mount.on_conflict not in ("", "keep", "replace"):
+        yield FieldProblem((*where, "on_conflict"), f"must be keep or replace, not {mount.on_conflict!r}")
 
 
 def _files(where: FieldPath, files: Iterable[FileReference]) -> Problems:

@@ -44,7 +44,7 @@ _CAPABILITIES = (
 )
 CAPABILITIES = frozenset(_CAPABILITIES.split())
 """The default capabilities, plus IPC_LOCK (keeping memory out of swap)."""
-MOUNTS = ("volume", "tmpfs", "image")
+MOUNTS = ("volume", "tmpfs", "image", "bundle")
 _TMPFS = "size mode uid gid nr_inodes nr_blocks ro rw exec noexec suid nosuid dev nodev noatime relatime"
 TMPFS_OPTIONS = frozenset(_TMPFS.split())
 """The options of tmpfs(5). Others could turn it into a different mount: `bind` would expose the node's files."""

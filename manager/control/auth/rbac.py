@@ -70,6 +70,7 @@ REQUIRED_ROLES: Mapping[str, PersonRole] = {
     "Update": "operator",
     "Remove": "operator",
     "Deploy": "operator",
+    "UploadBundle": "operator",
     "RemoveStack": "operator",
     "RollbackStack": "operator",
     "Builds": "viewer",

@@ -1,0 +1,1 @@
+"""The bundles of project files that this node's tasks mount."""

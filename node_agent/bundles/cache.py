@@ -1,0 +1,149 @@
+"""Fetches bundles from the managers, and keeps them on the node's disk.
+
+    chunks/ID               a compressed chunk
+    manifests/ID            a bundle's chunk ids
+    trees/BOOT-ID/root      the unpacked bundle, next to its `listing`
+
+Chunks and manifests are synced to the disk. Syncing every unpacked file would be slow, so a tree is trusted only until
+the machine restarts. It is then unpacked again, which needs no manager."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+import shutil
+import tempfile
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from node_agent.bundles.unpacking import unpack
+from pyswarm import bundle_format
+from pyswarm.api import FetchBundleResponse
+from pyswarm.bundle_format import DIGEST, FETCH_BATCH, MAX_CHUNKS, Entry, Part
+from pyswarm.errors import Invalid, Unavailable
+from pyswarm.host import durable
+
+log = logging.getLogger(__name__)
+
+BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
+Fetch = Callable[[str, Sequence[str]], Awaitable[FetchBundleResponse]]
+"""Takes a bundle's id and chunk ids, as in `FetchBundleRequest`."""
+
+
+@dataclass(frozen=True, slots=True)
+class UnpackedBundle:
+    id: str
+    root: Path
+    """Shared by all tasks that use the bundle, so it must not be modified."""
+    entries: Sequence[Entry]
+    """Every directory comes before its content."""
+
+
+async def _not_connected(bundle_id: str, chunks: Sequence[str]) -> FetchBundleResponse:
+    raise Unavailable("this node is not connected to a manager")
+
+
+class BundleCache:
+    def __init__(self, directory: Path, fetch: Fetch = _not_connected) -> None:
+        self.fetch = fetch
+        self._chunks = directory / "chunks"
+        self._manifests = directory / "manifests"
+        self._trees = directory / "trees"
+        self._boot = BOOT_ID.read_text().strip()
+        self._recent: dict[str, UnpackedBundle] = {}
+        """The bundles that were requested since the last collection."""
+        self._writing = asyncio.Lock()
+        """Held across downloads and collections, because bundles share chunks."""
+
+    async def get(self, task_id: str, bundle_id: str) -> UnpackedBundle:
+        """Return a task's bundle. Raises Unavailable if it must be fetched and no manager is connected, and NotFound,
+        Invalid or OSError."""
+        if not DIGEST.fullmatch(bundle_id):
+            raise Invalid(f"{bundle_id!r} is not the id of a bundle")
+        if bundle_id not in self._recent:
+            async with self._writing:
+                tree = self._tree(bundle_id)
+                if not await asyncio.to_thread(tree.exists):
+                    log.debug("unpacking bundle %s for task %s", bundle_id, task_id)
+                    manifest = await self._download(bundle_id)
+                    await asyncio.to_thread(self._unpack, manifest, tree)
+                if bundle_id not in self._recent:
+                    self._recent[bundle_id] = await asyncio.to_thread(self._load, bundle_id)
+        return self._recent[bundle_id]
+
+    async def collect(self, in_use: Collection[str]) -> None:
+        """Delete the bundles that are not in use and were not requested since the previous call."""
+        async with self._writing:
+            kept, self._recent = {*in_use, *self._recent}, {}
+            await asyncio.to_thread(self._keep_only, kept)
+
+    def _tree(self, bundle_id: str) -> Path:
+        return self._trees / f"{self._boot}-{bundle_id}"
+
+    async def _download(self, bundle_id: str) -> Sequence[str]:
+        """Fetch whatever is missing of a bundle, and return its manifest."""
+        manifest = await asyncio.to_thread(self._manifest, bundle_id)
+        if manifest is None:
+            response = await self.fetch(bundle_id, ())
+            manifest = _verified(bundle_id, response.stack, response.manifest)
+            data = json.dumps([response.stack, manifest]).encode()
+            await asyncio.to_thread(_save, self._manifests / bundle_id, data)
+        missing = await asyncio.to_thread(lambda: [id for id in manifest if not (self._chunks / id).exists()])
+        for start in range(0, len(missing), FETCH_BATCH):
+            wanted = missing[start : start + FETCH_BATCH]
+            for chunk in (await self.fetch(bundle_id, wanted)).chunks:
+                if chunk.id in wanted:
+                    await asyncio.to_thread(_save, self._chunks / chunk.id, chunk.data)
+        return manifest
+
+    def _manifest(self, bundle_id: str) -> Sequence[str] | None:
+        with suppress(FileNotFoundError, ValueError, Invalid):
+            return _verified(bundle_id, *json.loads((self._manifests / bundle_id).read_bytes()))
+        return None
+
+    def _parts(self, manifest: Sequence[str]) -> Iterator[tuple[Part, bytes]]:
+        for id in manifest:
+            try:
+                yield from bundle_format.decode(id, (self._chunks / id).read_bytes())
+            except Invalid:
+                (self._chunks / id).unlink()  # the next attempt fetches it again
+                raise
+
+    def _unpack(self, manifest: Sequence[str], tree: Path) -> None:
+        self._trees.mkdir(mode=0o700, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=self._trees) as staging:
+            entries = unpack(self._parts(manifest), Path(staging, "root"))
+            rows = [(e.name, e.kind, e.mode, e.size, e.digest, e.target) for e in entries]
+            Path(staging, "listing").write_text(json.dumps(rows))
+            if not tree.exists():  # the thread of a cancelled request may have finished first
+                Path(staging).rename(tree)
+
+    def _load(self, bundle_id: str) -> UnpackedBundle:
+        tree = self._tree(bundle_id)
+        entries = [Entry(*row) for row in json.loads((tree / "listing").read_bytes())]
+        return UnpackedBundle(bundle_id, tree / "root", entries)
+
+    def _keep_only(self, kept: Collection[str]) -> None:
+        for tree in set(self._trees.glob("*")) - set(map(self._tree, kept)):
+            # Renamed first, so that a half-deleted tree is never taken for a complete one.
+            shutil.rmtree(tree.rename(self._trees / f"deleted-{tree.stat().st_ino}"))
+        chunks = {chunk for id in kept for chunk in self._manifest(id) or ()}
+        for directory, names in ((self._manifests, kept), (self._chunks, chunks)):
+            for path in directory.glob("*"):
+                if path.name not in names:
+                    path.unlink()
+
+
+def _verified(bundle_id: str, stack: str, manifest: Sequence[str]) -> Sequence[str]:
+    well_formed = len(manifest) <= MAX_CHUNKS and all(map(DIGEST.fullmatch, manifest))
+    if not well_formed or bundle_format.bundle_id(stack, manifest) != bundle_id:
+        raise Invalid(f"the manifest of bundle {bundle_id[:12]} is damaged")
+    return manifest
+
+
+def _save(path: Path, data: bytes) -> None:
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    durable.write(path, data)
