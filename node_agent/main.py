@@ -27,6 +27,7 @@ from node_agent.commands.dockerd import DockerCommands
 from node_agent.commands.images import ImageCommands
 from node_agent.commands.machine import MachineCommands
 from node_agent.commands.node import NodeCommands
+from node_agent.commands.paths import PathCommands
 from node_agent.commands.proxy import ProxyCommands
 from node_agent.commands.run import Commands
 from node_agent.commands.volumes import VolumeCommands
@@ -225,6 +226,7 @@ class Agent:
                 self._clock,
             ).handlers(),
             VolumeCommands(self._storage, self._worker.removal, self._worker.tasks).handlers(),
+            PathCommands(self._storage).handlers(),
             DockerCommands(self._paths.state, self._images, self._storage).handlers(),
             MachineCommands(
                 self._images,

@@ -211,6 +211,14 @@ class VolumeMoves:
         async with self._receiving(name, number, since, blocks) as receiver:
             await receiver.receive(pieces, whole=not since)
 
+    @asynccontextmanager
+    async def receive_locally(self, name: str) -> AsyncGenerator[Path]:
+        """Yield an empty directory to fill with a volume's data. A later call to `settle` swaps it into place."""
+        async with self._receiving(name, "local", "", blocks=False) as receiver:
+            await receiver.prepare(whole=True)
+            yield self._incoming_directory(name)
+            await flush(self._root)
+
     async def receive_from(
         self,
         node: str,

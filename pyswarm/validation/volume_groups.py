@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import SLOT_OF_LABEL, Volume
-from pyswarm.specs import Mount, ServiceSpec, VolumeSpec
+from pyswarm.specs import Mount, ServiceSpec, TaskSpec, VolumeSpec
 
 ServicesWith = Callable[[str], Iterable[ServiceSpec]]
 """A function that returns the services that mount the volume with a given name."""
@@ -149,6 +149,19 @@ def needs_several_nodes(service: ServiceSpec) -> bool:
         return service.mode.kind == "global"
     host_port = any(port.publish_mode == "host" and port.published_port for port in service.endpoint.ports)
     return 0 < (1 if host_port else service.task.placement.max_replicas) < service.mode.replicas
+
+
+def namespace_owners(task: TaskSpec) -> list[str]:
+    """Return the names of the services whose namespaces the task joins, as with `network_mode: service:NAME`."""
+    container = task.container
+    modes = (container.pids_mode, container.ipc_mode, container.uts_mode, container.network_mode)
+    return [mode.removeprefix("service:") for mode in modes if mode.startswith("service:")]
+
+
+def single_home_volumes(service: ServiceSpec, find: Callable[[str], VolumeSpec | None]) -> list[str]:
+    """Return the names of the volumes that, by their specs, all of the service's tasks share on one node."""
+    names = () if service.volumes_per_slot else (mount.source for mount in _named_mounts(service))
+    return [name for name in names if (spec := find(name)) is None or not _on_every_node(spec)]
 
 
 def _named_mounts(service: ServiceSpec) -> Iterator[Mount]:

@@ -123,6 +123,7 @@ RULES: Mapping[str, Rule] = {
     "volume.ls": _role_in_any_stack("viewer"),  # filtered by `filter_reply`
     "volume.copies": _volumes,
     "volume.create": _volume,
+    "volume.fill": _volume,
     "volume.backups": _volume,
     "volume.verify": _volume,
     "volume.rm": _volume,

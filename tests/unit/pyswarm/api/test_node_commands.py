@@ -18,6 +18,7 @@ from node_agent.commands.dockerd import DockerCommands
 from node_agent.commands.images import ImageCommands
 from node_agent.commands.machine import MachineCommands
 from node_agent.commands.node import NodeCommands
+from node_agent.commands.paths import PathCommands
 from node_agent.commands.proxy import ProxyCommands
 from node_agent.commands.volumes import VolumeCommands
 from node_agent.sandbox.builds import SandboxedBuilds
@@ -113,6 +114,7 @@ def test_each_command_has_exactly_one_handler() -> None:
         ImageCommands(nothing, Path(), list, nothing, Path, str),
         SandboxedBuilds(config, *[nothing] * 5),
         VolumeCommands(nothing, nothing, nothing),
+        PathCommands(nothing),
         DockerCommands(Path(), nothing, nothing),
         MachineCommands(nothing, nothing, nothing),
         ProxyCommands(Path()),

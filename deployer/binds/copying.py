@@ -1,0 +1,234 @@
+"""Fills new volumes with the data of bind sources, once (`--bind PATH=copy`). The sources are only read.
+
+Until the stack is submitted, such a volume has `UNFINISHED_LABEL` in place of its own labels. So if the client is
+killed, the next deploy does not find a converted path, and copies again."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from compose.convert import StackSpecs
+from deployer.binds.archive import archive
+from deployer.binds.colocation import best_node, connected
+from deployer.binds.nodes import Presence, probe
+from deployer.binds.placement import is_within, node_binds
+from deployer.events import Listener, Notice
+from pyswarm.api.node_commands import CopyPaths, DigestPath, FillVolume, RemoveVolume
+from pyswarm.concurrency import unbroken
+from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
+from pyswarm.objects import Node, Service, Volume
+from pyswarm.remote import node_client
+from pyswarm.remote.volumes import copies_of
+from pyswarm.specs import STACK_LABEL, VolumeSpec
+from pyswarm.status.tasks import holds_resources, wanted
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+UNFINISHED_LABEL = "pyswarm.bind.unfinished"
+_STOP_TIMEOUT = 600.0
+
+
+@dataclass(frozen=True, slots=True)
+class Copy:
+    path: str
+    """The project path, such as `./data`."""
+    source: str
+    """The absolute path of the data, on a node or on the client."""
+    volume: str
+    subpath: str
+
+
+@asynccontextmanager
+async def copied(
+    client: Client, specs: StackSpecs, copies: Sequence[Copy], on_event: Listener
+) -> AsyncGenerator[None]:
+    """Fill the volumes before the block, which submits the stack. If either fails, the stack runs on as it was."""
+    if not copies:
+        yield
+        return
+    copier = _Copier(client, specs, copies, on_event)
+    try:
+        await copier.run()
+        yield
+    except BaseException:
+        await unbroken(copier.clean_up())
+        raise
+    await copier.start_services()
+
+
+class _Copier:
+    def __init__(self, client: Client, specs: StackSpecs, copies: Sequence[Copy], on_event: Listener) -> None:
+        self._client = client
+        self._specs = specs
+        self._on_event = on_event
+        self._sources: dict[str, dict[str, str]] = {}
+        """For each volume, the source of each subpath."""
+        for copy in sorted(copies, key=lambda copy: copy.subpath):
+            sources = self._sources.setdefault(copy.volume, {})
+            if not is_within(copy.subpath, *sources):
+                sources[copy.subpath] = copy.source
+        self._stack_filter = [("label", f"{STACK_LABEL}={specs.stack}")]
+        self._stopped: list[Service] = []
+
+    async def run(self) -> None:
+        services = await self._client.services(self._stack_filter)
+        paths = sorted({source for sources in self._sources.values() for source in sources.values()})
+        users = {path: [service for service in services if _binds(service, path)] for path in paths}
+        presences = await probe(self._client, paths, self._on_event)
+        holders = {path: await self._holders(path, presences[path], users[path]) for path in paths}
+        await self._remove_unfinished()
+        targets = await self._targets(holders)
+        await self._stop([service for service in services if any(service in users[path] for path in paths)])
+        for path in paths:
+            await self._require_equal(path, holders[path])
+        for name, node in targets.items():
+            await self._fill(
+                name, node, from_node=any(holders[path] for path in self._sources[name].values())
+            )
+
+    async def clean_up(self) -> None:
+        for step in (self.start_services, self._remove_unfinished):
+            try:
+                await step()
+            except PyswarmError as error:
+                self._on_event(
+                    Notice(f"cannot undo the copy, so services may be stopped: {error}. Deploy again")
+                )
+
+    async def start_services(self) -> None:
+        """Start the services that were stopped for the copy, unless the deploy has done so."""
+        stopped = {service.id for service in self._stopped}
+        for service in await self._client.services(self._stack_filter):
+            if service.id in stopped and service.spec.stopped and not service.pending_delete:
+                await self._client.amend(service, lambda spec: replace(spec, stopped=False))
+
+    async def _holders(
+        self, path: str, presences: Sequence[Presence], users: Sequence[Service]
+    ) -> list[Presence]:
+        """Return the nodes from which the path can be copied; none if it comes from the client."""
+        user_ids = {service.id for service in users}
+        tasks = [task for task in await self._client.tasks(self._stack_filter) if task.service_id in user_ids]
+        started = [task for task in tasks if task.status.started_at]
+        latest = sorted(started, key=lambda task: task.status.started_at)[-1:]
+        used_on = {task.node_id for task in list(filter(wanted, started)) or latest}
+        if not used_on <= {presence.node_id for presence in presences}:
+            raise Invalid(
+                f"cannot read {path} on the node where {users[0].spec.name} uses it: the node must be ready, and "
+                "copying from it requires the admin role"
+            )
+        holders = [presence for presence in presences if presence.has_content]
+        holders = holders or [presence for presence in presences if presence.node_id in used_on]
+        if not holders and not await asyncio.to_thread(Path(path).exists):
+            raise Invalid(f"cannot copy {path}: neither this machine nor a node has data there")
+        return holders
+
+    async def _require_equal(self, path: str, holders: Sequence[Presence]) -> None:
+        if len(holders) < 2:
+            return
+        digests = {
+            await node_client.ask(self._client, DigestPath(path=path), node=h.node_id) for h in holders
+        }
+        if len(digests) > 1:
+            hosts = ", ".join(holder.hostname for holder in holders)
+            raise Conflict(
+                f"{path} differs between {hosts}: rename it on the nodes whose data you do not want"
+            )
+
+    async def _targets(self, holders: Mapping[str, Sequence[Presence]]) -> dict[str, Node]:
+        """Choose each volume's home node. Data that is on a node stays there."""
+        specs, nodes = self._specs, await self._client.nodes()
+        homes = {
+            volume.spec.name: volume.node_id for volume in await self._client.volumes() if volume.node_id
+        }
+        limits = {
+            name: [{holder.node_id for holder in holders[path]} for path in sources.values() if holders[path]]
+            for name, sources in self._sources.items()
+        }
+        targets: dict[str, Node] = {}
+        for name in sorted(limits, key=lambda name: not limits[name]):
+            users = [s for s in specs.services if any(m.source == name for m in s.task.container.mounts)]
+            group = connected(users, specs.services, specs.volumes)
+            if any(spec not in group for spec in users) or any(
+                v.per_node for v in specs.volumes if v.name == name
+            ):
+                raise Invalid(f"volume {name} cannot start from a copy, because it is used on several nodes")
+            node = best_node(group, (n for n in nodes if all(n.id in ids for ids in limits[name])), homes)
+            if node is None:
+                raise Invalid(
+                    f"volume {name}: no node {'with the data ' * bool(limits[name])}suits the constraints and other "
+                    f"volumes of {', '.join(spec.name for spec in group)}"
+                )
+            targets[name], homes[name] = node, node.id
+        return targets
+
+    async def _stop(self, services: Sequence[Service]) -> None:
+        # The managers apply the new specs only after `pre_deploy`, which may need the stopped services.
+        if services and (hooked := [spec.name for spec in self._specs.services if spec.pre_deploy]):
+            raise Invalid(
+                f"the copy stops {services[0].spec.name}: leave out `pre_deploy` of {hooked[0]} this once"
+            )
+        replicated = [service for service in services if service.spec.mode.kind == "replicated"]
+        for service in replicated:
+            if not service.spec.stopped:
+                self._on_event(Notice(f"stopping {service.spec.name} for the copy", "note"))
+                self._stopped.append(service)
+                await self._client.amend(service, lambda spec: replace(spec, stopped=True))
+        ids = {service.id for service in services if service.spec.mode.kind != "global"}
+        try:
+            async with asyncio.timeout(_STOP_TIMEOUT):
+                while any(
+                    task.service_id in ids and holds_resources(task)
+                    for task in await self._client.tasks(self._stack_filter)
+                ):
+                    await self._client.wait_for_change(("type", "task"))
+        except TimeoutError:
+            raise Unavailable("the services did not stop for the copy: see `pyswarm stack ps`") from None
+
+    async def _fill(self, name: str, node: Node, *, from_node: bool) -> None:
+        client, sources, labels = self._client, self._sources[name], {STACK_LABEL: self._specs.stack}
+        volume = await client.create(VolumeSpec(name=name, labels={**labels, UNFINISHED_LABEL: "true"}))
+        if existing := await copies_of(client, [name]):
+            host = existing[0].node.description.hostname
+            raise Conflict(
+                f"node {host} already has a volume {name}: remove it with `pyswarm volume rm {name}`"
+            )
+        await client.bind(await client.get(Volume, volume.id), node.id)
+        host = node.description.hostname
+        origin = f"{', '.join(sources.values())} from {host if from_node else 'this machine'}"
+        self._on_event(Notice(f"copying {origin} into volume {name} on {host}", "note"))
+        if from_node:
+            await node_client.ask(client, CopyPaths(name=name, labels=labels, sources=sources), node=node.id)
+        else:
+            request = FillVolume(name=name, labels=labels)
+            await node_client.converse(client, request, lambda _: _upload(sources), node=node.id)
+
+    async def _remove_unfinished(self) -> None:
+        """A submit that the managers accepted has removed the label, even if its reply was lost."""
+        for volume in await self._client.volumes():
+            name = volume.spec.name
+            if name in self._sources and UNFINISHED_LABEL in volume.spec.labels:
+                filled = any(copy.node.id == volume.node_id for copy in await copies_of(self._client, [name]))
+                await self._client.remove("volume", volume.id)
+                if filled:
+                    await node_client.ask(self._client, RemoveVolume(name=name), node=volume.node_id)
+
+
+def _binds(service: Service, path: str) -> bool:
+    """Return whether the service binds the path or a part of it, or can write to it through a parent."""
+    return any(
+        is_within(source, path) or (is_within(path, source) and not mount.read_only)
+        for source, mount in node_binds(service.spec)
+        if source != "/"
+    )
+
+
+async def _upload(sources: Mapping[str, str]) -> AsyncGenerator[bytes]:
+    chunks = archive(sources)
+    while chunk := await asyncio.to_thread(next, chunks, b""):
+        yield chunk

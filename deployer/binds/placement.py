@@ -1,0 +1,194 @@
+"""Keeps services on the nodes that have their bind sources, and chooses where a missing one is created. Does no I/O.
+
+The result is ordinary placement constraints, which managers of every version enforce. A label records them, so that
+later deploys repeat them even while the node is down."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import PurePosixPath
+
+from compose.convert import StackSpecs
+from deployer.binds.colocation import allows, best_node, connected, is_spread
+from pyswarm.api.node_commands import PathStatus
+from pyswarm.errors import Invalid
+from pyswarm.objects import Node
+from pyswarm.specs import Mount, ServiceSpec, with_container
+from pyswarm.status import docker_socket
+from pyswarm.status.node_paths import NODES_LABEL, only_node, recorded_nodes
+from pyswarm.validation.mount_options import FILE_SUFFIXES
+
+_NEVER_CREATED = ("/dev", "/proc", "/sys", "/etc/localtime", "/etc/timezone", "/etc/machine-id")
+_DOCKER_DATA = "/var/lib/docker"
+"""Every agent maps this directory to its own, so it ties a service to no node."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Cluster:
+    nodes: Sequence[Node]
+    answers: Mapping[str, Mapping[str, PathStatus]]
+    """The paths that exist on each node that answered, by node id."""
+    homes: Mapping[str, str]
+    """The id of each volume's home node."""
+    running: Sequence[ServiceSpec]
+
+
+def node_binds(spec: ServiceSpec) -> list[tuple[str, Mount]]:
+    """Return the service's binds of fixed node paths, each with its normalized source."""
+    binds = (
+        m for m in spec.task.container.mounts if m.type == "bind" and m.source not in docker_socket.PATHS
+    )
+    return [(str(PurePosixPath(mount.source)), mount) for mount in binds if "{{" not in mount.source]
+
+
+def is_within(path: str, *directories: str) -> bool:
+    return any(map(PurePosixPath(path).is_relative_to, directories))
+
+
+class PathPlacement:
+    """Decides on construction. Raises Invalid if a service would be separated from its data."""
+
+    def __init__(self, specs: StackSpecs, cluster: Cluster, must_exist: Collection[str] = ()) -> None:
+        """`must_exist` are the sources with `create_host_path: false`."""
+        self._specs = specs
+        self._cluster = cluster
+        self._must_exist = {str(PurePosixPath(path)) for path in must_exist}
+        self._running = {spec.name: spec for spec in cluster.running}
+        self._recorded = {
+            p: ids for spec in cluster.running for p, ids in recorded_nodes(spec.labels).items()
+        }
+        self._users: dict[str, list[tuple[ServiceSpec, Mount]]] = {}
+        for spec in specs.services:
+            for path, mount in node_binds(spec):
+                self._users.setdefault(path, []).append((spec, mount))
+        self._nodes = {path: ids for path in self._users if (ids := self._existing_nodes(path))}
+        self._missing = {path for path in self._users if path not in self._nodes and self._is_missing(path)}
+        self.created: dict[str, Node] = {}
+        """The node on which each missing directory will be created."""
+        for path in sorted(self._missing):
+            self._choose_node(path)
+
+    def specs(self) -> StackSpecs:
+        return replace(self._specs, services=tuple(map(self._placed, self._specs.services)))
+
+    def _statuses(self, path: str) -> dict[str, PathStatus]:
+        return {node_id: paths[path] for node_id, paths in self._cluster.answers.items() if path in paths}
+
+    def _existing_nodes(self, path: str) -> frozenset[str]:
+        """Return the nodes to which an existing path restricts its services; none if it does not."""
+        cluster, statuses = self._cluster, self._statuses(path)
+        recorded = self._recorded.get(path, frozenset())
+        users = [spec for spec, _ in self._users[path] if not is_spread(spec)]
+        if not cluster.answers or is_within(path, _DOCKER_DATA):
+            return recorded
+        written = any(not mount.read_only for _, mount in self._users[path])
+        creates = any(self._created_before(spec, path) for spec in users)
+        if len(recorded) == 1 and users and (written or creates):
+            return self._pinned_node(path, users)
+        if not statuses or len(statuses) == len(cluster.nodes):
+            return frozenset() if statuses else recorded
+        if len(statuses) == len(cluster.answers) and not recorded:
+            return frozenset()
+        return frozenset(statuses) | recorded.difference(cluster.answers)
+
+    def _pinned_node(self, path: str, users: Sequence[ServiceSpec]) -> frozenset[str]:
+        """Keep a path's node. If that is gone or excluded, another node takes over only if it has the path."""
+        recorded, statuses = self._recorded[path], self._statuses(path)
+        allowed = {node.id for node in self._cluster.nodes if all(allows(spec, node) for spec in users)}
+        if recorded <= allowed:
+            return recorded
+        if successors := sorted(allowed.intersection(statuses)):
+            return frozenset([max(successors, key=lambda node_id: statuses[node_id]["has_content"])])
+        hosts = (node.description.hostname for node in self._cluster.nodes if node.id in recorded)
+        raise Invalid(
+            f"{path} is on {next(hosts, 'a node that has left the cluster')}, where {_names(users)} can no longer "
+            "run: copy the directory to the node that should take over, and deploy again"
+        )
+
+    def _is_missing(self, path: str) -> bool:
+        """Return whether the path is a directory to create."""
+        cluster = self._cluster
+        in_use = any(path in dict(node_binds(spec)) for spec in cluster.running)
+        # A running service's data may be on the node that did not answer.
+        known = len(cluster.answers) == len(cluster.nodes) or not in_use
+        mapped = in_use and is_within(path, _DOCKER_DATA)
+        return known and not mapped and not self._statuses(path) and self._may_create(path)
+
+    def _may_create(self, path: str) -> bool:
+        if not self._cluster.answers or path in self._must_exist or is_within(path, *_NEVER_CREATED):
+            return False
+        if statuses := self._statuses(path):
+            return all(status["is_directory"] for status in statuses.values())
+        return PurePosixPath(path).suffix.lower() not in (*FILE_SUFFIXES, ".sock")
+
+    def _choose_node(self, path: str) -> None:
+        local = [other for other in (*self._nodes, *self._missing) if not is_within(other, _DOCKER_DATA)]
+
+        def local_paths(spec: ServiceSpec) -> list[str]:
+            return [outer for source, _ in node_binds(spec) for outer in local if is_within(source, outer)]
+
+        users = [spec for spec, _ in self._users[path] if not is_spread(spec)]
+        if not users or path not in local:
+            return
+        group = connected(users, self._specs.services, self._specs.volumes, local_paths)
+        limits = [self._nodes[other] for spec in group for other in local_paths(spec) if other in self._nodes]
+        candidates = (node for node in self._cluster.nodes if all(node.id in ids for ids in limits))
+        node = best_node(group, candidates, self._cluster.homes)
+        if node is None:
+            raise Invalid(
+                f"{path} cannot be created, because no node suits the constraints, volumes and bind mounts of "
+                f"{_names(group)}: change them, or create the directory yourself"
+            )
+        self._nodes[path], self.created[path] = frozenset([node.id]), node
+
+    def _running_mount(self, spec: ServiceSpec, path: str) -> Mount | None:
+        return dict(node_binds(self._running[spec.name])).get(path) if spec.name in self._running else None
+
+    def _created_before(self, spec: ServiceSpec, path: str) -> bool:
+        mount = self._running_mount(spec, path)
+        return mount is not None and mount.bind_create_host_path
+
+    def _restricts(self, spec: ServiceSpec, path: str) -> bool:
+        """A service that already runs without a restriction keeps its spec."""
+        if path not in self._nodes or is_spread(spec):
+            return False
+        is_new = self._running_mount(spec, path) is None or path in self._missing
+        return is_new or path in recorded_nodes(self._running[spec.name].labels)
+
+    def _creates(self, spec: ServiceSpec, path: str) -> bool:
+        """A service that can change nodes never creates its directory, or it would start on an empty one."""
+        pinned = self._restricts(spec, path) and len(self._nodes[path]) == 1
+        if path in self._must_exist or not (pinned or is_spread(spec) or is_within(path, _DOCKER_DATA)):
+            return False
+        if path in self._missing or self._created_before(spec, path):
+            return True
+        lacking = is_spread(spec) and len(self._statuses(path)) < len(self._cluster.answers)
+        return lacking and self._running_mount(spec, path) is None and self._may_create(path)
+
+    def _placed(self, spec: ServiceSpec) -> ServiceSpec:
+        creating = [mount for path, mount in node_binds(spec) if self._creates(spec, path)]
+        mounts = (
+            replace(m, bind_create_host_path=True) if m in creating else m for m in spec.task.container.mounts
+        )
+        spec = with_container(spec, mounts=tuple(mounts))
+        limits = {
+            path: sorted(self._nodes[path]) for path, _ in node_binds(spec) if self._restricts(spec, path)
+        }
+        if not limits:
+            return spec
+        added = sorted({constraint for ids in limits.values() for constraint in self._constraints(ids)})
+        placement = replace(spec.task.placement, constraints=(*spec.task.placement.constraints, *added))
+        labels = {**spec.labels, NODES_LABEL: json.dumps(limits, sort_keys=True)}
+        return replace(spec, labels=labels, task=replace(spec.task, placement=placement))
+
+    def _constraints(self, node_ids: Sequence[str]) -> list[str]:
+        """Constraints have no "or", so several nodes are selected by excluding the others."""
+        if len(node_ids) == 1:
+            return [only_node(node_ids[0])]
+        return [f"node.id!={node.id}" for node in self._cluster.nodes if node.id not in node_ids]
+
+
+def _names(services: Iterable[ServiceSpec]) -> str:
+    return ", ".join(sorted({spec.name for spec in services}))

@@ -1,0 +1,67 @@
+"""Node commands for the paths that bind mounts name, and for copying such a path into a volume."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from pathlib import Path
+
+from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.storage.task_storage import Storage
+from node_agent.volumes import disk
+from node_agent.volumes.copy import TAR, digest
+from node_agent.volumes.programs import output
+from pyswarm.api import node_commands as ask
+from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.host.path_status import path_status
+
+
+class PathCommands:
+    def __init__(self, storage: Storage) -> None:
+        self._storage = storage
+
+    def handlers(self) -> Handlers:
+        return {
+            **on(ask.ProbePaths, lambda request, _: asyncio.to_thread(_probe, request)),
+            **on(ask.DigestPath, lambda request, _: digest(Path(request.path).resolve())),
+            **on(ask.CopyPaths, self._copy),
+            **on(ask.FillVolume, self._fill),
+        }
+
+    async def _copy(self, request: ask.CopyPaths, exchange: Exchange) -> ask.Nothing:
+        moves = self._storage.moves
+        self._require_new(request.name)
+        sources = {Path(subpath): Path(source).resolve() for subpath, source in request.sources.items()}
+        if any(subpath.is_absolute() or ".." in subpath.parts for subpath in sources):
+            raise Invalid(f"volume {request.name}: a subpath must be relative, without `..`")
+        await moves.make_space(request.name, sum([await disk.usage(source) for source in sources.values()]))
+        async with moves.receive_locally(request.name) as directory:
+            for subpath, source in sources.items():
+                target, before = directory / subpath, await digest(source)
+                target.parent.mkdir(parents=True, exist_ok=True)
+                await output("cp", "--archive", "--reflink=auto", "-T", str(source), str(target))
+                if await digest(source) != before:
+                    raise Conflict(f"{source} changed during the copy: stop the program that writes to it")
+        await moves.settle(request.name, request.labels)
+        return {}
+
+    async def _fill(self, request: ask.FillVolume, exchange: Exchange) -> ask.Nothing:
+        self._require_new(request.name)
+        pieces = ((TAR, data) async for _, data in exchange.parts())
+        await self._storage.moves.receive(request.name, "filled", "", pieces)
+        await self._storage.moves.settle(request.name, request.labels)
+        return {}
+
+    def _require_new(self, name: str) -> None:
+        try:
+            self._storage.moves.data(name)
+        except NotFound:
+            return
+        raise Conflict(f"volume {name} already exists on this node")
+
+
+def _probe(request: ask.ProbePaths) -> Mapping[str, ask.PathStatus]:
+    try:
+        return {path: status for path in request.paths if (status := path_status(path))}
+    except (OSError, ValueError) as error:
+        raise Invalid(str(error)) from None

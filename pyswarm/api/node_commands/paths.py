@@ -1,0 +1,53 @@
+"""Node commands for the paths that bind mounts name, and for copying such a path into a volume."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import field
+from typing import TypedDict
+
+from pyswarm.api.node_commands.request import NodeRequest, Nothing
+from pyswarm.transport.message import dataclass
+
+
+class PathStatus(TypedDict):
+    is_directory: bool
+    has_content: bool
+    identity: str
+    """Equal for two processes only if they see the same file on the same machine."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProbePaths(NodeRequest[Mapping[str, PathStatus]]):
+    """Describe those of the absolute paths that exist on the node."""
+
+    verb = "path.probe"
+    paths: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DigestPath(NodeRequest[str]):
+    """Return a digest of the names, owners, modes, sizes and times of the files at a path."""
+
+    verb = "path.digest"
+    path: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CopyPaths(NodeRequest[Nothing]):
+    """Create a volume with copies of the node's paths. The volume appears only once it is complete."""
+
+    verb = "path.copy"
+    name: str
+    labels: Mapping[str, str] = field(default_factory=dict[str, str])
+    sources: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The path to copy to each subpath of the volume."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FillVolume(NodeRequest[Nothing]):
+    """Create a volume from the tar archive that follows. Unlike `LoadVolume`, this never replaces a volume."""
+
+    verb = "volume.fill"
+    name: str
+    labels: Mapping[str, str] = field(default_factory=dict[str, str])

@@ -1,0 +1,22 @@
+"""The label with which a deploy records the nodes that have a service's bind sources."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+
+NODES_LABEL = "pyswarm.bind.nodes"
+"""A JSON object with the ids of the nodes for each path. Placement constraints enforce it."""
+
+
+def recorded_nodes(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
+    """Return the ids of the nodes for each path. A malformed label counts as absent."""
+    try:
+        return {path: frozenset(map(str, ids)) for path, ids in json.loads(labels[NODES_LABEL]).items()}
+    except (KeyError, ValueError, TypeError, AttributeError):
+        return {}
+
+
+def only_node(node_id: str) -> str:
+    """Return the constraint that pins a service to a node."""
+    return f"node.id=={node_id}"
