@@ -63,26 +63,17 @@ class Checkout:
         return ("the repository has submodules, which are not fetched: their directories are empty",)
 
     def check(self, specs: StackSpecs, *, privileged: bool) -> None:
-        """Raise Invalid for builds that reach outside the repository, and for bind mounts of its files."""
+        """Raise Invalid for builds that reach outside the repository, and for volumes whose device is in it."""
         problems = [
             f"services.{build.service}.build: {problem}"
             for build in in_order(specs.builds)
             for problem in self._build_problems(build, privileged)
         ]
-        bound = [
-            *(
-                (f"service {s.name}", m.source)
-                for s in specs.services
-                for m in s.task.container.mounts
-                if m.type == "bind"
-            ),
-            *((f"volume {v.name}", v.driver.options.get("device", "")) for v in specs.volumes),
-        ]
         problems += [
-            f"{owner} binds {source}, but the nodes have no checkout of the repository: use a config, or copy the "
-            "files into the image"
-            for owner, source in bound
-            if Path(source).is_relative_to(self.root)
+            f"volume {volume.name} binds {device}, but the nodes have no checkout of the repository: mount that "
+            "path directly in the services"
+            for volume in specs.volumes
+            if Path(device := volume.driver.options.get("device", "")).is_relative_to(self.root)
         ]
         if problems:
             raise Invalid("\n".join(problems))

@@ -1,4 +1,4 @@
-"""Finds the git commit that a project's directory is checked out at."""
+"""Asks git about a project's directory: its commit, and the files that are tracked or ignored."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from pathlib import Path
 
 TIMEOUT = 2.0
 """The timeout of a git command, in seconds. After a timeout, the deploy records no commit."""
+LISTING_TIMEOUT = 120.0
 
 
 def checked_out(directory: Path) -> tuple[str, str]:
@@ -37,7 +38,26 @@ def is_clone(directory: Path, other: str, commit: str) -> bool:
         return False
 
 
-def _git(directory: Path, *arguments: str) -> str:
+def tracked_paths(directory: Path) -> frozenset[str]:
+    """Return the absolute paths that the directory's repository tracks; none outside a repository."""
+    return _listed(directory, "--cached")
+
+
+def ignored_paths(directory: Path) -> frozenset[str]:
+    """Return the absolute paths that the directory's repository ignores. A directory stands for all its content."""
+    return _listed(directory, "--others", "--ignored", "--exclude-standard", "--directory")
+
+
+def _listed(directory: Path, *selection: str) -> frozenset[str]:
+    top = next((path for path in (directory, *directory.parents) if (path / ".git").exists()), None)
+    try:
+        names = "" if top is None else _git(top, "ls-files", "-z", *selection, timeout=LISTING_TIMEOUT)
+    except (OSError, subprocess.SubprocessError):
+        return frozenset()
+    return frozenset(f"{top}/{name.rstrip('/')}" for name in names.split("\0") if name)
+
+
+def _git(directory: Path, *arguments: str, timeout: float = TIMEOUT) -> str:
     command = ["git", "--no-optional-locks", "-c", "core.fsmonitor=false", "-C", str(directory), *arguments]
-    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, timeout=TIMEOUT, check=True)
+    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, timeout=timeout, check=True)
     return done.stdout.decode(errors="replace").strip()

@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING
 from compose import deployment as requests
 from compose.plan import plan_stack
 from deployer import credentials, defaults, ownership
+from deployer.binds import bundles, nodes, project_files
+from deployer.binds.copying import copied
 from deployer.builds.images import build_images, with_built_images
 from deployer.events import Accepted, Listener, Notice, ignore
 from deployer.loading import Stack
@@ -34,6 +36,8 @@ class Options:
     """Give the services the logins for their images' registries. Builds always get them."""
     logins: Mapping[str, str] | None = None
     """The X-Registry-Auth value for each registry. By default, the local user's saved logins are used."""
+    binds: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The mode of a relative bind by its path, in place of the Compose file's: files, data, copy or node."""
     release: Release = field(default_factory=Release)
     wait: bool = True
     timeout: float | None = None
@@ -61,6 +65,7 @@ class Deployment:
     stack: Stack
     options: Options
     on_event: Listener
+    files: project_files.ProjectFiles
 
     @classmethod
     async def prepare(
@@ -71,14 +76,17 @@ class Deployment:
         services = await client.services([("label", f"{STACK_LABEL}={stack.name}")])
         running = [s.spec for s in services if ONE_OFF_LABEL not in s.spec.labels and not s.pending_delete]
         await ownership.check(client, stack, running, on_event)
-        specs = defaults.applied(stack, running)
+        stack = replace(stack, specs=defaults.applied(stack, running))
+        specs, files = await project_files.convert(client, stack, running, options.binds, on_event)
+        if stack.project is not None:
+            specs = await nodes.place(client, specs, running, on_event)
         if not options.build:
             specs = replace(specs, builds=())
         if options.with_registry_auth:
             specs = replace(
                 specs, services=tuple(credentials.with_login(s, options.logins) for s in specs.services)
             )
-        return cls(client, replace(stack, specs=specs), options, on_event)
+        return cls(client, replace(stack, specs=specs), options, on_event, files)
 
     async def plan(self) -> requests.Planned:
         """Return what the deploy would change. Before `build`, the plan uses the images that were last built."""
@@ -101,8 +109,10 @@ class Deployment:
         self.stack = replace(self.stack, specs=with_built_images(specs, digests))
 
     async def submit(self) -> DeployResponse:
-        """Send the stack to the managers, which record it as a revision in one transaction."""
-        response = await self.client.deploy(self.request)
+        """Send the stack and its files to the managers, which record it as a revision in one transaction."""
+        await bundles.upload(self.client, self.stack.name, self.files.bundles)
+        async with copied(self.client, self.stack.specs, self.files.copies, self.on_event):
+            response = await self.client.deploy(self.request)
         self.on_event(Accepted(self.stack.name, response.actions))
         for text in response.warnings:
             self.on_event(Notice(text))

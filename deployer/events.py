@@ -20,6 +20,14 @@ class Notice:
 
 
 @dataclass(frozen=True, slots=True)
+class BindDecided:
+    """What a relative bind, such as `./data`, becomes on the cluster."""
+
+    path: str
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
 class BuildStarted:
     image: str
 
@@ -85,6 +93,7 @@ class RollingBack:
 
 Event = (
     Notice
+    | BindDecided
     | BuildStarted
     | BuildOutput
     | BuildFinished

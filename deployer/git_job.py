@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from compose.start import shown_path
+from deployer.binds.content import DiskReader
 from deployer.checkout import Checkout
 from deployer.deployment import Options, deploy
 from deployer.events import Event, Notice
@@ -57,7 +58,9 @@ def _load(job: GitJob) -> Stack:
     if not stack.specs.services:
         raise Invalid("the Compose file has no services")
     checkout.check(stack.specs, privileged=settings.privileged)
-    return replace(stack, compose_defaults=settings.compose_defaults)
+    return replace(
+        stack, compose_defaults=settings.compose_defaults, reader=DiskReader(directory, checkout.root)
+    )
 
 
 async def _deploy(client: Client, job: GitJob) -> list[str]:

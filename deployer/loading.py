@@ -14,6 +14,7 @@ from compose.load import load_project
 from compose.project import Project
 from compose.sources import Recorder
 from compose.start import DEFAULT_FILES, DISK, OVERRIDE_FILES, Files, find_files, load_environment
+from deployer.binds.content import DiskReader, Reader
 from pyswarm.api import StackSources
 from pyswarm.validation.stacks import check_name
 
@@ -30,6 +31,8 @@ class Stack:
     """Whether the name comes from the project's files or directory, and so may clash with another project's."""
     compose_defaults: bool = False
     """Whether the stack gets Compose's defaults instead of Swarm's, if this deploy creates it."""
+    reader: Reader | None = None
+    """Reads what the project's relative binds refer to."""
 
     @property
     def name(self) -> str:
@@ -87,6 +90,7 @@ def load(
         recorder.sources(project, specs, environ, [str(path) for path in env_paths], profiles),
         derived_name=not (stack_name or project_name or environ.get("COMPOSE_PROJECT_NAME")),
         compose_defaults=stack_name is None,
+        reader=DiskReader(Path(project.directory)) if disk is DISK else None,
     )
 
 

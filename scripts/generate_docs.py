@@ -93,7 +93,7 @@ def _option_row(option: click.Option, context: click.Context) -> tuple[str, str]
 
 def extension_reference() -> str:
     """Return the tables of `x-pyswarm` keys, from the attributes in `compose.model` and their docstrings."""
-    sections = (("Services", model.Pyswarm), ("Volumes", model.PyswarmVolume))
+    sections = (("Services", model.Pyswarm), ("Volumes", model.PyswarmVolume), ("Mounts", model.PyswarmMount))
     return "\n\n".join(
         f"## {title}\n\n{table(('Key', 'Type', 'Default', 'Description'), _key_rows(part, ''))}"
         for title, part in sections
@@ -103,6 +103,8 @@ def extension_reference() -> str:
 def _key_rows(part: type[Part], prefix: str) -> Iterator[Sequence[str]]:
     docstrings = _attribute_docstrings(part)
     for name, attribute in part.attributes().items():
+        if name not in vars(part):
+            continue  # inherited, and listed for the base class
         if name not in docstrings:
             sys.exit(
                 f"compose/model.py: add a docstring below {part.__name__}.{name} for the x-pyswarm reference"

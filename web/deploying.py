@@ -13,12 +13,13 @@ import json
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from aiohttp import web
 
+from deployer.events import BindDecided, Event, Notice
 from pyswarm.api import Release, StackSources
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Invalid
@@ -143,14 +144,26 @@ class Loaded:
     """Files that are referenced but were not uploaded."""
     stack: Stack | None = None
     root: str = UPLOAD_DIR
+    notes: list[str] = field(default_factory=list[str])
+    """What the deploy library has reported so far."""
+
+    def note(self, event: Event) -> None:
+        if isinstance(event, BindDecided):
+            self.notes.append(f"{event.path}: {event.text}")
+        elif isinstance(event, Notice):
+            self.notes.append(event.text)
 
     @property
     def serialized(self) -> dict[str, Any]:
+        project = self.stack.project if self.stack else None
         return {
             "problems": [_serialize_problem(problem, self.root) for problem in self.problems],
             "warnings": [_serialize_problem(each, self.root) for each in dict.fromkeys(self.warnings)],
             "missing": [_file_name(each, self.root) for each in self.missing],
-            "services": sorted(self.stack.project.services) if self.stack and self.stack.project else [],
+            "services": sorted(project.services) if project else [],
+            "binds": [posixpath.relpath(source, self.root) for source in project.relative_binds]
+            if project
+            else [],
         }
 
 
@@ -159,6 +172,7 @@ def load(given: Submission) -> Loaded:
     from compose import start
     from compose.errors import ComposeErrors
     from deployer import loading
+    from deployer.binds.content import UploadReader
 
     class Sent(start.MemoryDisk):
         """Serves the uploaded files to the loader, and records each file that the loader asks for but that was not
@@ -174,6 +188,7 @@ def load(given: Submission) -> Loaded:
         return posixpath.normpath(posixpath.join(given.root, name))
 
     missing: list[str] = []
+    files = {path(name): data for name, data in given.files.items()}
     origin = given.origin or StackSources(
         directory=posixpath.dirname(given.main), compose_files=(given.main,)
     )
@@ -185,31 +200,13 @@ def load(given: Submission) -> Loaded:
             env_files=[path(name) for name in origin.env_files],
             profiles=origin.profiles,
             environ={"HOME": f"{UPLOAD_DIR}/~", "PWD": given.root, **origin.variables},
-            disk=Sent({path(name): data for name, data in given.files.items()}),
+            disk=Sent(files),
         )
     except ComposeErrors as errors:
         return Loaded(problems=errors.problems, missing=missing, root=given.root)
     assert stack.project is not None
     warnings = [*stack.specs.warnings, *_unbuilt(stack.project, stack.specs)]
-    return Loaded(_relative_binds(stack.project), warnings, missing, stack, given.root)
-
-
-def _relative_binds(project: Project) -> list[Problem]:
-    """Report relative bind mounts. They refer to directories next to the Compose file, which no node has."""
-    from compose.errors import Problem
-    from compose.tree import mapping, sequence
-
-    found: list[Problem] = []
-    for name, service in mapping(project.tree.get("services")).items():
-        for index, mount in enumerate(sequence(service.get("volumes"))):
-            source = mount.get("source")
-            if source is not None and source.text().startswith(UPLOAD_DIR):
-                message = (
-                    f"{_strip_upload_dir(source.text()) or '.'} is a relative bind mount, which does not work "
-                    "from the web UI: use an absolute path on the nodes, a volume or a config"
-                )
-                found.append(Problem(message, *project.place("services", name, "volumes", index)))
-    return found
+    return Loaded((), warnings, missing, replace(stack, reader=UploadReader(files)), given.root)
 
 
 def _unbuilt(project: Project, specs: StackSpecs) -> list[Problem]:
@@ -280,7 +277,7 @@ async def _prepare(call: Call) -> tuple[Loaded, Deployment]:
         resolve_image="always" if given.resolve else "never" if given.origin is None else "changed",
         release=Release(trigger="web", atomic=given.atomic),
     )
-    return found, await Deployment.prepare(call.client, found.stack, options)
+    return found, await Deployment.prepare(call.client, found.stack, options, found.note)
 
 
 async def plan(call: Call) -> web.StreamResponse:
@@ -294,7 +291,7 @@ async def plan(call: Call) -> web.StreamResponse:
             **found.serialized,
             **json.loads(render_json(changes.plan)),
             "edges": changes.plan.edges,
-            "notes": changes.warnings,
+            "notes": (*found.notes, *changes.warnings),
             "refused": changes.refused,
         }
     )

@@ -59,6 +59,13 @@ files_option = option_set(
 )
 
 
+def _bind_modes(context: click.Context, parameter: click.Parameter, given: Sequence[str]) -> dict[str, str]:
+    pairs = [value.rpartition("=") for value in given]
+    if not all(path for path, _, _ in pairs):
+        raise click.BadParameter("write PATH=files, PATH=data, PATH=copy or PATH=node")
+    return {path: mode for path, _, mode in pairs}
+
+
 def _complete(context: click.Context, parameter: click.Parameter, typed: str) -> list[CompletionItem]:
     """Complete a stack's name if one matches, and a path otherwise."""
     return complete_stacks()(context, parameter, typed) or [CompletionItem(typed, type="file")]
@@ -76,6 +83,13 @@ compose_options = option_set(
     ),
     environment_options,
     click.option("--project-directory", default="", help="Base directory for relative paths."),
+    click.option(
+        "--bind",
+        multiple=True,
+        callback=_bind_modes,
+        metavar="PATH=MODE",
+        help="What a relative bind mount becomes: files, data, copy or node.",
+    ),
     click.option("--strict", is_flag=True, help="Treat warnings as errors."),
 )
 """The options that select what to deploy."""
@@ -100,6 +114,7 @@ def _options(options: Mapping[str, Any]) -> Options:
 
     return Options(
         prune=options["prune"],
+        binds=options["bind"],
         resolve_image=options["resolve_image"],
         with_registry_auth=options["with_registry_auth"],
     )
@@ -133,7 +148,7 @@ git_options = option_set(
     ),
 )
 _GIT_ONLY = ("ref", "path", "follow", "poll", "git_secret", "privileged")
-_NOT_WITH_GIT = ("dry_run", "no_build", "resolve_image", "project_directory", "strict", "message")
+_NOT_WITH_GIT = ("dry_run", "no_build", "resolve_image", "project_directory", "strict", "message", "bind")
 
 
 def _refuse_options(names: Sequence[str], problem: str) -> None:

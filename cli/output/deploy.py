@@ -39,6 +39,8 @@ class _Display:
         match event:
             case events.Notice(text, level):
                 warn(f"{level}: {text}")
+            case events.BindDecided(path, text):
+                self._progress(f"{path}: {text}")
             case events.BuildStarted() | events.BuildOutput() | events.BuildFinished():
                 self._show_build(event)
             case events.Accepted(stack, actions):

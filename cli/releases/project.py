@@ -72,19 +72,7 @@ def load(sources: Sources, name: str | None) -> Stack:
     if override := loading.unused_override(stack.project):
         warn(f"note: {override} is not used, because you named the files: name it too, or only the directory")
     show_warnings(list(dict.fromkeys(stack.specs.warnings)))
-    _warn_of_bound_files(stack.project.directory, stack)
     return stack
-
-
-def _warn_of_bound_files(directory: str, stack: Stack) -> None:
-    """Warn about bind mounts of the project's files. A deploy does not restart a service when such a file changes."""
-    for service in stack.specs.services:
-        for source in (Path(mount.source) for mount in service.task.container.mounts if mount.type == "bind"):
-            if source.is_relative_to(directory) and source.is_file():
-                warn(
-                    f"warning: {service.name} binds the file {source}: a deploy does not notice when it changes. "
-                    "Declare it under `configs:` to send it to every node and update the service with it"
-                )
 
 
 def show_target(source: str, stack: str) -> None:

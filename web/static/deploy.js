@@ -102,7 +102,8 @@ customElements.define(
         const found = await fetchJson("POST", "/api/compose/check", this.#body);
         if (check !== this.#checks) return;
         this.#checked = found;
-        const available = found.missing.filter((name) => draft.pool.has(name) && !draft.files.has(name));
+        const bound = [...draft.pool.keys()].filter((name) => found.binds.some((path) => path === "." || `${name}/`.startsWith(`${path}/`)));
+        const available = [...found.missing, ...bound].filter((name) => draft.pool.has(name) && !draft.files.has(name));
         for (const name of available) draft.files.set(name, await content(draft.pool.get(name)));
         if (available.length) return this.#check();
       } catch (error) {

@@ -80,14 +80,6 @@ def test_a_retry_shows_in_the_plan_and_the_deploy(swarm, tmp_path):
     assert swarm.objects(lambda view: len(list(view.tasks()))) == 2
 
 
-def test_a_bind_mounted_project_file_gets_a_warning(swarm, tmp_path):
-    (tmp_path / "proxy.conf").touch()
-    (tmp_path / "compose.yml").write_text(
-        "services: {web: {image: app, volumes: ['./proxy.conf:/etc/p.conf']}}"
-    )
-    assert "configs:" in swarm("stack", "plan", "shop").stderr
-
-
 def test_another_projects_file_in_a_parent_directory_is_refused(swarm, tmp_path, monkeypatch):
     (tmp_path / "shop.yml").write_text("services: {web: {image: app}}")
     (tmp_path / "compose.yml").write_text("services: {blog: {image: app}}")

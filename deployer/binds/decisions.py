@@ -1,0 +1,194 @@
+"""Decides what each of a project's relative binds becomes on the cluster. Does no I/O.
+
+In order: a path that already works on a node stays there, a path that nothing writes to is shipped as a bundle, and
+any other path is a volume."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import PurePosixPath
+
+from deployer.binds.content import Content
+from deployer.binds.declared import Bind, below
+from deployer.binds.deployed import Deployed, Sends
+from deployer.binds.nodes import Presence
+from pyswarm.errors import Invalid
+from pyswarm.validation.mount_options import FILE_SUFFIXES
+
+_STATIC_SUFFIXES = (
+    *(".sh", ".sql", ".py", ".js", ".lua", ".html", ".css", ".template", ".pem", ".crt", ".key"),
+    *(".conf", ".cnf", ".cfg", ".vcl", "Caddyfile"),
+)
+"""Scripts, certificates and server configuration, which projects often bind without `:ro` although nothing writes to
+them. Such a file does not tie its service to one node."""
+
+
+@dataclass(frozen=True, slots=True)
+class OnNode:
+    """The path stays a bind mount of `source` on the nodes."""
+
+    source: str
+    why: str
+
+
+@dataclass(frozen=True, slots=True)
+class Shipped:
+    """The path is a read-only bundle."""
+
+
+@dataclass(frozen=True, slots=True)
+class InVolume:
+    root: str
+    """The project path that the volume holds: this path, or a directory above it."""
+    sends: Sends
+    per_node: bool = False
+    copy_from: str = ""
+    """The absolute path whose content fills the volume once."""
+
+
+Decision = OnNode | Shipped | InVolume
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Facts:
+    binds: Sequence[Bind]
+    contents: Mapping[str, Content]
+    """By project path."""
+    deployed: Deployed
+    on_nodes: Mapping[str, Sequence[Presence]]
+    """The nodes that have a bind's source, by that absolute path."""
+    old_nodes: Sequence[str] = ()
+    """The names of the nodes whose version cannot receive a project's files."""
+    is_local: bool = True
+    prefers_nodes: bool = False
+    """Whether any path that a node has stays a bind, as in Docker's form of the command."""
+
+
+def decide(facts: Facts) -> dict[str, Decision]:
+    """Return the decision for each project path. Raises Invalid with every path for which the user must choose."""
+    decisions: dict[str, Decision] = {}
+    problems: list[str] = []
+    for bind in facts.binds:
+        try:
+            decisions[bind.path] = _on_node(bind, facts, decisions) or _converted(bind, facts, decisions)
+        except Invalid as error:
+            problems.append(str(error))
+    if problems:
+        raise Invalid("\n".join((*problems, "Nothing was changed")))
+    return decisions
+
+
+def _on_node(bind: Bind, facts: Facts, parents: Mapping[str, Decision]) -> OnNode | None:
+    running, converted = facts.deployed.node_source(bind), facts.deployed.is_converted(bind.path)
+    if running and (not bind.mode or (bind.mode == "node" and not facts.is_local)):
+        moved = (
+            not bind.writable
+            and facts.on_nodes.get(bind.source)
+            and PurePosixPath(running) != PurePosixPath(bind.source)
+        )
+        return OnNode(bind.source if moved else running, "the stack already binds it there")
+    if bind.mode == "node":
+        if not facts.is_local:
+            raise Invalid(
+                f"{bind.path} is not a path on the nodes: write an absolute path in place of `mode: node`"
+            )
+        return OnNode(bind.source, "you chose so")
+    if facts.old_nodes and not converted:
+        why = f"sending it needs pyswarm 0.4.0 on {', '.join(facts.old_nodes)} (`pyswarm upgrade`)"
+        if bind.mode or not facts.is_local:
+            raise Invalid(f"{bind.path}: {why}")
+        return OnNode(bind.source, why)
+    if bind.mode or converted:
+        return None
+    for path, parent in parents.items():
+        if isinstance(parent, OnNode) and (rest := below(bind.path, path)):
+            return OnNode(f"{parent.source}/{rest}", f"it is inside {path}")
+    content = facts.contents[bind.path]
+    if content.kind == "special":
+        return OnNode(bind.source, "it is a socket or device")
+    for node in facts.on_nodes.get(bind.source, ()):
+        sent_whole = content.entries and not content.ignored and (node.is_local or not bind.writable)
+        if facts.prefers_nodes or (node.has_content and not sent_whole):
+            return OnNode(bind.source, f"{node.hostname} has that path")
+    return None
+
+
+def _converted(bind: Bind, facts: Facts, parents: Mapping[str, Decision]) -> Shipped | InVolume:
+    content, deployed = facts.contents[bind.path], facts.deployed
+    root, before = _volume_root(bind, facts, parents), deployed.sends(bind.path)
+    if bind.mode == "copy":
+        return _copied(bind, facts, root)
+    is_data = before == "nothing" and not content.committed
+    if bind.mode == "data" or (is_data and bind.mode != "files"):
+        return InVolume(root, "nothing")
+    if content.obstacle:
+        raise _choice_needed(bind, content)
+    if content.kind == "missing" and not deployed.is_converted(bind.path) and _looks_like_file(bind):
+        raise Invalid(
+            f"{bind.path}, which {bind.uses[0][0].name} mounts, does not exist, and seems to be a file: create it. "
+            f"If it is a directory for data, add `--bind {bind.path}=data`"
+        )
+    if not root:
+        return Shipped()
+    kept = content.kind == "missing" and deployed.bundle(bind.path, root)
+    if bind.mode == "files":
+        return InVolume(root, "everything", _is_per_node(bind, content))
+    sends = "files" if content.entries or kept or before == "files" else "nothing"
+    return InVolume(root, sends, _is_per_node(bind, content))
+
+
+def _volume_root(bind: Bind, facts: Facts, parents: Mapping[str, Decision]) -> str:
+    """Return the project path of the volume that holds this bind, or "" if it needs none.
+
+    An existing volume comes first, so that binding a parent or a child of a path never hides its data."""
+    content, deployed = facts.contents[bind.path], facts.deployed
+    holds_data = bind.writable or bind.mode in ("data", "copy") or deployed.sends(bind.path) == "nothing"
+    is_file = content.kind == "file" or (content.kind == "missing" and deployed.bundle(bind.path, bind.path))
+    if is_file and deployed.sends(bind.path) is None:
+        return bind.path if holds_data else ""
+    existing = deployed.volume_holding(bind.path)
+    outer = [d.root for path, d in parents.items() if isinstance(d, InVolume) and below(bind.path, path)]
+    if holds_data or outer or (existing and not content.entries and not is_file):
+        return max((existing, *outer), key=len) or bind.path
+    return ""
+
+
+def _copied(bind: Bind, facts: Facts, root: str) -> InVolume:
+    running, decision = facts.deployed.node_source(bind), InVolume(root, "nothing")
+    if root not in facts.deployed.volumes:
+        if not running and not facts.is_local:
+            raise Invalid(f"{bind.path}: `mode: copy` needs a deploy from the machine that has the data")
+        return replace(decision, copy_from=running or bind.source)
+    if bind.mode_from_option or running:
+        volume = facts.deployed.volume_name(root)
+        raise Invalid(
+            f"{bind.path} is not copied, because volume {volume} exists and may hold newer data. To replace that "
+            f"data, first remove the services that use it and run `pyswarm volume rm {volume}`"
+        )
+    return decision
+
+
+def _choice_needed(bind: Bind, content: Content) -> Invalid:
+    choices = {
+        "data": "send nothing: the cluster keeps its own data there",
+        "copy": "copy it into a new volume, once; stop whatever writes to it first",
+        "files": "send it with every deploy",
+    }
+    lines = (
+        f"\n  --bind {bind.path}={mode:<5}  {text}" for mode, text in choices.items() if mode != bind.mode
+    )
+    return Invalid(f"{bind.path} {content.obstacle}. Choose what to do with it:{''.join(lines)}")
+
+
+def _looks_like_file(bind: Bind) -> bool:
+    name = PurePosixPath(bind.path).name
+    targets = [PurePosixPath(mount.target).name for _, mount in bind.uses]
+    suffixes = (*FILE_SUFFIXES, *_STATIC_SUFFIXES, ".db", ".sqlite", ".sqlite3")
+    return name.endswith(suffixes) and any(target.endswith(suffixes) for target in targets)
+
+
+def _is_per_node(bind: Bind, content: Content) -> bool:
+    """Return whether each node keeps its own copy of a writable file, so that its services can run anywhere."""
+    spread = any(service.mode.kind == "global" or service.mode.replicas > 1 for service, _ in bind.uses)
+    return content.kind == "file" and (spread or bind.path.endswith(_STATIC_SUFFIXES))

@@ -1,0 +1,122 @@
+"""Rewrites a stack's specs according to the decisions about its relative binds. Does no I/O."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+
+from compose import convert_fields
+from compose.convert import StackSpecs
+from deployer.binds.bundles import Source
+from deployer.binds.decisions import Decision, Facts, InVolume, OnNode, Shipped
+from deployer.binds.declared import Bind, below
+from deployer.binds.deployed import FILE_LABEL, PATH_LABEL, SENDS_LABEL, content_path
+from pyswarm.bundles import CONTENT
+from pyswarm.specs import STACK_LABEL, Driver, Mount, ServiceSpec, VolumeSpec, with_container
+
+
+class Layout:
+    """Arranges a stack's binds in trees. A tree is a volume or a read-only bundle, and is named by its root's path."""
+
+    def __init__(self, facts: Facts, decisions: Mapping[str, Decision]) -> None:
+        self._facts = facts
+        self._decisions = decisions
+        self._binds = {mount.source: bind for bind in facts.binds for _, mount in bind.uses}
+
+    def root(self, bind: Bind) -> str:
+        decision = self._decisions[bind.path]
+        return decision.root if isinstance(decision, InVolume) else bind.path
+
+    def senders(self) -> dict[str, list[Bind]]:
+        """Return, for each tree that has a bundle, the binds whose files are in it."""
+        senders: dict[str, list[Bind]] = {}
+        for bind in filter(self._sends, self._facts.binds):
+            senders.setdefault(self.root(bind), []).append(bind)
+        return senders
+
+    def entries(self, bind: Bind) -> dict[str, Source]:
+        """Return a bind's part of its tree's bundle."""
+        top = content_path(bind.path, self.root(bind))
+        mount_points = dict.fromkeys(rest for _, rest in self._nested(bind))
+        entries = {"": None, **mount_points, **self._facts.contents[bind.path].entries}
+        return {f"{top}/{name}".rstrip("/"): source for name, source in entries.items()}
+
+    def rewrite(self, specs: StackSpecs, bundles: Mapping[str, str]) -> StackSpecs:
+        """Return the specs with their binds replaced, and the new volumes. `bundles` has each tree's bundle id."""
+        roots = {decision.root for decision in self._decisions.values() if isinstance(decision, InVolume)}
+        volumes = sorted(
+            (*specs.volumes, *(self._volume(specs.stack, root) for root in roots)), key=lambda v: v.name
+        )
+        services = (self._service(spec, bundles) for spec in specs.services)
+        return replace(specs, services=tuple(services), volumes=tuple(volumes))
+
+    def _sends(self, bind: Bind) -> bool:
+        decision = self._decisions[bind.path]
+        return isinstance(decision, Shipped) or (
+            isinstance(decision, InVolume) and decision.sends != "nothing"
+        )
+
+    def _nested(self, outer: Bind) -> Iterator[tuple[Bind, str]]:
+        """Yield the data directories inside `outer` that are stored apart from it, with their relative paths."""
+        outer_on_node = isinstance(self._decisions[outer.path], OnNode)
+        for bind in self._facts.binds:
+            rest, decision = below(bind.path, outer.path), self._decisions[bind.path]
+            together = outer_on_node if isinstance(decision, OnNode) else self.root(bind) == self.root(outer)
+            if rest and bind.writable and not together and not self._is_file(bind):
+                yield bind, rest
+
+    def _is_file(self, bind: Bind) -> bool:
+        kind, volume = self._facts.contents[bind.path].kind, self._facts.deployed.volumes.get(bind.path)
+        return kind in ("file", "special") or (
+            kind == "missing" and volume is not None and FILE_LABEL in volume.labels
+        )
+
+    def _service(self, spec: ServiceSpec, bundles: Mapping[str, str]) -> ServiceSpec:
+        mounts: list[Mount] = []
+        nested: dict[str, Mount] = {}
+        for mount in spec.task.container.mounts:
+            bind = self._binds.get(mount.source) if mount.type == "bind" else None
+            mounts.append(mount if bind is None else self._mount(bind, mount, bundles))
+            for inner, rest in () if bind is None else self._nested(bind):
+                target = f"{mount.target.rstrip('/')}/{rest}"
+                nested[target] = self._mount(inner, replace(mount, target=target), bundles)
+        for mount in mounts:
+            nested.pop(mount.target.rstrip("/"), None)
+        return with_container(spec, mounts=(*mounts, *nested.values()))
+
+    def _mount(self, bind: Bind, declared: Mount, bundles: Mapping[str, str]) -> Mount:
+        mount = Mount(target=declared.target, read_only=declared.read_only, project_path=bind.path)
+        match self._decisions[bind.path]:
+            case OnNode(source):
+                return replace(declared, source=source)
+            case Shipped():
+                return replace(mount, type="bundle", bundle=bundles[bind.path], volume_subpath=CONTENT)
+            case InVolume(root):
+                # A service that sees none of the shipped files is not updated when they change.
+                visible = (b for b in self._facts.binds if below(b.path, bind.path) is not None)
+                sees_files = any(self._sends(b) and self.root(b) == root for b in visible)
+                return replace(
+                    mount,
+                    source=self._facts.deployed.volume_name(root),
+                    volume_no_copy=True,
+                    volume_subpath=content_path(bind.path, root),
+                    bundle=bundles[root] if sees_files else "",
+                    on_conflict=bind.settings.on_conflict if bind.settings else "",
+                )
+
+    def _volume(self, stack: str, root: str) -> VolumeSpec:
+        deployed = self._facts.deployed
+        decided = ((bind, self._decisions[bind.path]) for bind in self._facts.binds)
+        members = [(bind, d) for bind, d in decided if isinstance(d, InVolume) and d.root == root]
+        sends = deployed.sends_in(root) | {bind.path: decision.sends for bind, decision in members}
+        labels = {STACK_LABEL: stack, PATH_LABEL: root, SENDS_LABEL: json.dumps(sends, sort_keys=True)}
+        first, decision = members[0]
+        if first.path == root and self._is_file(first):
+            labels[FILE_LABEL] = "true"
+        settings = next((bind.settings for bind, _ in members if bind.settings), None)
+        volume = convert_fields.volume(settings, deployed.volume_name(root), labels, Driver(name="local"))
+        if volume.per_node is not None or volume.copies or volume.backup:
+            return volume
+        existing = deployed.volumes.get(root)
+        return replace(volume, per_node=existing.per_node if existing else decision.per_node or None)

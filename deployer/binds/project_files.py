@@ -1,0 +1,108 @@
+"""The part of a deploy that handles relative binds: look, decide, pack, and later send."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from compose.convert import StackSpecs
+from deployer.binds import bundles, nodes, wording
+from deployer.binds.content import Content, Reader
+from deployer.binds.copying import Copy
+from deployer.binds.decisions import Facts, InVolume, decide
+from deployer.binds.declared import Bind, below, binds_of
+from deployer.binds.deployed import Deployed, content_path
+from deployer.binds.mounts import Layout
+from deployer.events import BindDecided, Listener, Notice
+from deployer.loading import Stack
+from pyswarm.docker import human
+from pyswarm.specs import ServiceSpec
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+@dataclass(frozen=True, slots=True)
+class ProjectFiles:
+    """What must reach the cluster before the stack is submitted."""
+
+    bundles: Sequence[bundles.Bundle] = ()
+    copies: Sequence[Copy] = ()
+
+
+async def convert(
+    client: Client, stack: Stack, running: Sequence[ServiceSpec], modes: Mapping[str, str], on_event: Listener
+) -> tuple[StackSpecs, ProjectFiles]:
+    """Return the stack's specs with its relative binds converted, without changing the cluster. Raises Invalid."""
+    binds = binds_of(stack.project, stack.specs, modes) if stack.project is not None else []
+    if not binds or stack.reader is None:
+        return stack.specs, ProjectFiles()
+    deployed = Deployed(stack.name, running, (volume.spec for volume in await client.volumes()))
+    facts = await _gather(client, binds, stack.reader, deployed, on_event)
+    facts = replace(facts, prefers_nodes=not stack.compose_defaults)
+    decisions = decide(facts)
+    layout = Layout(facts, decisions)
+
+    kept: dict[str, str] = {}
+    trees: dict[str, dict[str, bundles.Source]] = {}
+    for root, senders in layout.senders().items():
+        absent = all(facts.contents[bind.path].kind == "missing" for bind in senders)
+        if absent and (running_bundle := deployed.bundle(senders[0].path, root)):
+            kept[root] = running_bundle
+        else:
+            trees[root] = {name: source for bind in senders for name, source in layout.entries(bind).items()}
+    packed = await bundles.pack(client, stack.name, trees)
+
+    copies: list[Copy] = []
+    for bind in facts.binds:
+        decision, bundle = decisions[bind.path], packed.get(layout.root(bind))
+        sent = _size(bundle) if bundle is not None else "not here, so the deployed files are kept"
+        on_event(BindDecided(bind.path, wording.describe(bind, decision, facts, sent)))
+        if warning := wording.left_out(bind, decision, facts):
+            on_event(Notice(warning))
+        if isinstance(decision, InVolume) and decision.copy_from:
+            volume, subpath = deployed.volume_name(decision.root), content_path(bind.path, decision.root)
+            copies.append(Copy(bind.path, decision.copy_from, volume, subpath))
+    ids = kept | {root: bundle.id for root, bundle in packed.items()}
+    return layout.rewrite(stack.specs, ids), ProjectFiles(tuple(packed.values()), copies)
+
+
+async def _gather(
+    client: Client, binds: Sequence[Bind], reader: Reader, deployed: Deployed, on_event: Listener
+) -> Facts:
+    # `--bind PATH=files` lasts until another mode is chosen.
+    binds = [
+        replace(b, mode=b.mode or "files") if deployed.sends(b.path) == "everything" else b for b in binds
+    ]
+
+    def read(bind: Bind) -> Content:
+        writers = [other for other in binds if other.writable]
+        return reader.read(
+            bind,
+            may_be_data=any(below(bind.path, writer.path) is not None for writer in writers),
+            without=[writer.source for writer in writers if below(writer.path, bind.path)],
+            deployed=deployed.is_converted(bind.path),
+        )
+
+    undecided = [
+        b.source for b in binds if reader.is_local and not b.mode and not deployed.is_converted(b.path)
+    ]
+    ready = (node.description for node in await client.nodes() if node.status.state == "ready")
+    return Facts(
+        binds=binds,
+        contents=await asyncio.to_thread(lambda: {bind.path: read(bind) for bind in binds}),
+        deployed=deployed,
+        on_nodes=await nodes.probe(client, undecided, on_event),
+        old_nodes=sorted(node.hostname for node in ready if not node.project_files),
+        is_local=reader.is_local,
+    )
+
+
+def _size(bundle: bundles.Bundle) -> str:
+    return (
+        f"{bundle.files:,} file{'s' * (bundle.files != 1)}, {human.size(bundle.size)}"
+        if bundle.files
+        else "empty"
+    )

@@ -1,0 +1,214 @@
+"""What `stack deploy` makes of relative bind mounts, against a real manager."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from dataclasses import replace
+
+import pytest
+
+from deployer.binds import content, nodes
+from pyswarm.objects import Cluster
+from tests.unit.stack_releases import NODES, project, running, service, specs, write
+
+__all__ = ["project"]
+
+
+@pytest.fixture
+def swarm(tmp_path, project, on_nodes):
+    current = (replace(node, description=replace(node.description, project_files=True)) for node in NODES)
+    with running(tmp_path / "run", Cluster(id="c" * 25), *current) as manager:
+        yield manager
+
+
+@pytest.fixture
+def on_nodes(monkeypatch):
+    """What the simulated nodes have on their disks, by path."""
+    paths = {}
+
+    async def probe(client, wanted, on_event):
+        return {path: paths[path] for path in wanted if path in paths}
+
+    monkeypatch.setattr(nodes, "probe", probe)
+    return paths
+
+
+def create(directory, *names, text="text"):
+    for name in names:
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text(text)
+
+
+def bind(project, **volumes):
+    write(project, {name: service(volumes=mounts) for name, mounts in volumes.items()})
+
+
+def deploy(swarm, *arguments, code=0):
+    return swarm("stack", "deploy", "-d", "-p", "shop", *map(str, arguments), code=code).output
+
+
+def mounts(swarm, name="web"):
+    return {mount.target: mount for mount in specs(swarm)[f"shop_{name}"].task.container.mounts}
+
+
+def git(project, script):
+    subprocess.run(f"git init -q && {script}", shell=True, cwd=project, check=True)
+
+
+@pytest.mark.parametrize(
+    ("mount", "files", "line"),
+    [
+        ("./data:/x", [], "./data: data in new volume shop_bind-data\n"),
+        ("${PWD}/data/:/x", [], "./data: data in new volume shop_bind-data\n"),
+        ("./data:/x", ["data/.gitkeep"], "./data: data in new volume shop_bind-data\n"),
+        ("~/media:/x", [], "~/media: data in new volume shop_bind-media-"),
+        ("$HOME/media:/x", [], "~/media: data in new volume shop_bind-media-"),
+        ("../shared:/x:ro", ["../shared/a"], "../shared: shipped read-only (1 file, 4B)"),
+        (
+            "./site:/x:ro",
+            ["site/a", "site/geo.db", "site/.git/HEAD"],
+            "./site: shipped read-only (2 files, 8B)",
+        ),
+        ("./site:/x", ["site/a"], "./site: shipped into new volume shop_bind-site (1 file"),
+        ("./a.conf:/x", ["a.conf"], "./a.conf: shipped into new volume shop_bind-a.conf on each node"),
+        ("./acme.json:/x", ["acme.json"], "./acme.json: shipped into new volume shop_bind-acme.json (1 file"),
+    ],
+)
+def test_the_plan_shows_each_decision_and_a_second_deploy_changes_nothing(swarm, project, mount, files, line):
+    create(project, *files)
+    bind(project, web=[mount])
+    assert line in swarm("stack", "plan", "-p", "shop").output
+    deploy(swarm)
+    assert str(project.parent) not in repr(specs(swarm))
+    assert "is up to date" in deploy(swarm)
+
+
+def test_an_absolute_path_in_the_project_is_a_path_on_the_nodes(swarm, project):
+    create(project, "site/a")
+    bind(project, web=[f"{project}/site:/x"])
+    deploy(swarm)
+    assert (mounts(swarm)["/x"].type, mounts(swarm)["/x"].source) == ("bind", f"{project}/site")
+
+
+def test_an_edit_updates_only_the_services_that_see_it_and_rolls_back(swarm, project):
+    create(project, "app/code")
+    bind(project, web=["./app:/app"], db=["./app/db:/db"])
+    swarm("stack", "deploy", "-p", "shop")
+    web, db = mounts(swarm), mounts(swarm, "db")
+    assert (db["/db"].source, db["/db"].volume_subpath) == (web["/app"].source, "content/db")
+    create(project, "app/code", text="edited")
+    deploy(swarm)
+    assert mounts(swarm) != web and mounts(swarm, "db") == db
+    swarm("stack", "rollback", "shop")
+    assert mounts(swarm) == web
+
+
+def test_another_directory_deploys_the_same_mounts_even_without_the_files(swarm, project, tmp_path):
+    create(project, "site/a", "site/b.conf", "a.conf")
+    bind(project, web=["./site:/site", "./site/b.conf:/b.conf", "./a.conf:/a.conf:ro", "./data:/data"])
+    deploy(swarm)
+    assert "is up to date" in deploy(swarm, shutil.copytree(project, tmp_path / "copy"))
+    output = deploy(swarm, shutil.copy(project / "compose.yml", tmp_path))
+    assert "is up to date" in output and "the deployed files are kept" in output
+
+
+@pytest.mark.parametrize(
+    ("mount", "files", "message"),
+    [
+        ("./data:/x", ["data/pg/PG_VERSION"], "./data holds a database (pg/PG_VERSION)"),
+        ("./data:/x:ro", ["data/ibdata1"], "./data holds a database"),
+        ("./app.DB:/x", ["app.DB"], "./app.DB holds a database"),
+        ("./nginx.conf:/etc/nginx.conf", [], "does not exist, and seems to be a file"),
+        ("./link:/x:ro", ["../outside/key"], "outside the project"),
+        ("./many:/x:ro", [f"many/{n}" for n in range(9)], "more than the 8 files"),
+        (
+            {"type": "bind", "source": "/srv", "target": "/x", "x-pyswarm": {"mode": "data"}},
+            [],
+            "relative bind",
+        ),
+    ],
+)
+def test_a_doubtful_path_is_refused_before_anything_changes(
+    swarm, project, monkeypatch, mount, files, message
+):
+    monkeypatch.setattr(content, "MAX_FILES", 8)
+    create(project, *files)
+    (project / "link").symlink_to("../outside")
+    bind(project, web=[mount])
+    assert message in deploy(swarm, code=1)
+    assert not specs(swarm) and not swarm.objects(lambda view: list(view.volumes()))
+
+
+@pytest.mark.parametrize("mode", ["data", "files", "node"])
+def test_a_choice_is_remembered_and_equals_the_key_on_the_mount(swarm, project, mode):
+    create(project, "data/PG_VERSION")
+    bind(project, web=["./data:/x"])
+    deploy(swarm, "--bind", f"data/={mode}")
+    mount = mounts(swarm)["/x"]
+    assert (mount.type == "bind", bool(mount.bundle)) == (mode == "node", mode == "files")
+    assert "is up to date" in deploy(swarm)
+    bind(project, web=[{"type": "bind", "source": "./data", "target": "/x", "x-pyswarm": {"mode": mode}}])
+    assert "is up to date" in deploy(swarm)
+
+
+def test_data_stays_data_after_a_local_run_and_a_removal(swarm, project):
+    bind(project, web=["./data:/x"])
+    deploy(swarm)
+    before = mounts(swarm)
+    swarm("stack", "rm", "shop")
+    create(project, "data/upload.jpg")
+    assert "first deployed as data" in deploy(swarm)
+    assert mounts(swarm) == before
+    assert "may hold newer data" in deploy(swarm, "--bind", "./data=copy", code=1)
+
+
+@pytest.mark.needs("git")
+def test_ignored_files_stay_behind_and_committed_ones_follow(swarm, project):
+    create(project, "data/PG_VERSION", "app/code", "app/local.sqlite")
+    bind(project, web=["./data:/data", "./app:/app", "./plugins:/plugins"])
+    git(project, r"printf 'data\n*.sqlite\n' > .gitignore")
+    output = deploy(swarm)
+    assert "what git ignores in ./data is not sent" in output and "shop_bind-app (1 file" in output
+    create(project, "plugins/one")
+    git(project, "git add plugins")
+    deploy(swarm)
+    assert {target for target, mount in mounts(swarm).items() if mount.bundle} == {"/app", "/plugins"}
+
+
+def test_binding_a_parent_or_a_child_later_keeps_the_data_in_sight(swarm, project):
+    bind(project, db=["./data/db:/db"])
+    deploy(swarm)
+    volume = mounts(swarm, "db")["/db"].source
+    bind(project, db=["./data/db:/db"], backup=["./data:/all:ro"], logs=["./data/db/log:/log:ro"])
+    deploy(swarm)
+    assert mounts(swarm, "db")["/db"].source == mounts(swarm, "backup")["/all/db"].source == volume
+    log = mounts(swarm, "logs")["/log"]
+    assert (log.source, log.volume_subpath) == (volume, "content/log")
+
+
+def test_an_existing_bind_is_kept_from_any_directory(swarm, project, tmp_path):
+    bind(project, web=[f"{project}/data:/x"])
+    deploy(swarm)
+    bind(project, web=["./data:/x"])
+    for directory in (project, shutil.copytree(project, tmp_path / "copy")):
+        output = deploy(swarm, directory)
+        assert "is up to date" in output and f"stays a bind mount of {project}/data" in output
+
+
+@pytest.mark.parametrize(
+    ("files", "is_local", "kind"),
+    [
+        ([], False, "bind"),
+        (["data/a"], False, "bind"),
+        (["data/ibdata1"], True, "bind"),
+        (["data/a"], True, "volume"),
+    ],
+)
+def test_content_on_a_node_is_never_left_behind(swarm, project, on_nodes, files, is_local, kind):
+    create(project, *files)
+    presence = nodes.Presence(node_id=NODES[0].id, hostname="one", has_content=True, is_local=is_local)
+    on_nodes[f"{project}/data"] = [presence]
+    bind(project, web=["./data:/x"])
+    deploy(swarm)
+    assert mounts(swarm)["/x"].type == kind
