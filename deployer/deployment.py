@@ -78,8 +78,7 @@ class Deployment:
         await ownership.check(client, stack, running, on_event)
         stack = replace(stack, specs=defaults.applied(stack, running))
         specs, files = await project_files.convert(client, stack, running, options.binds, on_event)
-        if stack.project is not None:
-            specs = await nodes.place(client, specs, running, on_event)
+        specs = await nodes.place(client, specs, running, on_event, stack.project)
         if not options.build:
             specs = replace(specs, builds=())
         if options.with_registry_auth:

@@ -61,6 +61,8 @@ def load(
     if stack_name is not None:
         check_name(stack_name)
     environ = os.environ if environ is None else environ
+    if project_name:  # as a variable, it is recorded if the files use it
+        environ = {**environ, "COMPOSE_PROJECT_NAME": project_name}
     env_paths = [Path(path).absolute() for path in env_files]
     if disk is DISK and len(paths) == 1 and Path(paths[0]).is_dir():
         paths = _files_in(Path(paths[0]), env_paths, environ)
@@ -71,7 +73,6 @@ def load(
     recorder = Recorder(disk)
     project = load_project(
         paths,
-        project_name=project_name or None,
         project_directory=project_directory,
         env_files=env_paths,
         profiles=profiles,
@@ -88,7 +89,7 @@ def load(
         specs,
         project,
         recorder.sources(project, specs, environ, [str(path) for path in env_paths], profiles),
-        derived_name=not (stack_name or project_name or environ.get("COMPOSE_PROJECT_NAME")),
+        derived_name=not (stack_name or environ.get("COMPOSE_PROJECT_NAME")),
         compose_defaults=stack_name is None,
         reader=DiskReader(Path(project.directory)) if disk is DISK else None,
     )

@@ -18,6 +18,7 @@ from deployer.binds.mounts import Layout
 from deployer.events import BindDecided, Listener, Notice
 from deployer.loading import Stack
 from pyswarm.docker import human
+from pyswarm.objects import NodeState
 from pyswarm.specs import ServiceSpec
 
 if TYPE_CHECKING:
@@ -89,7 +90,7 @@ async def _gather(
     undecided = [
         b.source for b in binds if reader.is_local and not b.mode and not deployed.is_converted(b.path)
     ]
-    ready = (node.description for node in await client.nodes() if node.status.state == "ready")
+    ready = (node.description for node in await client.nodes() if node.status.state == NodeState.READY)
     return Facts(
         binds=binds,
         contents=await asyncio.to_thread(lambda: {bind.path: read(bind) for bind in binds}),
@@ -102,7 +103,7 @@ async def _gather(
 
 def _size(bundle: bundles.Bundle) -> str:
     return (
-        f"{bundle.files:,} file{'s' * (bundle.files != 1)}, {human.size(bundle.size)}"
+        f"{bundle.files:,} file{'s' * (bundle.files != 1)}, {human.decimal_size(bundle.size)}"
         if bundle.files
         else "empty"
     )

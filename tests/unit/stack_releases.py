@@ -21,7 +21,11 @@ from tests.unit import docker_engine
 from tests.unit.cli_manager import CliManager
 
 QUICK = {"update_config": {"monitor": "1ms"}}
-NODES = [each for each in docker_engine.world(0.0) if isinstance(each, Node)]
+NODES = [
+    replace(node, description=replace(node.description, project_files=True))
+    for node in docker_engine.world(0.0)
+    if isinstance(node, Node)
+]
 
 
 def pinned(digit: int) -> str:

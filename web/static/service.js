@@ -208,7 +208,7 @@ customElements.define(
           const network = cluster.get("network", target) ?? cluster.named("network", target);
           return h("p", { key: target }, network ? h("a", { href: linkTo.network(network) }, network.spec.name) : target, aliases.length > 0 && h("span", { class: "muted" }, ` as ${aliases.join(", ")}`));
         })],
-        ["Mounts", (container.mounts ?? []).map((mount) => h("p", { key: mount.target }, h("code", {}, mount.target), " ", h("span", { class: "muted" }, mount.type ?? "volume"), " ", (mount.type ?? "volume") === "volume" && mount.source ? h("a", { href: `/volumes/${encodeURIComponent(mount.source)}` }, mount.source) : mount.source, mount.read_only && h("span", { class: "muted" }, " read-only")))],
+        ["Mounts", (container.mounts ?? []).map((mount) => h("p", { key: mount.target }, h("code", {}, mount.target), " ", h("span", { class: "muted" }, mount.type ?? "volume"), " ", (mount.type ?? "volume") === "volume" && mount.source ? h("a", { href: `/volumes/${encodeURIComponent(mount.source)}` }, mount.source) : mount.source ?? mount.project_path, mount.read_only && h("span", { class: "muted" }, " read-only")))],
         ["Secrets", (container.secrets ?? []).map((each) => h("p", { key: each.source_name }, h("a", { href: `/secrets?name=${encodeURIComponent(each.source_name)}` }, each.source_name)))],
         ["Configs", (container.configs ?? []).map((each) => h("p", { key: each.source_name }, h("a", { href: `/secrets?name=${encodeURIComponent(each.source_name)}` }, each.source_name), h("span", { class: "muted" }, ` at ${each.target}`)))],
         ["Environment", this.#environment(service, container.env ?? [])],

@@ -78,12 +78,20 @@ async def test_variables_of_the_servers_process_are_not_filled_in(
         assert any("TOKEN" in each["text"] for each in found["warnings"])
 
 
-async def test_a_relative_bind_mount_is_refused(tmp_path: Path) -> None:
+async def test_relative_bind_mounts_use_only_the_uploaded_files(tmp_path: Path) -> None:
     async with web_client_over(tmp_path) as ui:
-        text = "services:\n  a:\n    image: x\n    volumes:\n      - /srv:/a\n      - ./site:/b\n      - ~/c:/c\n"
-        found = await ui("POST", "/api/compose/check", sent(text))
-        assert [each["line"] for each in found["problems"]] == [6, 7]
-        assert found["problems"][0]["text"].startswith("site is a relative bind mount")
+        body = sent(
+            "services: {a: {image: x, volumes: ['/srv:/a', './site:/b:ro', '../etc:/c:ro', './data:/d']}}"
+        )
+        body["files"]["site/page"] = "text"
+        assert (await ui("POST", "/api/compose/check", body))["binds"] == ["site", "../etc", "data"]
+        assert (await ui("POST", "/api/compose/plan", body))["notes"][:3] == [
+            "./data: data in new volume shop_bind-data",
+            "./site: shipped read-only (1 file, 4B)",
+            "../etc: shipped read-only (empty)",
+        ]
+        body["files"]["data/PG_VERSION"] = "15"
+        assert "holds a database" in (await ui("POST", "/api/compose/deploy", body, status=400))["error"]
 
 
 async def test_the_plan_has_waves_and_changes_nothing(tmp_path: Path) -> None:

@@ -15,6 +15,8 @@ async def test_the_files_of_a_revision_load_as_they_did_on_the_command_line(tmp_
     (tmp_path / "prod.env").write_text("COLOUR=red\n")
     (project / "more.yml").write_text("services: {web: {environment: ['COLOUR=$COLOUR', SIZE]}}")
     (project / "logo.png").write_bytes(b"\x89PNG\xff")
+    (project / "static").mkdir()
+    (project / "static/page").write_text("shipped")
     web = service(image="app", volumes=["./static:/static"], configs=["logo"])
     write(project, {"web": web, "tool": service(profiles=["tools"])}, configs={"logo": {"file": "logo.png"}})
     monkeypatch.setenv("SIZE", "large")

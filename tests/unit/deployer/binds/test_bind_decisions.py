@@ -4,25 +4,16 @@ from __future__ import annotations
 
 import shutil
 import subprocess
-from dataclasses import replace
 
 import pytest
 
 from deployer.binds import content, nodes
-from pyswarm.objects import Cluster
-from tests.unit.stack_releases import NODES, project, running, service, specs, write
+from tests.unit.stack_releases import NODES, project, service, specs, swarm, write
 
-__all__ = ["project"]
-
-
-@pytest.fixture
-def swarm(tmp_path, project, on_nodes):
-    current = (replace(node, description=replace(node.description, project_files=True)) for node in NODES)
-    with running(tmp_path / "run", Cluster(id="c" * 25), *current) as manager:
-        yield manager
+__all__ = ["project", "swarm"]
 
 
-@pytest.fixture
+@pytest.fixture(autouse=True)
 def on_nodes(monkeypatch):
     """What the simulated nodes have on their disks, by path."""
     paths = {}

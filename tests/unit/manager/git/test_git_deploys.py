@@ -14,6 +14,8 @@ from aiohttp.test_utils import TestClient, TestServer
 from compose import deployment
 from compose.errors import ComposeErrors
 from compose.load import load_project
+from deployer.binds.content import DiskReader
+from deployer.binds.declared import binds_of
 from deployer.checkout import Checkout
 from manager.git import follower, remote
 from pyswarm.api import (
@@ -325,7 +327,7 @@ def test_bad_settings_are_refused(settings):
         ({"secrets": ["linked"]}, "link", "outside the repository"),
         ({"configs": ["linked"]}, "link", "outside the repository"),
         ({"build": {"secrets": ["linked"]}}, "link", "outside the repository"),
-        ({"volumes": ["./link:/www"]}, "link", "no checkout"),
+        ({"volumes": ["./link:/www"]}, "link", "out of the repository"),
         ({"build": "../outside"}, "", "outside the repository"),
         ({"build": "."}, "Dockerfile", "outside the repository"),
         ({"build": "."}, ".dockerignore", "outside the repository"),
@@ -335,7 +337,7 @@ def test_bad_settings_are_refused(settings):
         ({"build": {"dockerfile": "outside/file"}}, "", "does not exist"),
         ({"build": {"ssh": ["default"]}}, "", "own keys"),
         ({"build": {"network": "host"}}, "", "--privileged"),
-        ({"volumes": ["./html:/www"]}, "", "no checkout"),
+        ({"volumes": ["../outside:/www"]}, "", "out of the repository"),
     ],
 )
 def test_a_project_is_confined_to_its_checkout(tmp_path, web, link, problem):
@@ -349,7 +351,10 @@ def test_a_project_is_confined_to_its_checkout(tmp_path, web, link, problem):
     (root / "compose.yml").write_text(json.dumps({"services": {"web": {"image": "app", **web}}, **top}))
     with pytest.raises((Invalid, ComposeErrors), match=problem):
         loaded = load_project([root / "compose.yml"], environ={}, disk=Checkout(root))
-        Checkout(root).check(deployment.specs_of(loaded, "shop"), privileged=False)
+        stack = deployment.specs_of(loaded, "shop")
+        Checkout(root).check(stack, privileged=False)
+        for bind in binds_of(loaded, stack, {}):
+            DiskReader(root, root).read(bind, may_be_data=True, without=(), deployed=False)
 
 
 @pytest.mark.parametrize(
