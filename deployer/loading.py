@@ -65,6 +65,7 @@ def load(
         environ = {**environ, "COMPOSE_PROJECT_NAME": project_name}
     env_paths = [Path(path).absolute() for path in env_files]
     if disk is DISK and len(paths) == 1 and Path(paths[0]).is_dir():
+        environ = {**environ, "PWD": os.path.normpath(Path(paths[0]).absolute())}
         paths = _files_in(Path(paths[0]), env_paths, environ)
 
     def convert(project: Project) -> StackSpecs:

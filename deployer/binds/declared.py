@@ -70,6 +70,11 @@ def project_path(project: Project, source: str) -> str:
     written = project.relative_binds.get(source)
     if written is None:
         return ""
+    if written.startswith("/"):
+        # `${PWD}/data` is `./data` from any working directory, unless the project binds both.
+        path = posixpath.relpath(source, project.environment["PWD"])
+        if posixpath.normpath(posixpath.join(project.directory, path)) not in project.relative_binds:
+            return _spelled(path)
     return _spelled(written if written.startswith("~") else posixpath.relpath(source, project.directory))
 
 

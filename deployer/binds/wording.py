@@ -36,6 +36,8 @@ def left_out(bind: Bind, decision: Decision, facts: Facts) -> str:
         return f"{bind.path} is read-only now: whatever containers wrote there stays in the unused volume {volume}"
     if not isinstance(decision, InVolume) or bind.mode:
         return ""
+    if volume := facts.deployed.replaced_volume(bind, decision.root):
+        return f"{bind.path} starts as a new volume: the data that its services have used so far stays in {volume}"
     remedy = f"`--bind {bind.path}=files` sends it"
     if content.ignored:
         example = "" if content.ignored == "." else f", such as {content.ignored},"

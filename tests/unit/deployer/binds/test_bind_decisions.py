@@ -178,6 +178,15 @@ def test_binding_a_parent_or_a_child_later_keeps_the_data_in_sight(swarm, projec
     assert (log.source, log.volume_subpath) == (volume, "content/log")
 
 
+def test_the_working_directory_does_not_choose_the_volume_but_the_path_does(swarm, project, monkeypatch):
+    bind(project, web=["${PWD}/data:/x"])
+    deploy(swarm, project)
+    monkeypatch.setenv("PWD", str(project.parent))
+    assert "is up to date" in deploy(swarm, project / "compose.yml")
+    bind(project, web=["./renamed:/x"])
+    assert "stays in shop_bind-data" in deploy(swarm)
+
+
 def test_an_existing_bind_is_kept_from_any_directory(swarm, project, tmp_path):
     bind(project, web=[f"{project}/data:/x"])
     deploy(swarm)
