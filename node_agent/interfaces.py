@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal, Protocol
 
+from node_agent.bundles.cache import UnpackedBundle
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
     Config,
@@ -23,6 +24,15 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.specs import Healthcheck, PortConfig
+
+
+class ProjectFileConflict(Invalid):
+    """Both a container and the project have changed the file `path`, in the mount at `target`."""
+
+    def __init__(self, path: str, target: str) -> None:
+        self.path = path
+        self.target = target
+        super().__init__(f"{path} has changed both in the project and in the container")
 
 
 class BindSourceMissing(Invalid):
@@ -78,6 +88,10 @@ class Paths:
     def log(self, task_id: str) -> Path:
         """Return the container's log file, in conmon's k8s-file format. Rotated files end in `.1`, `.2` and so on."""
         return self.task_state(task_id) / "log"
+
+    def mount_source(self, task_id: str, number: int) -> Path:
+        """Return the path onto which the agent binds the subpath that a task's mount selects."""
+        return self.task_run(task_id) / "mounts" / str(number)
 
     def shm(self, task_id: str) -> Path:
         """Return the shared memory directory of a task with `ipc: shareable`."""
@@ -323,6 +337,14 @@ class StoragePort(Protocol):
 
     def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:
         """Raise the error that `prepare` would raise for one of the task's bind mounts. Mounts nothing."""
+        ...
+
+    async def check_project_files(self, task: Task, bundles: Mapping[str, UnpackedBundle]) -> None:
+        """Raise ProjectFileConflict if one of the task's bundles changes a file that a container has changed too."""
+        ...
+
+    async def mount_project_files(self, launch: Launch, bundles: Mapping[str, UnpackedBundle]) -> None:
+        """Apply a prepared task's bundles to its project volumes, and mount both kinds of project files."""
         ...
 
     async def resolve_user(

@@ -337,6 +337,7 @@ class Agent:
             inherited_volumes=self._storage.uses.inherited(self._config.node_id),
             volume_filesystem=disk.filesystem_type(self._paths.state / "volumes"),
             preflight=True,
+            project_files=True,
             volume_reflinks=disk.has_reflinks(self._paths.state / "volumes"),
         )
 

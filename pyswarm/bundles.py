@@ -1,5 +1,7 @@
 """Bundles: the sets of a project's files that deploys ship to the nodes."""
 
+from pyswarm.specs import Mount
+
 CONTENT = "content"
 """The entry, at the top of a bundle or of a project path's volume, that holds the bound file or directory."""
 MAX_FILES = 100_000
@@ -17,3 +19,8 @@ def exceeded_limit(entries: int, size: int, stored: int = 0) -> str:
     if size > MAX_SIZE:
         return f"{MAX_SIZE >> 20} MiB before compression"
     return f"{MAX_STORED >> 20} MiB after compression" if stored > MAX_STORED else ""
+
+
+def is_project_mount(mount: Mount) -> bool:
+    """Return whether a mount is a bundle or a project path's volume."""
+    return mount.type == "bundle" or (mount.type == "volume" and bool(mount.project_path or mount.bundle))

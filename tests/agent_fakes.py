@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from node_agent.bundles.cache import UnpackedBundle
 from node_agent.interfaces import (
     BindMount,
     ExecEvent,
@@ -239,6 +240,12 @@ class FakeStorage:
 
     def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:
         pass
+
+    async def check_project_files(self, task: Task, bundles: Mapping[str, UnpackedBundle]) -> None:
+        pass
+
+    async def mount_project_files(self, launch: Launch, bundles: Mapping[str, UnpackedBundle]) -> None:
+        self._machine.journal.append(f"mount project files {launch.task.id}")
 
     async def resolve_user(
         self, task: Task, image: ImageConfig, root: Path

@@ -135,7 +135,7 @@ def _container(spec: ContainerSpec) -> list[str]:
     for mount in spec.mounts:
         lines += [
             f" Target:\t{mount.target}",
-            f"  Source:\t{mount.source}",
+            f"  Source:\t{mount.source or mount.project_path}",
             f"  ReadOnly:\t{'true' if mount.read_only else 'false'}",
             f"  Type:\t\t{mount.type}",
         ]

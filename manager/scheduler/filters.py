@@ -15,6 +15,7 @@ from itertools import islice
 from manager.scheduler.usage import HostPort, Load, Usage, host_ports, volumes_of
 from manager.scheduler.volume_affinity import Homes, exclusive_volume
 from manager.state import Changed, View
+from pyswarm.bundles import is_project_mount
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Reason, Service, Task, TaskState
 from pyswarm.specs import GenericResource
@@ -65,6 +66,8 @@ class Static:
     """Whether the task mounts the Docker socket."""
     follows_availability: bool = True
     """Whether the task must stay off drained and paused nodes."""
+    project_files: bool = False
+    """Whether the task mounts a bundle or a project volume."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,6 +139,7 @@ def _static(task: Task, view: View) -> Static:
         ),
         bool(docker_socket.mounted(container)),
         standalone.follows_availability(task),
+        any(map(is_project_mount, container.mounts)),
     )
 
 
@@ -285,6 +289,13 @@ def socket(static: Static, node: Node) -> Reason | None:
     return None
 
 
+def project_files(static: Static, node: Node) -> Reason | None:
+    """Require an agent that can mount bundles and project volumes, if the task has any."""
+    if static.project_files and not node.description.project_files:
+        return _refusal(Code.PROJECT_FILES_UNSUPPORTED)
+    return None
+
+
 def _has_device(node: Node, wanted: DeviceRequirement) -> bool:
     available = node.description.devices
     if wanted.driver == "cdi":
@@ -304,6 +315,7 @@ STATIC: tuple[Callable[[Static, Node], Reason | None], ...] = (
     wireguard,
     devices,
     socket,
+    project_files,
 )
 
 

@@ -110,7 +110,12 @@ class ContainerFiles:
         spec = container.spec.container
         image = await self._images.ensure(f"sha256:{known}" if known else spec.image, "never", "")
         lower = await self._images.mount(image)
-        persistent = tuple(mount for mount in spec.mounts if mount.type in ("bind", "volume"))
+        # A project volume is mounted as it is, without applying its bundle.
+        persistent = tuple(
+            replace(mount, project_path="", bundle="")
+            for mount in spec.mounts
+            if mount.type in ("bind", "volume")
+        )
         bare = replace(spec, mounts=persistent, secrets=(), configs=(), ipc_mode="")
         task = replace(container, spec=replace(container.spec, container=bare))
         try:

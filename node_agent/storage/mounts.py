@@ -61,7 +61,9 @@ _CLONE_FS = 0x200
 _CLONE_NEWNS = 0x20000
 _RESOLVE_IN_ROOT = 0x10
 _RESOLVE_NO_MAGICLINKS = 0x02
+_RESOLVE_NO_SYMLINKS = 0x04
 _AT_FDCWD = -100
+_RENAME_NOREPLACE = 1
 _RENAME_EXCHANGE = 2
 
 
@@ -86,6 +88,23 @@ def exchange(one: Path, other: Path) -> None:
     """Atomically swap two paths on the same file system (renameat2(2))."""
     result = _libc.renameat2(_AT_FDCWD, os.fsencode(one), _AT_FDCWD, os.fsencode(other), _RENAME_EXCHANGE)
     _checked(result, other)
+
+
+def rename_without_replacing(source: Path, target: Path) -> None:
+    """Rename a path, or raise FileExistsError if `target` exists (renameat2(2))."""
+    result = _libc.renameat2(
+        _AT_FDCWD, os.fsencode(source), _AT_FDCWD, os.fsencode(target), _RENAME_NOREPLACE
+    )
+    _checked(result, target)
+
+
+def sync_filesystem(directory: Path) -> None:
+    """Write the file system that holds `directory` to the disk (syncfs(2))."""
+    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        _checked(_libc.syncfs(descriptor), directory)
+    finally:
+        os.close(descriptor)
 
 
 def rebind(source: Path, pid: int, target: str, *, read_only: bool) -> None:
@@ -212,8 +231,17 @@ def open_in_root(root: Path | str, path: str, flags: int) -> int:
         os.close(base)
 
 
-def _openat2(base: int, path: str, flags: int) -> int:
-    how = _OpenHow(flags | os.O_CLOEXEC, 0, _RESOLVE_IN_ROOT | _RESOLVE_NO_MAGICLINKS)
+def open_without_symlinks(root: Path, path: str) -> int:
+    """Like `open_in_root` with O_PATH, but fail with ELOOP if any part of `path` is a symbolic link."""
+    base = os.open(root, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        return _openat2(base, path, os.O_PATH, _RESOLVE_NO_SYMLINKS)
+    finally:
+        os.close(base)
+
+
+def _openat2(base: int, path: str, flags: int, resolve: int = _RESOLVE_NO_MAGICLINKS) -> int:
+    how = _OpenHow(flags | os.O_CLOEXEC, 0, _RESOLVE_IN_ROOT | resolve)
     fd = _libc.syscall(
         _SYS_OPENAT2, base, os.fsencode(path.lstrip("/") or "."), ctypes.byref(how), ctypes.sizeof(how)
     )

@@ -9,7 +9,7 @@ import asyncio
 import hashlib
 import posixpath
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from node_agent.interfaces import BindMount, BindSourceMissing, ImageConfig, Paths, shared_memory
@@ -18,6 +18,7 @@ from node_agent.storage import mounts
 from node_agent.volumes import LocalVolume, VolumeStore, check_name, from_spec
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.uses import VolumeUses
+from pyswarm.bundles import is_project_mount
 from pyswarm.clock import Clock
 from pyswarm.concurrency import SingleFlight, unbroken
 from pyswarm.errors import Invalid, PyswarmError, reworded
@@ -124,6 +125,8 @@ class TaskMounts:
             return self._bind(work, mount, target)
         if mount.type == "volume":
             return self._volume(work, mount, target)
+        if mount.type == "bundle":
+            return BindMount(source="", target=target, options=("rbind", "rprivate", "ro"))
         if mount.type == "tmpfs":
             return self._tmpfs(mount, target)
         raise Invalid(f"mount type {mount.type!r} is not supported: use bind, volume, tmpfs or image")
@@ -206,7 +209,7 @@ class TaskMounts:
             )
         data = self._volumes.attach(volume)
         work.used.append(volume.name)
-        if not (mount.read_only or volume.anonymous):
+        if mount.bundle or not (mount.read_only or volume.anonymous):
             work.written.append(volume.name)
         if not mount.volume_no_copy and not mount.volume_subpath and self._volumes.needs_filling(volume.name):
             work.fill.append((volume.name, target))
@@ -264,11 +267,13 @@ class TaskMounts:
         symlink that leads out of the volume.
         """
         for number, mount in enumerate(work.task.spec.container.mounts):
-            if mount.type in ("volume", "bind") and mount.volume_subpath:
+            mount_point = self._paths.mount_source(work.task.id, number)
+            if is_project_mount(mount):  # `ProjectMounts` binds it when the task starts
+                work.mounts[number] = replace(work.mounts[number], source=str(mount_point))
+            elif mount.type in ("volume", "bind") and mount.volume_subpath:
                 prepared = work.mounts[number]
-                mount_point = self._paths.task_run(work.task.id) / "mounts" / str(number)
                 try:
-                    _bind_subpath(Path(prepared.source), mount.volume_subpath, mount_point)
+                    bind_subpath(Path(prepared.source), mount.volume_subpath, mount_point)
                 except OSError as error:
                     raise Invalid(
                         f"mounts[{number}]: cannot access path in {mount.type} {mount.source}: "
@@ -336,7 +341,8 @@ def refuse_duplicates(found: Sequence[BindMount]) -> None:
         seen.add(mount.target)
 
 
-def _bind_subpath(data: Path, subpath: str, mount_point: Path) -> None:
+def bind_subpath(data: Path, subpath: str, mount_point: Path) -> None:
+    """Bind `subpath` of the directory `data` onto `mount_point`, unless something is mounted there."""
     with mounts.path_in_root(data, subpath) as source:
         if not mounts.is_mount(mount_point):
             mount_point.parent.mkdir(parents=True, exist_ok=True)

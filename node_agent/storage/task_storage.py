@@ -12,10 +12,12 @@ from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from node_agent.interfaces import BindMount, ImageConfig, Paths
+from node_agent.bundles.cache import UnpackedBundle
+from node_agent.interfaces import BindMount, ImageConfig, Launch, Paths
 from node_agent.runtime import users
 from node_agent.storage import mounts
 from node_agent.storage.layers import Layers
+from node_agent.storage.project.project_mounts import ProjectMounts
 from node_agent.storage.task_files import TaskFiles
 from node_agent.storage.task_mounts import TaskMounts, refuse_duplicates
 from node_agent.volumes import VolumeStore
@@ -44,6 +46,7 @@ class Storage:
         self.copies = VolumeCopies(paths.state / "volumes", self._clock)
         self.moves = VolumeMoves(paths.state / "volumes", self.uses.users_of, self._clock, self.trash)
         self._mounts = TaskMounts(paths, self._volumes, self.uses, self.copies, self._clock)
+        self._project = ProjectMounts(paths, self._volumes)
         self._files = TaskFiles(paths, node)
         self._layers = Layers(paths)
         self._verified = False
@@ -68,6 +71,14 @@ class Storage:
     def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:
         """Raise the error that `prepare` would raise for one of the task's bind mounts, without mounting anything."""
         self._mounts.check_binds(task, image, lower)
+
+    async def check_project_files(self, task: Task, bundles: Mapping[str, UnpackedBundle]) -> None:
+        """Raise ProjectFileConflict if one of the task's bundles changes a file that a container has changed too."""
+        await self._project.check(task, bundles)
+
+    async def mount_project_files(self, launch: Launch, bundles: Mapping[str, UnpackedBundle]) -> None:
+        """Apply a prepared task's bundles to its project volumes, and mount both kinds of project files."""
+        await self._project.mount(launch, bundles)
 
     async def resolve_user(
         self, task: Task, image: ImageConfig, root: Path
@@ -150,6 +161,7 @@ class Storage:
                     mounts.unmount(entry.path)
         for name in ("mounts", "secrets", "files"):
             shutil.rmtree(run / name, ignore_errors=True)
+        self._project.release(task_id)
         if owner != task_id or keep_layer:
             # The container keeps its volumes, but external ones can be unmounted while it is not running.
             if last:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Literal
 
-from node_agent.interfaces import BindSourceMissing, Exit
+from node_agent.interfaces import BindSourceMissing, Exit, ProjectFileConflict
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import HealthState, Reason, Task, TaskState, TaskStatus, terminal
 from pyswarm.specs import Healthcheck
@@ -268,6 +268,8 @@ def observe(
 
 def start_error(error: PyswarmError) -> Reason:
     """Return the reason for an error that occurred while preparing or starting a container."""
+    if isinstance(error, ProjectFileConflict):
+        return reason(Code.PROJECT_FILE_CONFLICT, path=error.path, target=error.target)
     if isinstance(error, BindSourceMissing):
         return reason(Code.BIND_SOURCE_MISSING, detail=error, source=error.source)
     return reason(external.start_error(str(error)), detail=error)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-from node_agent.task import lifecycle
+from node_agent.task import lifecycle, project_files
 from node_agent.task.context import NodeContext
 from node_agent.task.preparation import Preparation
 from pyswarm.errors import PyswarmError
@@ -49,4 +49,5 @@ async def _check(context: NodeContext, successor: Task) -> Reason | None:
     lower = await context.images.mount(image)
     context.storage.check_binds(task, image, lower)
     await context.storage.resolve_user(task, image, lower)
+    await project_files.check(context, task, await project_files.fetch(context, task))
     return None

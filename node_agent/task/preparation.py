@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from node_agent.interfaces import BindMount, ImageConfig, Launch, shared_memory
-from node_agent.task import links
+from node_agent.task import links, project_files
 from node_agent.task.context import NodeContext, RunningTask
 from pyswarm.concurrency import both
 from pyswarm.errors import Invalid
@@ -97,6 +97,15 @@ class Preparation:
                     mount, type="bind", source=str(source), read_only=True, bind_create_host_path=False
                 )
         return replace(task, spec=replace(task.spec, container=replace(spec, mounts=tuple(mounts))))
+
+    async def fetch_project_files(self, task: Task) -> None:
+        """Bring the task's bundles to this node. Raises ProjectFileConflict if its update must not proceed."""
+        await project_files.check(self._context, task, await project_files.fetch(self._context, task))
+
+    async def mount_project_files(self, launch: Launch) -> None:
+        """Apply the task's bundles to its project volumes, and mount both kinds of project files."""
+        bundles = await project_files.fetch(self._context, launch.task)
+        await self._context.storage.mount_project_files(launch, bundles)
 
     async def launch(self, task: Task, image: ImageConfig, variables: Sequence[str]) -> Launch:
         """Set up the task's root file system and network, and return its `Launch`."""

@@ -24,6 +24,7 @@ from node_agent.task.container_health import ContainerHealth
 from node_agent.task.context import NodeContext
 from node_agent.task.lifecycle import Health, HealthPolicy, Step, StopOverrides
 from node_agent.task.preparation import SHARED_MODES, Preparation
+from pyswarm.bundles import is_project_mount
 from pyswarm.concurrency import first_result, run_concurrently, unbroken, until_first
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.host.limits import lacking
@@ -274,6 +275,7 @@ class Supervisor:
         self._health_policy()
         task = await self._preparation.with_image_mounts(task, self._use_image)
         self._records.save_images(self.id, self.image_ids)
+        await self._preparation.fetch_project_files(task)
         async with self._slots:
             self._launch = await self._preparation.launch(task, image, variables)
         return image
@@ -298,11 +300,24 @@ class Supervisor:
         If the start is expected soon, the container is created during the wait, because creating it takes most of the
         startup time.
         """
-        if self.container == "absent" and lifecycle.starts_soon(self.task, self._clock.now()):
+        can_create = self.container == "absent" and not self._has_project_files()
+        if can_create and lifecycle.starts_soon(self.task, self._clock.now()):
             await self._run_cancellable(self._create_ahead())
         self._changed.clear()
         if self._next_step() is Step.HOLD:
             await self._changed.wait()
+
+    def _has_project_files(self) -> bool:
+        return any(map(is_project_mount, self.task.spec.container.mounts))
+
+    async def _mount_project_files(self) -> None:
+        assert self._launch is not None
+        if self._has_project_files():
+            self._announce_run()  # A volume snapshot that overlaps these writes must be repeated.
+            try:
+                await self._preparation.mount_project_files(self._launch)
+            finally:
+                self._announce_run()
 
     def _others_joined(self) -> Launch:
         assert self._launch is not None
@@ -324,6 +339,7 @@ class Supervisor:
     async def _start(self) -> None:
         assert self._launch is not None
         self._set(TaskState.STARTING, message="starting")
+        await self._mount_project_files()
         async with self._slots:
             self.container = "present"
             try:

@@ -87,6 +87,7 @@ TEXT: dict[str, Template] = {
     Code.MISSING_WIREGUARD: "without WireGuard for an encrypted network (packages wireguard-tools, wireguard-go)",
     Code.MISSING_DEVICE: "without {device}",
     Code.MISSING_DOCKER_SOCKET: "without Docker's socket (managers have it, and workers labelled {label}=true)",
+    Code.PROJECT_FILES_UNSUPPORTED: "too old to mount a project's files (upgrade to 0.4.0)",
     Code.VOLUME_ELSEWHERE: "not holding the volume {volume}",
     Code.VOLUME_BUSY: "still using the volume {volume} for a removed task",
     Code.PREVIOUS_TASK_STOPPING: "still stopping the previous task",
@@ -126,6 +127,8 @@ TEXT: dict[str, Template] = {
     Code.COMMAND_NOT_FOUND: "{detail}",
     Code.COMMAND_NOT_EXECUTABLE: "{detail}",
     Code.BIND_SOURCE_MISSING: "{detail}",
+    Code.PROJECT_FILE_CONFLICT: "{path} has changed both in the project and in the container: set "
+    "`x-pyswarm: {{on_conflict: keep}}` or `replace` on the mount at {target}",
     Code.PORT_IN_USE: "{detail}",
     Code.DISK_FULL: "{detail}",
     Code.NETWORK_OWNER_STOPPED: "task: {task}, whose network it shares, has stopped",
@@ -347,6 +350,8 @@ ADVICE: Mapping[str, Template] = {
     "the mounted directory.",
     Code.BIND_SOURCE_MISSING: "Create {source} on every node that can run the service, or use a config or a volume "
     "instead of the bind mount.",
+    Code.PROJECT_FILE_CONFLICT: "`keep` leaves the container's version of {path} in place. `replace` delivers the "
+    "project's version, and renames the container's to NAME.container-N.",
     Code.UNHEALTHY: _health_advice,
     Code.DISK_FULL: "Free disk space on the node. See `pyswarm system df` and `pyswarm system prune`.",
     Code.EXITED: _exit_advice,
