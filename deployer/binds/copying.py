@@ -1,11 +1,12 @@
 """Fills new volumes with the data of bind sources, once (`--bind PATH=copy`). The sources are only read.
 
 Until the stack is submitted, such a volume has `UNFINISHED_LABEL` in place of its own labels. So if the client is
-killed, the next deploy does not find a converted path, and copies again."""
+killed, the next deploy does not find a converted path, and either copies again or refuses the volume."""
 
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
@@ -49,6 +50,7 @@ async def copied(
     client: Client, specs: StackSpecs, copies: Sequence[Copy], on_event: Listener
 ) -> AsyncGenerator[None]:
     """Fill the volumes before the block, which submits the stack. If either fails, the stack runs on as it was."""
+    await _refuse_unfinished(client, specs, copies)
     if not copies:
         yield
         return
@@ -60,6 +62,21 @@ async def copied(
         await unbroken(copier.clean_up())
         raise
     await copier.start_services()
+
+
+async def _refuse_unfinished(client: Client, specs: StackSpecs, copies: Sequence[Copy]) -> None:
+    """Raise Conflict if the stack would start on a volume that an interrupted copy has left."""
+    mounts = (
+        mount for spec in specs.services for mount in spec.task.container.mounts if mount.type == "volume"
+    )
+    paths = {mount.source: mount.project_path for mount in mounts if mount.project_path}
+    names = paths.keys() - {copy.volume for copy in copies}
+    for volume in await client.volumes() if names else ():
+        if (name := volume.spec.name) in names and UNFINISHED_LABEL in volume.spec.labels:
+            raise Conflict(
+                f"the copy into volume {name} did not finish: repeat it with `--bind {paths[name]}=copy`, or run "
+                f"`pyswarm volume rm {name}`"
+            )
 
 
 class _Copier:
@@ -205,7 +222,7 @@ class _Copier:
         if from_node:
             await node_client.ask(client, CopyPaths(name=name, labels=labels, sources=sources), node=node.id)
         else:
-            request = FillVolume(name=name, labels=labels)
+            request = FillVolume(name=name, labels=labels, uid=os.getuid(), gid=os.getgid())
             await node_client.converse(client, request, lambda _: _upload(sources), node=node.id)
 
     async def _remove_unfinished(self) -> None:

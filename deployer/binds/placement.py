@@ -121,7 +121,7 @@ class PathPlacement:
             return False
         if statuses := self._statuses(path):
             return all(status["is_directory"] for status in statuses.values())
-        return PurePosixPath(path).suffix.lower() not in (*FILE_SUFFIXES, ".sock")
+        return PurePosixPath(path).suffix.lower() not in FILE_SUFFIXES
 
     def _choose_node(self, path: str) -> None:
         local = [other for other in (*self._nodes, *self._missing) if not is_within(other, _DOCKER_DATA)]

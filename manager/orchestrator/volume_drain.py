@@ -11,10 +11,15 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from manager.orchestrator.tasks import blank_task
-from manager.orchestrator.volume_migration import local_volumes, reason_against_all, users, with_new_move
+from manager.orchestrator.volume_migration import (
+    future_tasks,
+    local_volumes,
+    reason_against_all,
+    users,
+    with_new_move,
+)
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Task, Volume
+from pyswarm.objects import Node, Service, Task, Volume
 from pyswarm.status.tasks import holds_resources
 
 _KEY: Key = ("idle-volumes", "")
@@ -60,22 +65,11 @@ def _group(view: View, volume: Volume) -> tuple[list[Volume], list[Task]]:
     """
     volumes, tasks = [volume], dict[tuple[str, int], Task]()
     for each in volumes:  # the list grows during the loop
-        for task in _future_tasks(view, each):
+        for task in future_tasks(view, each):
             if mounted := local_volumes(view, task):
                 tasks[task.service_id, task.slot] = task
                 volumes += [other for other in {v.id: v for v in mounted}.values() if other not in volumes]
     return volumes, list(tasks.values())
-
-
-def _future_tasks(view: View, volume: Volume) -> Iterable[Task]:
-    """For each service that mounts the volume, yield the task that the service would create when it runs again."""
-    base = volume.spec.labels.get(SLOT_OF_LABEL)
-    slot = volume.spec.name.rpartition(".")[2] if base else "1"
-    for service in view.services_with_volume(base or volume.spec.name):
-        spec = service.spec
-        movable = spec.mode.kind.startswith("replicated") and not (service.pending_delete or spec.standalone)
-        if movable and spec.volumes_per_slot == bool(base) and slot.isdecimal():
-            yield blank_task(view, service, slot=int(slot), node_id=volume.node_id)
 
 
 def _target(view: View, volumes: Collection[Volume], tasks: list[Task]) -> str:

@@ -29,6 +29,7 @@ from manager.scheduler.usage import Usage, volumes_of
 from manager.scheduler.volume_affinity import is_unbound
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import (
+    SLOT_OF_LABEL,
     MovePhase,
     Node,
     NodeState,
@@ -105,15 +106,28 @@ def with_new_move(volume: Volume, to: str, group: str, now: float) -> Volume:
 def move_group(view: View, volume: Volume) -> Sequence[Volume]:
     """Return `volume` and all volumes that must move to another node together with it.
 
-    Two volumes on the same node move together if one task mounts both. This rule is applied transitively."""
+    Two volumes on the same node move together if one task mounts both, or will when its service runs again. This rule
+    is applied transitively."""
     found, pending = {volume.spec.name: volume}, [volume.spec.name]
     while pending:
-        for task in users(view, pending.pop(), volume.node_id):
+        name = pending.pop()
+        for task in (*users(view, name, volume.node_id), *future_tasks(view, found[name])):
             for other in local_volumes(view, task):
                 if other.spec.name not in found:
                     found[other.spec.name] = other
                     pending.append(other.spec.name)
     return list(found.values())
+
+
+def future_tasks(view: View, volume: Volume) -> Iterable[Task]:
+    """For each service that mounts the volume, yield the task that the service would create when it runs again."""
+    base = volume.spec.labels.get(SLOT_OF_LABEL)
+    slot = volume.spec.name.rpartition(".")[2] if base else "1"
+    for service in view.services_with_volume(base or volume.spec.name):
+        spec = service.spec
+        movable = spec.mode.kind.startswith("replicated") and not (service.pending_delete or spec.standalone)
+        if movable and spec.volumes_per_slot == bool(base) and slot.isdecimal():
+            yield blank_task(view, service, slot=int(slot), node_id=volume.node_id)
 
 
 def volumes_moving_with(view: View, task: Task) -> Sequence[Volume]:

@@ -27,9 +27,11 @@ from manager.scheduler.filters import (
 from manager.scheduler.place import Placer
 from manager.scheduler.usage import Usage, is_waiting
 from manager.scheduler.volume_affinity import Homes, waiting_for_volume
+from manager.scheduler.volume_group import VolumeGroups
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, Reason, Service, Task, TaskState, Volume
 from pyswarm.status.codes import Code
+from pyswarm.status.node_paths import only_node, recorded_nodes
 from pyswarm.status.reasons import no_suitable_node, reason, same, task_error, with_error
 from pyswarm.status.tasks import holds_resources, running, wanted
 
@@ -201,12 +203,14 @@ class Scheduler:
         if leave_volumes:
             request = replace(request, volumes=())
         eligible, refused = self._static(view, request.static)
+        groups = VolumeGroups(view, self._homes, self.usage)
+        preferred = groups.preferred_nodes(request, eligible)
         placement = first.spec.placement
         placer = Placer(
             view,
             self.usage,
             request,
-            eligible,
+            preferred,
             preferences=[preference.spread_descriptor for preference in placement.preferences],
             strategy=placement.strategy,
             replaced=_replaced(view, tasks),
@@ -269,6 +273,16 @@ class Scheduler:
         for name, node_id in request.volumes:
             if refusal := self._refusal(request, view.get(Node, node_id)):
                 return waiting_for_volume(view, name, node_id, refusal)
+        service = view.get(Service, request.service_id)
+        constraints = set(map(str, request.static.constraints))
+        for path, node_ids in recorded_nodes(service.spec.labels if service else {}).items():
+            for node_id in node_ids:
+                if only_node(node_id) in constraints and (
+                    refusal := self._refusal(request, view.node(node_id))
+                ):
+                    return reason(
+                        Code.WAITING_FOR_PATH_NODE, refusal, node=view.hostname(node_id), source=path
+                    )
         return no_suitable_node(refusals)
 
     def _assign(

@@ -4,7 +4,7 @@ with its data.
 A named volume exists once in the cluster. Its data is on its home node (`Volume.node_id`), which is the node of the
 first task that mounts it writable. If a read-only task is placed first, that task's node can become the home node
 instead. From then on, tasks that mount the volume are placed on the home node, and stay pending if it cannot run them.
-These volumes have no home node:
+`volume_group` steers that first task to a node that suits the other services too. These volumes have no home node:
 
 - volumes whose content is elsewhere: NFS, CIFS, a directory or device of the node, or a tmpfs (`device` or `type` in
   the driver's options);

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Mapping
 from pathlib import Path
 
 from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.storage.project import record
 from node_agent.storage.task_storage import Storage
 from node_agent.volumes import disk
 from node_agent.volumes.copy import TAR, digest
 from node_agent.volumes.programs import output
 from pyswarm.api import node_commands as ask
+from pyswarm.bundles import CONTENT
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host.path_status import path_status
 
@@ -50,6 +53,7 @@ class PathCommands:
         pieces = ((TAR, data) async for _, data in exchange.parts())
         await self._storage.moves.receive(request.name, "filled", "", pieces)
         await self._storage.moves.settle(request.name, request.labels)
+        await _record_uploader(self._storage.moves.data(request.name), request.uid, request.gid)
         return {}
 
     def _require_new(self, name: str) -> None:
@@ -58,6 +62,14 @@ class PathCommands:
         except NotFound:
             return
         raise Conflict(f"volume {name} already exists on this node")
+
+
+async def _record_uploader(root: Path, uid: int, gid: int) -> None:
+    """Record the user's files under the weakest claim, so that a container's user takes them over."""
+    listing = await output("find", str(root), "-uid", str(uid), "!", "-type", "l", "-printf", r"%P\0")
+    names = sorted(filter(record.is_content, os.fsdecode(listing).split("\0")))
+    summary = record.Summary(claims={CONTENT: record.Claim(uid, gid, service="", writes=False)}, created=names)
+    await asyncio.to_thread(record.write_summary, root, summary)
 
 
 def _probe(request: ask.ProbePaths) -> Mapping[str, ask.PathStatus]:

@@ -43,6 +43,7 @@ class Code(StrEnum):
     # Why a task has not started.
     NO_SUITABLE_NODE = auto()
     ALLOCATION_FAILED = auto()
+    WAITING_FOR_PATH_NODE = auto()
     WAITING_FOR_VOLUME_NODE = auto()
     WAITING_FOR_VOLUME_MOVE = auto()
     WAITING_FOR_VOLUME_RESTORE = auto()

@@ -15,6 +15,7 @@ from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Service, Task, Volume
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
+from pyswarm.status.node_paths import recorded_nodes
 from pyswarm.status.reasons import node_status
 from pyswarm.status.tasks import wanted
 
@@ -167,7 +168,12 @@ def drain_notices(
                 f"{service.spec.name} leaves its anonymous volume at {', '.join(paths)} in the trash of {host} "
                 "(`pyswarm volume trash`)"
             )
-        if service_tasks and (paths := bound_paths(service.spec)):
+        pinned = [path for path, ids in recorded_nodes(service.spec.labels).items() if ids == {node.id}]
+        if service_tasks and pinned:
+            notices.append(
+                f"{service.spec.name} cannot run until {host}, which has {', '.join(pinned)}, is active"
+            )
+        elif service_tasks and (paths := bound_paths(service.spec)):
             notices.append(f"{service.spec.name} leaves {', '.join(paths)} behind on {host}")
     return notices
 

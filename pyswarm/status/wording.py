@@ -103,6 +103,7 @@ TEXT: dict[str, Template] = {
     Code.WAITING_FOR_VOLUME_NODE: _with(  # 0.2.0
         "waiting for node {node}, which holds the volume {volume}: {cause}", "copy", "; copy on {copy}"
     ),
+    Code.WAITING_FOR_PATH_NODE: "waiting for node {node}, which has {source}: {cause}",
     Code.WAITING_FOR_VOLUME_MOVE: "waiting for the volume {volume}, which is moving to another node",
     Code.WAITING_FOR_VOLUME_RESTORE: "waiting for the volume {volume}, which is being restored from its backup",
     Code.WAITING_FOR_DEPENDENCIES: "waiting for {causes}",  # 0.2.0
@@ -305,6 +306,8 @@ def _expiry_advice(fields: Fields) -> str:
 
 
 ADVICE: Mapping[str, Template] = {
+    Code.WAITING_FOR_PATH_NODE: "A bind mount's data does not move. Make {node} available again, or copy {source} "
+    "to another node and deploy with a placement constraint for that node.",
     Code.WAITING_FOR_VOLUME_NODE: _volume_node_advice,
     Code.REGISTRY_DENIED: "The registry refused access. Check the image name. For a private image, run "
     "`pyswarm login` and deploy with `--with-registry-auth`.",
@@ -348,10 +351,10 @@ ADVICE: Mapping[str, Template] = {
     Code.COMMAND_NOT_FOUND: _NOT_IN_IMAGE,
     Code.COMMAND_NOT_EXECUTABLE: "The command is not executable. Set its execute bit (`chmod +x`) in the image or "
     "the mounted directory.",
-    Code.BIND_SOURCE_MISSING: "Create {source} on every node that can run the service, or use a config or a volume "
-    "instead of the bind mount.",
     Code.PROJECT_FILE_CONFLICT: "`keep` leaves the container's version of {path} in place. `replace` delivers the "
     "project's version, and renames the container's to NAME.container-N.",
+    Code.BIND_SOURCE_MISSING: "Constrain the service to the node that has {source}, or use a volume or a path in "
+    "the project. An empty directory on another node would start the service without its data.",
     Code.UNHEALTHY: _health_advice,
     Code.DISK_FULL: "Free disk space on the node. See `pyswarm system df` and `pyswarm system prune`.",
     Code.EXITED: _exit_advice,

@@ -51,3 +51,6 @@ class FillVolume(NodeRequest[Nothing]):
     verb = "volume.fill"
     name: str
     labels: Mapping[str, str] = field(default_factory=dict[str, str])
+    uid: int = 0
+    """The uploading user, whose files pass to the first non-root user that mounts them."""
+    gid: int = 0

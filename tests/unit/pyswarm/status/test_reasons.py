@@ -180,7 +180,7 @@ def test_a_missing_bind_source_is_named_in_the_advice() -> None:
     missing = BindSourceMissing("/srv/app.conf")
     error = start_error(reworded(missing, f"mounts[0]: {missing}"))
     for found in (error, released.task_error(error.text)):
-        assert "Create /srv/app.conf on every node" in wording.advice(found)
+        assert "the node that has /srv/app.conf" in wording.advice(found)
 
 
 def test_a_deeply_nested_reason_from_an_agent_is_not_stored() -> None:

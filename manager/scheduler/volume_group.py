@@ -1,0 +1,114 @@
+"""Chooses one home node for the volumes that services connect.
+
+If one service mounts two volumes, both must be on one node, and so must every other service that mounts either, with
+its sidecars. The first task to be placed therefore decides for the whole group."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from manager.scheduler.filters import Request, dynamic_reason, ports, request_of, resources, static_reason
+from manager.scheduler.usage import Usage
+from manager.scheduler.volume_affinity import Homes, is_unbound, spread_out, writers
+from manager.state import View
+from pyswarm.objects import Node, Service, Task
+from pyswarm.validation.volume_groups import namespace_owners, needs_several_nodes
+
+
+class VolumeGroups:
+    """Looks up groups during one scheduling pass."""
+
+    def __init__(self, view: View, homes: Homes, usage: Usage) -> None:
+        self._view = view
+        self._homes = homes
+        self._usage = usage
+
+    def preferred_nodes(self, request: Request, nodes: Mapping[str, None]) -> Mapping[str, None]:
+        """Narrow `nodes` to those that suit the task's whole group. A requirement that no node meets is skipped, so
+        that one service which cannot run does not hold up the others."""
+        service = self._view.get(Service, request.service_id)
+        if service is None or request.volumes or not _stays_together(service):
+            return nodes
+        if service.replicas > 1 and not self._volumes(service):
+            return nodes
+        group, volumes = self._group(service)
+        if len(group) == 1 or not volumes:
+            return nodes
+        candidates = [node for node_id in nodes if (node := self._view.node(node_id))]
+        candidates = [node for node in candidates if not dynamic_reason(request, node, self._usage)]
+        if not candidates:
+            return nodes
+        nodes = dict.fromkeys(node.id for node in candidates)
+        for suitable in self._requirements(group, volumes, candidates):
+            nodes = {node_id: None for node_id in nodes if node_id in suitable} or nodes
+        return nodes
+
+    def _requirements(
+        self, group: Sequence[Service], volumes: set[str], nodes: Sequence[Node]
+    ) -> Iterator[set[str]]:
+        """Yield the ids of the nodes that meet each of the group's requirements, the most important first."""
+        usage, requests = self._usage, [self._request(service) for service in group]
+        records = filter(None, map(self._homes.record, volumes))
+        yield {volume.move.to if volume.move else volume.node_id for volume in records}
+        for request in requests[1:]:
+            yield {node.id for node in nodes if not static_reason(request.static, node)}
+        owners = {name for service in group for name in namespace_owners(service.spec.task)}
+        yield from (set(usage.service_counts(service.id)) for service in group if service.spec.name in owners)
+        unplaced = [
+            (request, max(service.replicas - sum(usage.service_counts(service.id).values()), 0))
+            for service, request in zip(group, requests, strict=True)
+        ]
+        total = replace(
+            requests[0],
+            nano_cpus=sum(request.nano_cpus * count for request, count in unplaced),
+            memory=sum(request.memory * count for request, count in unplaced),
+            generic=tuple(resource for request, count in unplaced if count for resource in request.generic),
+            ports=tuple(port for request, count in unplaced if count for port in request.ports),
+        )
+        yield {node.id for node in nodes if _has_room(total, node, usage)}
+
+    def _group(self, first: Service) -> tuple[list[Service], set[str]]:
+        """Return the services that must share a node, starting with `first`, and the names of their volumes."""
+        view, group, seen, volumes = self._view, [first], {first.id}, set[str]()
+        for service in group:  # the list grows during the loop
+            name, added = service.spec.name, sorted(self._volumes(service) - volumes)
+            volumes.update(added)
+            for other in (
+                *(user for volume in added for user in view.services_with_volume(volume)),
+                *map(view.service_named, namespace_owners(service.spec.task)),
+                *(s for s in view.services_depending_on(name) if name in namespace_owners(s.spec.task)),
+            ):
+                if other is not None and other.id not in seen and _stays_together(other):
+                    seen.add(other.id)
+                    group.append(other)
+        return group, volumes
+
+    def _volumes(self, service: Service) -> set[str]:
+        """Return the service's volumes that have a home node, or will get one."""
+        names: set[str] = set()
+        for mount in service.spec.task.container.mounts:
+            name, record = mount.source, self._homes.record(mount.source)
+            if mount.type != "volume" or not name or is_unbound(record, mount):
+                continue
+            if (record and record.node_id) or (
+                writers(self._view, name) and not spread_out(self._view, name, record)
+            ):
+                names.add(name)
+        return names
+
+    def _request(self, service: Service) -> Request:
+        task = Task(
+            id="", service_id=service.id, slot=1, spec=service.spec.task, endpoint=service.spec.endpoint
+        )
+        return request_of(task, self._view, self._homes)
+
+
+def _stays_together(service: Service) -> bool:
+    spec = service.spec
+    apart = spec.mode.kind.startswith("global") or spec.volumes_per_slot or needs_several_nodes(spec)
+    return not apart and not service.pending_delete
+
+
+def _has_room(request: Request, node: Node, usage: Usage) -> bool:
+    return not any(check(request, node, usage.load(node.id), 0) for check in (resources, ports))

@@ -1,0 +1,100 @@
+"""Where services with binds of node paths may run, and where a missing directory is created."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+import pytest
+
+from compose.convert import StackSpecs
+from deployer.binds.placement import Cluster, PathPlacement
+from pyswarm.api.node_commands import PathStatus
+from pyswarm.errors import Invalid
+from pyswarm.specs import ContainerSpec, Mount, Placement, ServiceMode, ServiceSpec, TaskSpec
+from pyswarm.validation.constraints import node_matches
+from tests.unit.rounds import node
+
+NODES = [node("n1"), node("n2"), node("n3")]
+NOWHERE = {"n1": "", "n2": "", "n3": ""}
+EVERYWHERE = dict.fromkeys(NOWHERE, "/srv/db")
+DIRECTORY = PathStatus(is_directory=True, has_content=True, identity="")
+
+
+def binding(name: str, *sources: str, on: str = "", kind: str = "replicated") -> ServiceSpec:
+    mounts = tuple(
+        Mount(
+            type="bind" if "/" in source else "volume",
+            source=source,
+            target="/x",
+            bind_create_host_path=False,
+        )
+        for source in sources
+    )
+    placement = Placement(constraints=(f"node.id=={on}",) if on else ())
+    task = TaskSpec(container=ContainerSpec(image="a", mounts=mounts), placement=placement)
+    return ServiceSpec(name=name, task=task, mode=ServiceMode(kind=kind))
+
+
+def place(
+    *services: ServiceSpec, paths: Mapping[str, str] = NOWHERE, running: Sequence[ServiceSpec] = ()
+) -> tuple[ServiceSpec, ...]:
+    answers = {node_id: dict.fromkeys(names.split(), DIRECTORY) for node_id, names in paths.items()}
+    cluster = Cluster(nodes=NODES, answers=answers, homes={"homed": "n2"}, running=running)
+    return PathPlacement(StackSpecs(stack="s", services=services), cluster, ["/must/exist"]).specs().services
+
+
+def outcome(spec: ServiceSpec) -> tuple[str, bool]:
+    """Return the nodes that the service may use, and whether it creates its first bind source."""
+    allowed = " ".join(n.id for n in NODES if node_matches(spec.task.placement.constraints, n))
+    return allowed, spec.task.container.mounts[0].bind_create_host_path
+
+
+@pytest.mark.parametrize(
+    ("spec", "paths", "expected"),
+    [
+        (binding("db", "/srv/db"), NOWHERE, ("n1", True)),
+        (binding("db", "/srv/db", "homed"), NOWHERE, ("n2", True)),
+        (binding("db", "/srv/new", "/srv/db"), {**NOWHERE, "n3": "/srv/db"}, ("n3", True)),
+        (binding("db", "/srv/db", kind="global"), NOWHERE, ("n1 n2 n3", True)),
+        (binding("db", "/srv/db/"), {**NOWHERE, "n3": "/srv/db"}, ("n3", False)),
+        (binding("db", "/srv/db"), {**EVERYWHERE, "n1": ""}, ("n2 n3", False)),
+        (binding("db", "/srv/db"), EVERYWHERE, ("n1 n2 n3", False)),
+        (binding("db", "/srv/db"), {}, ("n1 n2 n3", False)),
+    ],
+)
+def test_a_first_deploy_and_its_repetition(
+    spec: ServiceSpec, paths: Mapping[str, str], expected: object
+) -> None:
+    first = place(spec, paths=paths)
+    assert outcome(first[0]) == expected
+    assert place(spec, paths=paths, running=first) == first
+
+
+@pytest.mark.parametrize("source", ["/srv/app.conf", "/must/exist", "/dev/ttyUSB0", "/var/run/docker.sock"])
+def test_some_sources_are_never_created(source: str) -> None:
+    assert place(binding("db", source)) == (binding("db", source),)
+
+
+def test_nested_paths_and_shared_volumes_lead_to_one_node() -> None:
+    specs = place(binding("a", "/srv/db/wal"), binding("b", "/srv/db", "v"), binding("c", "v", on="n3"))
+    assert [outcome(spec)[0] for spec in specs] == ["n3"] * 3
+
+
+@pytest.mark.parametrize("paths", [{**NOWHERE, "n1": "/srv/db"}, EVERYWHERE, {"n2": "", "n3": "/srv/db"}, {}])
+def test_later_deploys_keep_the_node_and_add_new_services_to_it(paths: Mapping[str, str]) -> None:
+    first = place(binding("db", "/srv/db"))
+    db, backup = place(binding("db", "/srv/db"), binding("backup", "/srv/db"), paths=paths, running=first)
+    assert (db, outcome(backup)[0]) == (first[0], "n1")
+
+
+@pytest.mark.parametrize("paths", [{**NOWHERE, "n2": "/srv/db"}, {"n1": "", "n3": ""}])
+def test_services_of_an_earlier_release_keep_their_specs(paths: Mapping[str, str]) -> None:
+    running = (binding("db", "/srv/db"), binding("agent", "/srv/db", kind="global"))
+    assert place(*running, paths=paths, running=running) == running
+
+
+def test_a_service_changes_nodes_only_after_its_directory() -> None:
+    first, moved = place(binding("db", "/srv/db")), binding("db", "/srv/db", on="n2")
+    with pytest.raises(Invalid, match="copy the directory"):
+        place(moved, paths={**NOWHERE, "n1": "/srv/db"}, running=first)
+    assert outcome(place(moved, paths=EVERYWHERE, running=first)[0])[0] == "n2"
