@@ -87,7 +87,7 @@ class LazyGroup(click.Group):
         **kwargs: Any,
     ) -> None:
         """Create the group. `aliases` are additional command names that `--help` does not list (`down` for
-        `rm`, `run` for `container run`). `suggestions` maps an unknown command name to the command to suggest.
+        `rm`, `stop` for `container stop`). `suggestions` maps an unknown command name to the command to suggest.
         """
         self.suggestions: Mapping[str, str] = suggestions or {}
         super().__init__(*args, **kwargs)

@@ -1,7 +1,7 @@
 """The `pyswarm` root command: global options, error output and exit codes.
 
-Exit codes: 0 for success, 1 for an error, 2 for incorrect usage, 130 for an interrupt. `exec` exits with the code of
-its command."""
+Exit codes: 0 for success, 1 for an error, 2 for incorrect usage, 130 for an interrupt. `exec` and `run` exit with the
+code of their command."""
 
 from __future__ import annotations
 
@@ -38,6 +38,7 @@ _ENTRIES = {
     "doctor": Entry("cli.machine.doctor:doctor", "Check this machine, or all nodes, for problems", _MAIN),
     "ui": Entry("cli.commands.ui:ui", "Open the cluster's web UI", _MAIN),
     "top": Entry("cli.commands.top:top", "Show live resource usage of nodes and services", _MAIN),
+    "run": Entry("cli.containers.commands:run", "Create and run a standalone container", _MAIN),
     "ps": Entry("cli.commands.task:ps", "List the cluster's containers", _MAIN),
     "logs": Entry("cli.commands.logs:logs", "Fetch the logs of a service or task", _MAIN),
     "exec": Entry("cli.commands.execute:exec_command", "Execute a command in a running task", _MAIN),
@@ -86,12 +87,12 @@ _ENTRIES = {
 _ALIASES = {
     name: f"container {name}"
     for name in (
-        *("attach", "commit", "create", "pause", "restart", "rm", "run"),
+        *("attach", "commit", "create", "pause", "restart", "rm"),
         *("start", "stop", "unpause", "update"),
         *("cp", "diff", "export", "port", "rename", "wait"),
     )
 }
-"""Docker's top-level container commands, such as `run`. The ones that pyswarm does not support fail with an
+"""Docker's top-level container commands, such as `stop`. The ones that pyswarm does not support fail with an
 explanation.
 """
 _SUGGESTIONS = {

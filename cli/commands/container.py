@@ -1,7 +1,7 @@
 """`pyswarm stats`, `pyswarm kill` and `pyswarm container`: Docker's container commands, applied to the cluster.
 
-Every container is a task of a service, and is started, stopped and changed only through that service. Commands such as
-`container stop` are therefore refused, with a pointer to the equivalent service command.
+The commands for standalone containers are in `cli.containers`. Docker's other commands that change a container are
+refused, with a pointer to the equivalent service command.
 """
 
 from __future__ import annotations
@@ -34,13 +34,9 @@ if TYPE_CHECKING:
 UNSUPPORTED: Mapping[str, str] = {
     "attach": "view its output with `pyswarm logs -f`, or open a shell with `pyswarm exec -it`",
     "commit": "build images with `pyswarm image build`",
-    "create": "use `pyswarm service create`",
+    "create": "use `pyswarm service create`, or `pyswarm run`",
     "prune": "stopped containers are removed automatically: see `pyswarm swarm update --task-history-limit`",
     "restart": "use `pyswarm service update --force`",
-    "rm": "use `pyswarm service rm`",
-    "run": "use `pyswarm service create`, or `pyswarm compose run` for a command on this node",
-    "start": "use `pyswarm service scale`",
-    "stop": "use `pyswarm service scale SERVICE=0`; `pyswarm kill` sends a signal",
     "update": "use `pyswarm service update`",
 }
 """Maps each refused `docker container` subcommand to a hint about what to use instead. They are refused because a
@@ -68,6 +64,10 @@ ALTERNATIVES: Mapping[str, str] = {
         "logs": Entry("cli.commands.logs:logs", "Fetch the logs of a service or task"),
         "ls": Entry("cli.commands.task:ps", "List the cluster's containers"),
         "pause": Entry("cli.commands.container:pause", "Pause all processes within containers"),
+        "rm": Entry("cli.containers.commands:remove", "Remove standalone containers"),
+        "run": Entry("cli.containers.commands:run", "Create and run a standalone container"),
+        "start": Entry("cli.containers.commands:start", "Start stopped standalone containers"),
+        "stop": Entry("cli.containers.commands:stop", "Stop standalone containers"),
         "stats": Entry("cli.commands.container:stats", "Display the resource usage of containers"),
         "top": Entry("cli.commands.container:top", "Display the running processes of a container"),
         "unpause": Entry("cli.commands.container:unpause", "Unpause all processes within containers"),
@@ -75,7 +75,7 @@ ALTERNATIVES: Mapping[str, str] = {
     aliases={"ps": "ls"},
 )
 def container() -> None:
-    """Manage the cluster's containers. Each container is a task."""
+    """Manage the cluster's containers: the tasks of services, and standalone containers."""
 
 
 for _name, _why in UNSUPPORTED.items():

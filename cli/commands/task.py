@@ -36,6 +36,7 @@ from pyswarm.objects import Node, Task
 from pyswarm.remote.node_client import ask, ready
 from pyswarm.specs import ContainerSpec
 from pyswarm.status.container_state import LIVE, described, state
+from pyswarm.status.tasks import last_made
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -46,7 +47,7 @@ CONTAINERS = Layout(
     headers={"ID": "CONTAINER ID", "RunningFor": "CREATED"},
 )
 COMMAND_WIDTH = 20
-MANAGERS = ("id", "node", "service", "desired-state")
+MANAGERS = ("node", "service", "desired-state")
 """The filters that are sent to the managers. The client applies all other filters itself."""
 
 
@@ -79,7 +80,7 @@ def container_row(
     spec = task.spec.container
     command = human.command(_command_line(spec, (images or {}).get(spec.image, ((), ()))))
     shown = command if full else human.ellipsis(command, COMMAND_WIDTH)
-    identifier = task.status.container_id or task.id
+    identifier = task.layer or task.status.container_id or task.id
     node = nodes.get(task.node_id)
     created = task.meta.created_at
     return row(
@@ -97,7 +98,7 @@ def container_row(
                 *(f"{p.target_port}/{p.protocol}" for p in container_filters.meshed(task)),
             ]
         ),
-        Names=task.name,
+        Names=task.service_name if task.layer else task.name,
         Mounts=",".join(mount.source or mount.target for mount in spec.mounts),
         Networks=",".join(
             networks.get(attachment.network_id, attachment.network_id) for attachment in task.networks
@@ -140,7 +141,7 @@ async def ps(
     count = 1 if latest else last
     server_filters = [(key, value) for key, value in pairs if key in MANAGERS]
     networks = {network.id: network.spec.name for network in await client.networks()}
-    found = [each for each in await client.tasks(server_filters) if each.status.container_id]
+    found = await _containers(client, await client.tasks(server_filters))
     found.sort(key=lambda task: (-task.meta.created_at, task.id))
     found = container_filters.chosen(found, lambda each: container_filters.traits(each, networks), pairs)
     if not everything and not container_filters.any_state(pairs) and count < 0:
@@ -155,6 +156,17 @@ async def ps(
     ]
     layout = CONTAINERS.with_columns(*CONTAINERS.columns, "Size") if size else CONTAINERS
     click.echo(formatted(shown, layout, format, quiet), nl=False)
+
+
+async def _containers(client: Client, tasks: Sequence[Task]) -> list[Task]:
+    """Return one task for each container. A standalone container has a task for each run, and the last one counts."""
+    containers = [task for task in tasks if task.status.container_id and not task.layer]
+    runs: dict[str, list[Task]] = {}
+    for task in tasks:
+        if task.layer:
+            runs.setdefault(task.service_id, []).append(task)
+    services = await client.services() if runs else ()
+    return [*containers, *filter(None, (last_made(runs.get(service.id, ())) for service in services))]
 
 
 async def _images(client: Client, tasks: Sequence[Task]) -> Mapping[str, Commands]:

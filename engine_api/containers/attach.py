@@ -96,7 +96,7 @@ async def _join(call: Call, container: Container, peer: TerminalUser, *, stream:
     attached.add(container.id, session)
     attached_client, since = CountingClient(peer), call.backend.clock.now()
     try:
-        task = live(container) if container.running else await _wait_for_start(call.client, container)
+        task = live(container) if container.running else await wait_for_start(call.client, container)
         if task is not None:
             stdin = call.flag("stdin") and spec.open_stdin
             request = ExecStart(task=task.id, attach=True, stdin=stdin, tty=spec.tty)
@@ -175,7 +175,7 @@ async def _replay_logs(client: Client, container: Container, peer: TerminalUser)
             await peer.write(message.stream, message.data)
 
 
-async def _wait_for_start(client: Client, container: Container) -> Task | None:
+async def wait_for_start(client: Client, container: Container) -> Task | None:
     """Wait for the container's next task to become attachable and return it, or None if it never does."""
     async with aclosing(changes(client, "task", "service", container.id)) as events:
         async for event in events:

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import math
 import posixpath
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -32,13 +32,35 @@ from pyswarm.specs import Driver, ServiceSpec, with_container
 
 async def create(call: Call) -> web.Response:
     body = as_object(await call.body(), "body")
+    id = await create_container(
+        call.client,
+        body,
+        name=call.text("name"),
+        node=call.backend.config.node_id,
+        platform=call.texts("platform"),
+        on_volume=lambda name: publish(call, "volume", "create", name, {"driver": "local"}),
+    )
+    warnings = validation.warnings(as_object(body.get("HostConfig"), "HostConfig"))
+    return json_response({"Id": id, "Warnings": warnings}, 201)
+
+
+async def create_container(
+    client: Client,
+    body: Json,
+    *,
+    name: str,
+    node: str,
+    platform: Sequence[str] = (),
+    on_volume: Callable[[str], object] = lambda _: None,
+) -> str:
+    """Create a stopped container on `node`, the connected manager's, and return its id. `on_volume` receives the name
+    of each new volume. Raises NotFound only if the node lacks the image."""
     image = as_text(body.get("Image"), "Image")
     if not image:
         raise Invalid("no image specified: set the field Image")
-    known = await _image(call.client, image)
-    platforms.check(image, known, platforms.read(call.texts("platform")))
-    node = call.backend.config.node_id
-    name = call.text("name").removeprefix("/") or random_name(RandomIds())
+    known = await _image(client, image)
+    platforms.check(image, known, platforms.read(platform))
+    name = name.removeprefix("/") or random_name(RandomIds())
     naming.check(name)
     host = free_ports.with_free_ports(as_object(body.get("HostConfig"), "HostConfig"))
     validation.check(body, host)
@@ -47,19 +69,19 @@ async def create(call: Call) -> web.Response:
     if not any(host_config.command_line(spec.task.container, image_config)):
         raise Invalid("no command specified")
     if share := spec.task.resources.limits.nano_cpus:
-        node_cpus = (await call.client.get(Node, "self")).description.resources.nano_cpus
+        node_cpus = (await client.get(Node, "self")).description.resources.nano_cpus
         validation.processors(share, math.ceil(node_cpus / 1e9) or share)
-    spec = _with_own_volumes(await _with_log_driver(call.client, spec))
+    spec = _with_own_volumes(await _with_log_driver(client, spec))
     try:
-        spec = await _resolve_references(call.client, spec)
+        spec = await _resolve_references(client, spec)
         shown = view.inspect(Container(task=None, service=Service(id="", spec=spec)), {}, known)
         spec = replace(spec, asked=extra_fields.unrepresented(body, shown))
-        async with naming.docker_name_conflict(call.client, name):
-            id = await _create_record(call.client, spec)
+        async with naming.docker_name_conflict(client, name):
+            id = await _create_record(client, spec)
     except NotFound as error:
         raise Invalid(str(error)) from None  # on any 404, the Docker client would try to pull the image
-    await _make_volumes(call, spec)
-    return json_response({"Id": id, "Warnings": validation.warnings(host)}, 201)
+    await _make_volumes(client, spec, on_volume)
+    return id
 
 
 async def _create_record(client: Client, spec: ServiceSpec) -> str:
@@ -74,7 +96,7 @@ async def _create_record(client: Client, spec: ServiceSpec) -> str:
         return (await client.create(spec, resolve_image="never")).id
 
 
-async def _make_volumes(call: Call, spec: ServiceSpec) -> None:
+async def _make_volumes(client: Client, spec: ServiceSpec, on_volume: Callable[[str], object]) -> None:
     """Create the container's named volumes on this node when the container is created, as Docker does.
 
     Some volumes are skipped, and are created when the container starts: those that are already defined as cluster
@@ -84,11 +106,11 @@ async def _make_volumes(call: Call, spec: ServiceSpec) -> None:
     if not plain:
         return
     with suppress(PyswarmError):
-        known = {volume.spec.name for volume in await call.client.volumes()}
+        known = {volume.spec.name for volume in await client.volumes()}
         for each in plain:
             wanted = MakeVolume(name=each.source, labels=each.volume_labels)
-            if each.source not in known and await node_client.ask(call.client, wanted):
-                publish(call, "volume", "create", each.source, {"driver": "local"})
+            if each.source not in known and await node_client.ask(client, wanted):
+                on_volume(each.source)
 
 
 async def _image(client: Client, name: str) -> Json:

@@ -78,29 +78,31 @@ async def start(call: Call) -> web.Response:
 
 
 async def start_container(call: Call, container: Container, service: Service) -> None:
+    attaching = bool(call.request.app[ATTACHED].sessions_of(container.id))
+    await start_stopped(call.client, container, service, attaching=attaching)
+
+
+async def start_stopped(client: Client, container: Container, service: Service, *, attaching: bool) -> None:
     """Start a stopped container. Raises NotStarted if it cannot start; it is then left stopped, or removed if it is an
     auto-remove (`--rm`) container.
 
     If a client is waiting to attach and the container has no restart policy, the client is attached before the
     container writes any output."""
-    first = (
-        bool(call.request.app[ATTACHED].sessions_of(container.id))
-        and service.spec.task.restart.condition == "none"
-    )
+    first = attaching and service.spec.task.restart.condition == "none"
 
     def starting(spec: ServiceSpec) -> ServiceSpec:
         inner = replace(spec.task.container, attach_first=first)
         return replace(spec, stopped=False, task=replace(spec.task, container=inner))
 
-    changed = await call.client.amend(service, starting, force=container.task is not None)
+    changed = await client.amend(service, starting, force=container.task is not None)
     try:
-        await started(call.client, changed, container.task)
+        await started(client, changed, container.task)
     except NotStarted:
         with suppress(NotFound):
             if container.auto_remove:
-                await discard(call.client, await refreshed(call.client, changed), changed, volumes=True)
+                await discard(client, await refreshed(client, changed), changed, volumes=True)
             else:
-                await call.client.amend(changed, _stopped)
+                await client.amend(changed, _stopped)
         raise
 
 
@@ -150,14 +152,20 @@ async def _wait_for_removal(client: Client, container: Container, service: Servi
 
 async def stop(call: Call) -> web.Response:
     container = await find(call.client, call.part("id"))
+    stopped = await stop_container(call.client, container, _grace(call), _stop_signal(call))
+    return done(204 if stopped else 304)
+
+
+async def stop_container(client: Client, container: Container, grace: float | None, signal_name: str) -> bool:
+    """Stop a container as `docker stop` does. Returns False if it was already stopped."""
     if container.state == "restarting" and container.service is not None:
-        await call.client.amend(container.service, _stopped)
-        return done(204)
+        await client.amend(container.service, _stopped)
+        return True
     if not container.running:
-        return done(304)
-    await _stop(call.client, container, _grace(call), _stop_signal(call))
-    await remove_if_exited(call.client, container)
-    return done(204)
+        return False
+    await _stop(client, container, grace, signal_name)
+    await remove_if_exited(client, container)
+    return True
 
 
 async def remove_if_exited(client: Client, container: Container) -> None:
@@ -319,21 +327,26 @@ async def unlink(call: Call) -> web.Response:
 async def remove(call: Call) -> web.Response:
     if call.flag("link"):
         return await unlink(call)
-    client, container = call.client, await find(call.client, call.part("id"))
-    if container.state in LIVE and not call.flag("force"):
+    container = await find(call.client, call.part("id"))
+    await remove_container(call.client, container, force=call.flag("force"), volumes=call.flag("v"))
+    return done(204)
+
+
+async def remove_container(client: Client, container: Container, *, force: bool, volumes: bool) -> None:
+    """Remove a container as `docker rm` does. Raises Conflict if it is running and `force` is not set."""
+    if container.state in LIVE and not force:
         hint = ": stop the container before removing or force remove"
         if container.state == "paused":
             hint = " and must be unpaused first"
         raise Conflict(f'cannot remove container "{container.name}": container is {container.state}{hint}')
     if container.service is None and container.running:
         await signal(client, container, "SIGKILL")
-        return done(204)
+        return
     service = standalone_service(
         container,
         "use `docker service rm` to remove the service; the records of stopped tasks are removed automatically",
     )
-    await discard(client, container, service, volumes=call.flag("v"))
-    return done(204)
+    await discard(client, container, service, volumes=volumes)
 
 
 async def discard(client: Client, container: Container, service: Service, *, volumes: bool) -> None:

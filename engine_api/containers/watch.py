@@ -29,6 +29,10 @@ class BadCommand(NotStarted, Invalid):
     """The container's command is missing or not executable, which is a client error."""
 
 
+class MissingCommand(BadCommand):
+    """The container's command does not exist."""
+
+
 def changes(client: Client, kind: str, key: str, id: str) -> AsyncGenerator[EventMessage]:
     """Watch the cluster objects of type `kind` that match the filter `key=id`. The stream has one event for each
     existing object, and then one for each change."""
@@ -113,5 +117,6 @@ def _start_error(status: TaskStatus) -> NotStarted:
     if error.code == Code.BIND_SOURCE_MISSING:
         source = error.argument("source")
         return NotStarted(f'invalid mount config for type "bind": bind source path does not exist: {source}')
-    bad_command = error.code in (Code.COMMAND_NOT_FOUND, Code.COMMAND_NOT_EXECUTABLE)
-    return BadCommand(error.text) if bad_command else NotStarted(error.text)
+    if error.code == Code.COMMAND_NOT_FOUND:
+        return MissingCommand(error.text)
+    return BadCommand(error.text) if error.code == Code.COMMAND_NOT_EXECUTABLE else NotStarted(error.text)

@@ -55,8 +55,8 @@ def traits(task: Task, networks: Mapping[str, str]) -> Traits:
     """Return the attributes of a task's container that filters match against. `networks` maps network ids to names."""
     status, spec = task.status, task.spec.container
     return Traits(
-        id=task.id,
-        name=task.name,
+        id=task.layer or task.id,
+        name=task.service_name if task.layer else task.name,
         state=state(task),
         image=spec.image,
         image_id=status.image_id,

@@ -1,0 +1,1 @@
+"""The commands for standalone containers, which `engine_api.containers` implements."""

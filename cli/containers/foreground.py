@@ -1,0 +1,89 @@
+"""Runs a standalone container attached to this process's streams and signals."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import AsyncGenerator
+from contextlib import aclosing, asynccontextmanager, suppress
+from signal import SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, Signals
+
+import click
+
+from cli.commands.execute import attach
+from cli.signals import INTERRUPTS, handling
+from engine_api.containers import lifecycle
+from engine_api.containers.attach import wait_for_start
+from engine_api.containers.logs_stats import followed
+from engine_api.containers.view import Container, exit_code
+from engine_api.containers.watch import started, wait_for_exit
+from pyswarm.api import ExecStart, LogsRequest
+from pyswarm.client import Client
+from pyswarm.concurrency import Background, run_concurrently
+from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.objects import Service, Task
+from pyswarm.remote.detach_keys import Keys
+
+_FORWARDED = (*INTERRUPTS, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2)
+
+
+def check_terminal(*, tty: bool, stdin: bool) -> None:
+    if tty and stdin and not sys.stdin.isatty():
+        raise Invalid("the input device is not a TTY: use -i without -t for piped input")
+
+
+async def run_attached(
+    client: Client, container: Container, service: Service, keys: Keys, *, stdin: bool, sig_proxy: bool = True
+) -> int:
+    """Start the container unless it runs, and return its exit code, or 0 if the user detaches. Raises NotStarted."""
+
+    async def start() -> None:
+        if not container.running:
+            await lifecycle.start_stopped(client, container, service, attaching=True)
+
+    async def stream() -> None:
+        # A container with a restart policy does not wait for a client, so only its log has all of its output.
+        if not (container.running or stdin or container.spec.restart.condition == "none"):
+            task = await started(client, service, container.task)
+            async with _forwarding(client, task, sig_proxy):
+                await _follow_log(client, task)
+        elif task := container.task if container.running else await wait_for_start(client, container):
+            request = ExecStart(task=task.id, attach=True, stdin=stdin, tty=task.spec.container.tty)
+            async with _forwarding(client, task, sig_proxy):
+                with suppress(NotFound, Conflict):  # it has already exited, or the user has detached
+                    await attach(client, request, keys)
+
+    async with (
+        run_concurrently(wait_for_exit(client, container, or_restart=True)) as (ended,),
+        run_concurrently(start(), stream()) as (starting, streaming),
+    ):
+        await starting
+        await streaming
+        if keys.complete:
+            return 0
+        status = await ended
+    with suppress(NotFound):
+        await lifecycle.remove_if_exited(client, container)
+    return exit_code(status)
+
+
+@asynccontextmanager
+async def _forwarding(client: Client, task: Task, enabled: bool) -> AsyncGenerator[None]:
+    """Send this process's signals to the task's main process while the block runs."""
+    sending = Background()
+
+    def forward(number: Signals) -> None:
+        sending.start(lifecycle.signal(client, Container(task=task), number.name))
+
+    try:
+        with handling(_FORWARDED if enabled else (), forward):
+            yield
+    finally:
+        await sending.end()
+
+
+async def _follow_log(client: Client, task: Task) -> None:
+    container = Container(task=task)
+    request = LogsRequest(tasks=(task.id,), follow=container.running)
+    async with aclosing(followed(client, container, request)) as messages:
+        async for message in messages:
+            click.echo(message.data, nl=False, err=message.stream == "stderr")
