@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import errno
 import os
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from compose.builds import Build, in_order
@@ -24,6 +25,14 @@ class Checkout:
     through a symbolic link."""
 
     root: Path
+    supplied: Mapping[str, bytes] = field(default_factory=dict[str, bytes])
+    """Files that stand in for missing ones, by their paths from `root`. They stay in memory, so that they reach neither
+    a build context nor a bind mount."""
+    missing: list[str] = field(default_factory=list[str])
+    """The paths that the loader tried to read and that do not exist."""
+
+    def _stand_in(self, path: str) -> bytes | None:
+        return None if DISK.has(path) else self.supplied.get(os.path.relpath(path, self.root))
 
     def contains(self, path: str | Path) -> bool:
         return "\0" not in str(path) and Path(os.path.realpath(path)).is_relative_to(
@@ -33,13 +42,17 @@ class Checkout:
     def read(self, path: str, most: int) -> bytes:
         if not self.contains(path):
             raise PermissionError(errno.EACCES, "it is outside the repository")
+        if (data := self._stand_in(path)) is not None:
+            return data[:most]
+        if not DISK.has(path):
+            self.missing.append(path)
         return DISK.read(path, most)
 
     def has(self, path: str) -> bool:
-        return self.contains(path) and DISK.has(path)
+        return self.contains(path) and (DISK.has(path) or self._stand_in(path) is not None)
 
     def is_file(self, path: str) -> bool:
-        return self.contains(path) and DISK.is_file(path)
+        return self.contains(path) and (DISK.is_file(path) or self._stand_in(path) is not None)
 
     def compose_files(self, settings: GitSettings) -> list[str]:
         """Return the names of the Compose files to load. Raises Invalid if there are none."""
@@ -101,7 +114,7 @@ class Checkout:
             elif escaping := [path for name in read if not self.contains(path := Path(context, name))]:
                 problems.append(f"{escaping[0]} is outside the repository")
         local = build.dockerfile and not build.context.startswith(_URLS)
-        if local and not problems and not self.is_file(str(Path(build.context, build.dockerfile))):
+        if local and not problems and not DISK.is_file(str(Path(build.context, build.dockerfile))):
             # Otherwise the build would look for the Dockerfile in this process's working directory
             problems.append(f"{Path(build.context, build.dockerfile)} does not exist")
         return problems

@@ -1,4 +1,4 @@
-"""Loads, builds and deploys one git commit. The leader runs this as a child process (`manager.git.follower`).
+"""Plans or deploys one git commit. The leader runs this as a child process (`manager.git.follower`).
 
 It reads a `GitJob` from standard input and writes a `GitJobResult` to standard output. All its API calls are made on
 behalf of the user who connected the repository.
@@ -7,17 +7,28 @@ behalf of the user who connected the repository.
 from __future__ import annotations
 
 import asyncio
+import os
 import sys
 from dataclasses import replace
 from pathlib import Path
 
+from compose.errors import ComposeErrors
 from compose.start import shown_path
 from deployer.binds.content import DiskReader
 from deployer.checkout import Checkout
-from deployer.deployment import Options, deploy
-from deployer.events import Event, Notice
+from deployer.deployment import Deployment, Options
+from deployer.events import BindDecided, Event, Notice
 from deployer.loading import Stack, load
-from pyswarm.api import GitJob, GitJobResult, Release
+from deployer.plan_report import plan_report
+from pyswarm.api import (
+    PLAN_ATTEMPT,
+    PRIVILEGED_PLAN_ATTEMPT,
+    GitJob,
+    GitJobResult,
+    PlanGitRequest,
+    PlanReport,
+    Release,
+)
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
 from pyswarm.transport.rpc import Peer
@@ -25,32 +36,48 @@ from pyswarm.transport.wire import from_bytes, to_bytes
 
 
 async def run(job: GitJob) -> GitJobResult:
-    def with_relative_paths(text: object) -> str:
-        """Return the text with its paths relative to the repository's root."""
-        short = str(text).replace(f"{job.checkout}/", "").replace(f"{shown_path(job.checkout)}/", "")
-        return short.encode(errors="replace").decode()
-
     source = job.source
-    notes = Checkout(Path(job.checkout)).warnings()
+    checkout = Checkout(Path(job.checkout), {file.name: file.data for file in job.inputs.env_files})
     author = Peer("user", source.author_id) if source.author_id else Peer("admin", by=source.author)
     try:
         async with Client(job.control) as client:
-            warnings = await _deploy(client.speaking_for(author), job)
+            if job.plan is None:
+                return await _deploy(client.speaking_for(author), job, checkout)
+            report = await _plan(client.speaking_for(author), job, checkout, job.plan)
+            return GitJobResult(outcome="planned", plan=report)
     except (Unavailable, Conflict) as error:
-        return GitJobResult(outcome="interrupted", error=with_relative_paths(error))
+        return GitJobResult(outcome="interrupted", error=_with_relative_paths(error, job))
     except PyswarmError as error:
-        return GitJobResult(outcome="broken", error="\n".join((with_relative_paths(error), *notes)))
-    return GitJobResult(outcome="deployed", warnings=(*notes, *map(with_relative_paths, warnings)))
+        lines = (str(error), *_env_file_advice(error, job, checkout), *checkout.warnings())
+        return GitJobResult(outcome="broken", error=_with_relative_paths("\n".join(lines), job))
 
 
-def _load(job: GitJob) -> Stack:
+def _with_relative_paths(text: object, job: GitJob) -> str:
+    """Return the text with its paths relative to the repository's root."""
+    short = str(text).replace(f"{job.checkout}/", "").replace(f"{shown_path(job.checkout)}/", "")
+    return short.encode(errors="replace").decode()
+
+
+def _env_file_advice(error: PyswarmError, job: GitJob, checkout: Checkout) -> list[str]:
+    if not isinstance(error, ComposeErrors) or not any(
+        ".env_file" in problem.path for problem in error.problems
+    ):
+        return []
+    names = {os.path.relpath(path, checkout.root / job.source.settings.path) for path in checkout.missing}
+    return [
+        f"{name} is not in the repository: supply it with `--env-file {name}` or `--env-file {name}=LOCAL-FILE`"
+        for name in sorted(names)
+    ]
+
+
+def _load(job: GitJob, checkout: Checkout, *, named: bool = True) -> Stack:
     """Load the commit's project. It sees neither this process's environment nor files outside the checkout."""
-    settings, checkout = job.source.settings, Checkout(Path(job.checkout))
+    settings = job.source.settings
     directory = checkout.root / settings.path
     stack = load(
         *(directory / name for name in checkout.compose_files(settings)),
         stack_name=job.source.id,
-        project_name=job.source.id if settings.compose_defaults else "",
+        project_name=job.source.id if named and settings.compose_defaults else "",
         environ={"PWD": str(directory), **job.inputs.variables},
         profiles=settings.profiles,
         disk=checkout,
@@ -63,27 +90,69 @@ def _load(job: GitJob) -> Stack:
     )
 
 
-async def _deploy(client: Client, job: GitJob) -> list[str]:
-    """Deploy the commit, and return the warnings. The leader watches the rollout."""
-    source, stack = job.source, _load(job)
-    warnings = [str(warning) for warning in stack.specs.warnings]
+class _Messages:
+    """Collects what a deploy tells its user, who is not attached to this process."""
 
-    def collect(event: Event) -> None:
-        if isinstance(event, Notice) and event.level == "warning":
-            warnings.append(event.text)
+    def __init__(self, job: GitJob, checkout: Checkout, stack: Stack) -> None:
+        assert stack.project is not None
+        self._job = job
+        files = _with_relative_paths(" and ".join(stack.project.given_files), job)
+        self.notes = [f"Using {files} of commit {job.source.preparing[:7]}"]
+        self.warnings = [
+            _with_relative_paths(text, job) for text in (*checkout.warnings(), *stack.specs.warnings)
+        ]
 
+    def collect(self, event: Event) -> None:
+        if isinstance(event, BindDecided):
+            self.notes.append(_with_relative_paths(f"{event.path}: {event.text}", self._job))
+        elif isinstance(event, Notice) and event.level == "warning":
+            self.warnings.append(_with_relative_paths(event.text, self._job))
+        elif isinstance(event, Notice):
+            self.notes.append(_with_relative_paths(f"note: {event.text}", self._job))
+
+
+def _options(job: GitJob, attempt: str, notes: tuple[str, ...] = ()) -> Options:
+    source = job.source
     release = Release(
-        trigger="git", commit=source.preparing, message=job.subject, atomic=True, git_attempt=source.attempt
+        trigger="git",
+        commit=source.preparing,
+        message=job.subject,
+        atomic=True,
+        git_attempt=attempt,
+        git_notes=notes,
     )
-    options = Options(
-        prune=source.settings.prune,
-        with_registry_auth=True,
-        logins=job.inputs.logins,
-        release=release,
-        wait=False,
+    return Options(
+        prune=source.settings.prune, with_registry_auth=True, logins=job.inputs.logins, release=release
     )
-    await deploy(client, stack, options, collect)
-    return warnings
+
+
+async def _deploy(client: Client, job: GitJob, checkout: Checkout) -> GitJobResult:
+    """Submit the commit. The leader watches the rollout."""
+    stack, attempt = _load(job, checkout), job.source.attempt
+    messages = _Messages(job, checkout, stack)
+    deployment = await Deployment.prepare(client, stack, _options(job, attempt), messages.collect)
+    await deployment.check()
+    await deployment.build()
+    deployment.options = _options(job, attempt, tuple(messages.notes))
+    await deployment.submit()
+    return GitJobResult(outcome="deployed", warnings=tuple(messages.warnings))
+
+
+async def _plan(client: Client, job: GitJob, checkout: Checkout, request: PlanGitRequest) -> PlanReport:
+    stack = _load(job, checkout, named=not request.name_only)
+    if request.name_only:
+        assert stack.project is not None
+        return PlanReport(
+            stack=stack.project.name if stack.project.has_own_name else request.connection.stack
+        )
+    messages = _Messages(job, checkout, stack)
+    attempt = PRIVILEGED_PLAN_ATTEMPT if job.source.settings.privileged else PLAN_ATTEMPT
+    deployment = await Deployment.prepare(client, stack, _options(job, attempt), messages.collect)
+    report = await plan_report(deployment, request.format, unchanged=request.unchanged)
+    if not report.refused:
+        await deployment.check()
+    warnings = (f"warning: {text}" for text in messages.warnings)
+    return replace(report, notes=(*messages.notes, *warnings, *report.notes))
 
 
 if __name__ == "__main__":

@@ -48,6 +48,8 @@ from pyswarm.api import (
     NodeCommand,
     NodeReply,
     ObjectBox,
+    PlanGitRequest,
+    PlanReport,
     RemoveRequest,
     RemoveStackRequest,
     RemoveUserRequest,
@@ -463,6 +465,10 @@ class Client:
     async def connect_git(self, request: ConnectGitRequest) -> None:
         """Have the managers deploy a stack from a repository. Raises Invalid if they cannot read it."""
         await self._stub.unary("Control.ConnectGit", request, timeout=120)
+
+    async def plan_git(self, request: PlanGitRequest) -> PlanReport:
+        """Have the managers plan a deploy from a repository. Raises Invalid if they cannot load its project."""
+        return await self._stub.unary("Control.PlanGit", request, timeout=300)
 
     async def change_git(self, request: ChangeGitRequest) -> None:
         await self._stub.unary("Control.ChangeGit", request)

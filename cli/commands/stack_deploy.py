@@ -18,10 +18,9 @@ from cli.output.deploy import deploy_display
 from cli.output.domains import show_addresses
 from cli.parsing.parameters import DURATION
 from cli.releases import project
-from pyswarm.api import Release
+from pyswarm.api import PlanReport, Release
 
 if TYPE_CHECKING:
-    from compose.deployment import Planned
     from deployer.deployment import Deployment, Options
     from deployer.loading import Stack
     from pyswarm.client import Client
@@ -124,16 +123,12 @@ def _options(options: Mapping[str, Any]) -> Options:
 
 
 git_options = option_set(
-    click.option("--git", metavar="URL", help="Have the cluster fetch, build and deploy a git repository."),
+    click.option("--git", metavar="URL", help="Have the cluster fetch the project from a git repository."),
     click.option(
         "--ref", default="", help="With --git: the branch, tag or commit. Default: the default branch."
     ),
     click.option(
         "--path", default="", metavar="DIR", help="With --git: the project's directory in the repository."
-    ),
-    click.option("--follow", is_flag=True, help="With --git: deploy each new commit."),
-    click.option(
-        "--poll", type=DURATION, help="With --follow: how often to poll (default 1m; 0 disables polling)."
     ),
     click.option(
         "--git-secret",
@@ -148,7 +143,7 @@ git_options = option_set(
     ),
 )
 _GIT_ONLY = ("ref", "path", "follow", "poll", "git_secret", "privileged")
-_NOT_WITH_GIT = ("dry_run", "no_build", "resolve_image", "project_directory", "strict", "message", "bind")
+_NOT_WITH_GIT = ("build", "no_build", "resolve_image", "project_directory", "strict", "message", "bind")
 
 
 def _refuse_options(names: Sequence[str], problem: str) -> None:
@@ -161,6 +156,10 @@ def _refuse_options(names: Sequence[str], problem: str) -> None:
 @click.command(cls=GoCommand)
 @compose_options
 @git_options
+@click.option("--follow", is_flag=True, help="With --git: deploy each new commit.")
+@click.option(
+    "--poll", type=DURATION, help="With --follow: how often to poll (default 1m; 0 disables polling)."
+)
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the services to converge.")
 @click.option(
     "--dry-run",
@@ -186,10 +185,14 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
     """
     sources, name = project.split_arguments(arguments, Sources.of(options))
     if options["git"] is not None:
-        from cli.releases.git import deploy_from_git
+        from cli.releases.git import deploy_from_git, plan_from_git
 
         _refuse_options(_NOT_WITH_GIT, "cannot be combined with --git")
-        deploy_from_git(name, {**options, "files": sources.files})
+        options["files"] = sources.files
+        if options["dry_run"]:
+            _show_dry_run(plan_from_git(name, options))
+        else:
+            deploy_from_git(name, options)
         return
     _refuse_options(_GIT_ONLY, "needs --git")
     from deployer import deployment
@@ -226,9 +229,16 @@ def _release(stack: Stack, options: Mapping[str, Any]) -> Release:
 
 
 async def _dry_run(deployment: Deployment) -> None:
-    if (await _show_plan(deployment)).refused:
-        click.get_current_context().exit(1)
+    from deployer.plan_report import plan_report
+
+    _show_dry_run(await plan_report(deployment, "text", unchanged=False))
     await deployment.check()
+
+
+def _show_dry_run(report: PlanReport) -> None:
+    _show_plan(report)
+    if report.refused:
+        click.get_current_context().exit(1)
 
 
 # ------------------------------------------------------------------------------------------- plan, config
@@ -236,6 +246,7 @@ async def _dry_run(deployment: Deployment) -> None:
 
 @click.command(cls=GoCommand)
 @compose_options
+@git_options
 @click.option("--prune", is_flag=True, help="Include the removal of services that are no longer referenced.")
 @click.option(
     "--format", type=click.Choice(("text", "json", "dot", "graph")), default="text", show_default=True
@@ -250,47 +261,38 @@ def plan(
     arguments: Sequence[str], format: str, unchanged: bool, detailed_exitcode: bool, **options: Any
 ) -> None:
     """Show what a deploy would change, field by field, without changing anything."""
+    sources, name = project.split_arguments(arguments, Sources.of(options))
+    if options["git"] is not None:
+        from cli.releases.git import plan_from_git
+
+        _refuse_options(_NOT_WITH_GIT, "cannot be combined with --git")
+        report = plan_from_git(name, {**options, "files": sources.files}, format, unchanged=unchanged)
+    else:
+        _refuse_options(_GIT_ONLY, "needs --git")
+        report = _plan_from_files(project.load(sources, name), options, format, unchanged=unchanged)
+    _show_plan(report)
+    if detailed_exitcode and report.has_changes:
+        click.get_current_context().exit(3)
+
+
+def _plan_from_files(stack: Stack, options: Mapping[str, Any], format: str, *, unchanged: bool) -> PlanReport:
     from deployer.deployment import Deployment
+    from deployer.plan_report import plan_report
 
-    stack = project.load(*project.split_arguments(arguments, Sources.of(options)))
-
-    async def work(client: Client) -> bool:
+    async def work(client: Client) -> PlanReport:
         async with deploy_display() as show:
             deployment = await Deployment.prepare(client, stack, _options(options), show)
             if options["build"]:
                 await deployment.build()
-        return (await _show_plan(deployment, format, unchanged, built=options["build"])).plan.empty
+        return await plan_report(deployment, format, unchanged=unchanged, built=options["build"])
 
-    empty = current_app().run(work)
-    if detailed_exitcode and not empty:
-        click.get_current_context().exit(3)
+    return current_app().run(work)
 
 
-async def _show_plan(
-    deployment: Deployment, format: str = "text", unchanged: bool = False, *, built: bool = False
-) -> Planned:
-    """Print the plan and the managers' warnings, and return both."""
-    from compose import plan as planning
-
-    found, specs = await deployment.plan(), deployment.stack.specs
-    if found.refused:
-        warn(f"warning: a deploy would be refused: {found.refused}")
-    if specs.builds and not built:
-        images = ", ".join(sorted({build.image for build in specs.builds}))
-        warn(
-            f"note: a deploy first builds {images}. This plan uses the last build; `pyswarm stack plan --build` "
-            "includes changes to the sources"
-        )
-    for warning in found.warnings:
-        warn(f"warning: {warning}")
-    render = {"json": planning.render_json, "dot": planning.render_dot, "graph": planning.render_graph}
-    text = (
-        render[format](found.plan)
-        if format in render
-        else planning.render_text(found.plan, unchanged=unchanged)
-    )
-    click.echo(text.rstrip("\n"))
-    return found
+def _show_plan(report: PlanReport) -> None:
+    for line in report.notes:
+        warn(line)
+    click.echo(report.text)
 
 
 @click.command(cls=GoCommand)

@@ -22,7 +22,8 @@ from pyswarm.specs import NetworkAttachmentSpec
 
 _SIZE = Parsed("bytes", lambda text: -1 if text == "-1" else values.size(text))
 _NANOSECONDS = Parsed("duration", lambda text: round(DURATION.read(text) * 1e9))
-_REPEATED, _SWITCH = {"multiple": True}, {"is_flag": True}
+_REPEATED: Mapping[str, Any] = {"multiple": True}
+_SWITCH: Mapping[str, Any] = {"is_flag": True}
 
 _Flags = Sequence[tuple[str, str, Mapping[str, Any], str]]
 """Flags that each set one field of the request: (spellings, field, click's settings, help)."""

@@ -4,9 +4,9 @@
 from __future__ import annotations
 
 import asyncio
-import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any
 
@@ -21,7 +21,7 @@ from cli.output.table import Layout, formatted, row
 from cli.releases.project import show_target
 from deployer import credentials
 from deployer.rollout import Rollout
-from pyswarm.api import ChangeGitRequest, ConnectGitRequest, GitInputs, RunningBuild
+from pyswarm.api import ChangeGitRequest, ConnectGitRequest, PlanGitRequest, PlanReport, RunningBuild
 from pyswarm.concurrency import run_concurrently
 from pyswarm.docker import human
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
@@ -47,32 +47,18 @@ stack_argument = click.argument("name", metavar="STACK", shell_complete=complete
 def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
     """Connect the stack to a git repository, and show the progress while the repository's current commit is
     deployed."""
-    settings = GitSettings(
-        url=options["git"],
-        ref=options["ref"],
-        path=options["path"],
-        files=tuple(options["files"]),
-        profiles=tuple(options["profiles"]),
-        secret=options["git_secret"],
+    request = _request(stack_name, options)
+    settings = replace(
+        request.settings,
         follow=options["follow"],
         poll=GitSettings().poll if options["poll"] is None else options["poll"],
-        prune=options["prune"],
-        privileged=options["privileged"],
-        compose_defaults=stack_name is None,
     )
     check_settings(settings)
-    derived = stack_name is None and not options["project_name"]
-    name = _derived_name(settings) if derived else stack_name or options["project_name"]
-    check_name(name)
-    show_target(settings.url, name)
-    logins = credentials.registry_auths(show_warning) if options["with_registry_auth"] else {}
-    inputs = GitInputs(variables=_variables(options["env_files"]), logins=logins)
 
     async def work(client: Client) -> None:
+        name = await _stack_name(client, request)
         previous = await _source(client, name)
-        if derived:
-            await _refuse_other_project(client, name, settings, previous)
-        await client.connect_git(ConnectGitRequest(stack=name, settings=settings, inputs=inputs))
+        await client.connect_git(replace(request, stack=name, settings=settings))
         if settings.follow:
             click.echo(f"Stack {name} follows {settings.ref or 'the default branch'} of {settings.url}")
         elif previous is not None and previous.settings.follow:
@@ -82,6 +68,56 @@ def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
         await _show_deploy(client, name, options)
 
     current_app().run(work)
+
+
+def plan_from_git(
+    stack_name: str | None, options: Mapping[str, Any], format: str = "text", *, unchanged: bool = False
+) -> PlanReport:
+    """Have the managers plan the repository's current commit, without connecting the stack to it."""
+    request = _request(stack_name, options)
+    check_settings(request.settings)
+
+    async def work(client: Client) -> PlanReport:
+        connection = replace(request, stack=await _stack_name(client, request))
+        return await client.plan_git(
+            PlanGitRequest(connection=connection, format=format, unchanged=unchanged)
+        )
+
+    return current_app().run(work)
+
+
+def _request(stack_name: str | None, options: Mapping[str, Any]) -> ConnectGitRequest:
+    """Return the request for the options that `deploy` and `plan` share. Its stack is "" unless the user named it."""
+    from cli.releases.git_inputs import read_env_files
+
+    settings = GitSettings(
+        url=options["git"],
+        ref=options["ref"],
+        path=options["path"],
+        files=tuple(options["files"]),
+        profiles=tuple(options["profiles"]),
+        secret=options["git_secret"],
+        prune=options["prune"],
+        privileged=options["privileged"],
+        compose_defaults=stack_name is None,
+    )
+    name = stack_name or options["project_name"]
+    if name or stack_name is not None:
+        check_name(name)
+    logins = credentials.registry_auths(show_warning) if options["with_registry_auth"] else {}
+    inputs = replace(read_env_files(options["env_files"], settings.path), logins=logins)
+    return ConnectGitRequest(stack=name, settings=settings, inputs=inputs)
+
+
+async def _stack_name(client: Client, request: ConnectGitRequest) -> str:
+    """Print and return the stack's name. Raises Invalid if it is derived, and another project's stack has it."""
+    name, settings = request.stack, request.settings
+    if not name:
+        unnamed = replace(request, stack=_derived_name(settings))
+        name = (await client.plan_git(PlanGitRequest(connection=unnamed, name_only=True))).stack
+        await _refuse_other_project(client, name, settings, await _source(client, name))
+    show_target(settings.url, name)
+    return name
 
 
 def _derived_name(settings: GitSettings) -> str:
@@ -102,21 +138,6 @@ async def _refuse_other_project(
             raise name_taken(name, "was not deployed from git")
     elif (previous.settings.url, previous.settings.path) != (settings.url, settings.path):
         raise name_taken(name, f"was deployed from {previous.settings.url} {previous.settings.path}".rstrip())
-
-
-def _variables(env_files: Sequence[str]) -> dict[str, str]:
-    from cli.compose.files import explained
-    from compose import dotenv
-    from compose.start import read_env_file
-
-    found: dict[str, str] = {}
-    with explained():
-        for path in env_files:
-            found.update(dotenv.parse(read_env_file(path, None), os.environ.get, found))
-    for key, value in found.items():
-        if value != value.encode(errors="replace").decode():
-            raise Invalid(f"the value of {key} is not UTF-8: save the environment file as UTF-8")
-    return found
 
 
 async def _source(client: Client, name: str) -> GitSource | None:
@@ -140,6 +161,8 @@ async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) ->
                 )
             if not source.revision or source.paused != options.get("paused", False):
                 raise PyswarmError(f"the deploy of stack {name} was cancelled")
+            if source.notes and not options["quiet"]:
+                warn("\n".join(source.notes))
             revision = await releases.until(client, name, source.revision, lambda _: True)
             async with deploy_display(quiet=options["quiet"]) as show:
                 rollout = Rollout(client, show)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hmac
 import re
 import secrets
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from manager.control.auth.rbac import access_of
@@ -24,6 +25,8 @@ from pyswarm.api import (
     GitWebhookKeyRequest,
     GitWebhookKeyResponse,
     GitWebhookRequest,
+    PlanGitRequest,
+    PlanReport,
 )
 from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NotFound, PermissionDenied
@@ -54,13 +57,7 @@ class GitService:
 
     async def connect(self, request: ConnectGitRequest, peer: Peer) -> Empty:
         """Connect a stack to a repository. Raises Invalid if the leader cannot read it with these settings."""
-        if not STACK_NAME.fullmatch(request.stack):
-            raise Invalid(f"invalid stack name: {request.stack!r}: use at most 63 letters, digits, - and _")
-        check_settings(request.settings)
-        if len(to_bytes(request.inputs)) > MAX_INPUTS:
-            raise Invalid(
-                f"the variables and registry logins exceed {MAX_INPUTS >> 10} KiB: use secrets for large values"
-            )
+        _check(request)
         source = await self.controller.read_latest(lambda view: self._new_source(view, request, peer))
         try:
             async with self.follower.opened(source) as repository:
@@ -71,6 +68,31 @@ class GitService:
         await self.controller.submit(lambda tx: tx.put(source))
         self.follower.check_soon(request.stack)
         return Empty()
+
+    async def plan(self, request: PlanGitRequest, peer: Peer) -> PlanReport:
+        """Plan a connection's first deploy. This needs the same permissions as connecting, and stores nothing."""
+        _check(request.connection)
+        new_source = self._unnamed_source if request.name_only else self._new_source
+        source = await self.controller.read_latest(lambda view: new_source(view, request.connection, peer))
+        try:
+            return await self.follower.plan(source, request)
+        except GitFailed as error:
+            raise Invalid(str(error)) from None
+
+    def _unnamed_source(self, view: View, request: ConnectGitRequest, peer: Peer) -> GitSource:
+        """Return a source with which to read a project's name. Its stack is not known yet, so any will do that the user
+        could connect. One that already has this URL comes first, because it knows the server's host key."""
+        now = self.clock.now()
+        connected = sorted(
+            source.id for source in view.all(GitSource) if source.settings.url == request.settings.url
+        )
+        granted = [grant.stack for grant in access_of(view, peer, now).grants or () if grant.stack]
+        for stack in (*connected, *granted):
+            with suppress(PermissionDenied, NotFound):
+                source = self._new_source(view, replace(request, stack=stack), peer)
+                sources.credentials(view, self.builder, source, now)
+                return source
+        return self._new_source(view, request, peer)
 
     def _new_source(self, view: View, request: ConnectGitRequest, peer: Peer) -> GitSource:
         access = access_of(view, peer, self.clock.now())
@@ -147,6 +169,18 @@ class GitService:
             )
         self.follower.check_soon(request.stack)
         return Empty()
+
+
+def _check(request: ConnectGitRequest) -> None:
+    if not STACK_NAME.fullmatch(request.stack):
+        raise Invalid(f"invalid stack name: {request.stack!r}: use at most 63 letters, digits, - and _")
+    check_settings(request.settings)
+    if len(to_bytes(replace(request.inputs, env_files=()))) > MAX_INPUTS:
+        raise Invalid(
+            f"the variables and registry logins exceed {MAX_INPUTS >> 10} KiB: use secrets for large values"
+        )
+    if sum(len(to_bytes(file)) for file in request.inputs.env_files) > MAX_INPUTS:
+        raise Invalid(f"the environment files exceed {MAX_INPUTS >> 10} KiB: use secrets for large values")
 
 
 def _signed(request: GitWebhookRequest, key: bytes) -> bool:

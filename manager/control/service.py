@@ -197,6 +197,7 @@ class Control:
         self.follower = GitFollower(controller, builder, clock, workspace)
         git = GitService(controller, builder, clock, self.follower)
         self.git_sources, self.connect_git, self.change_git = git.sources, git.connect, git.change
+        self.plan_git = git.plan
         self.git_webhook_key, self.git_webhook = git.webhook_key, git.webhook
         self.updater = ImageUpdater(controller, builder, clock, self._images)
         self._builds = BuildTracker(controller, clock)

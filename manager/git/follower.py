@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import itertools
 import logging
 import math
 import os
@@ -29,7 +30,7 @@ from manager.notifications.deploys import broken_commit
 from manager.planner import Transaction
 from manager.releases import deploys
 from manager.state import Changed, View
-from pyswarm.api import GitInputs, GitJob, GitJobResult
+from pyswarm.api import GitInputs, GitJob, GitJobResult, PlanGitRequest, PlanReport
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
@@ -70,6 +71,7 @@ class GitFollower:
         """When to check each stack next, by the monotonic clock. A stack without an entry is due."""
         self._failures: dict[str, int] = {}
         self._checks, self._deploys = asyncio.Semaphore(MAX_CHECKS), asyncio.Semaphore(MAX_DEPLOYS)
+        self._plans, self._plan_numbers = asyncio.Semaphore(MAX_DEPLOYS), itertools.count()
 
     def check_soon(self, stack: str) -> None:
         """Check the stack's repository as soon as no other check of it is running."""
@@ -121,6 +123,22 @@ class GitFollower:
         )
         with remote.opened(source.settings, secret, source.host_keys, self._workspace.private) as repository:
             yield repository
+
+    async def plan(self, source: GitSource, request: PlanGitRequest) -> PlanReport:
+        """Fetch the source's commit and plan it, apart from any running deploy. Raises GitFailed or Invalid."""
+        async with self._plans, self._directory(f"{source.id}/plan-{next(self._plan_numbers)}") as directory:
+            async with self.opened(source) as repository:
+                commit, subject = await repository.fetch(await repository.head(), directory / "git")
+                await repository.check_out(commit, directory / "git", directory / "files")
+            result = await self._run_job(
+                replace(source, preparing=commit), subject, directory / "files", request
+            )
+        if result.plan is None:
+            kind = Invalid if result.outcome == "broken" else Unavailable
+            raise kind(
+                f"commit {commit[:7]} cannot be deployed: {result.error[:MAX_ERROR]}\nNothing was changed"
+            )
+        return result.plan
 
     async def _check(self, stack: str) -> None:
         """Poll the stack's repository, and deploy its commit if it is new. Errors are recorded instead of raised, so
@@ -214,13 +232,16 @@ class GitFollower:
             raise GitFailed(f"the deployment of commit {commit[:7]} was interrupted: {result.error}")
         await self._change(source, partial(_with_result, source.attempt, subject, result))
 
-    async def _run_job(self, source: GitSource, subject: str, checkout: Path) -> GitJobResult:
+    async def _run_job(
+        self, source: GitSource, subject: str, checkout: Path, plan: PlanGitRequest | None = None
+    ) -> GitJobResult:
         job = GitJob(
             source=replace(source, inputs=b"", webhook_key=b""),
             inputs=from_bytes(GitInputs, self._builder.unseal(source.inputs)),
             subject=subject,
             checkout=str(checkout),
             control=f"unix:{self._workspace.control}",
+            plan=plan,
         )
         environment = {**os.environ, "TMPDIR": str(checkout.parent), "XDG_CACHE_HOME": str(checkout.parent)}
         command = (sys.executable, "-m", "deployer.git_job")

@@ -10,11 +10,13 @@ from manager.control.stacks import Builder
 from manager.planner import Transaction
 from manager.releases import deploys
 from manager.state import View
-from pyswarm.api import DeployRequest, DeployResponse
+from pyswarm.api import PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT, DeployRequest, DeployResponse
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
 from pyswarm.objects import GitSource, Grant, Secret
 from pyswarm.status.revisions import in_progress
 from pyswarm.transport.rpc import Peer
+
+MAX_NOTES, MAX_NOTE_LENGTH = 100, 500
 
 
 def following(source: GitSource) -> bool:
@@ -73,10 +75,34 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
     The commit is the one in the record's `preparing` field. Both changes are in one store transaction, so a commit is
     deployed only once, even if the leader fails.
     """
+    attempt = request.release.git_attempt
+    if request.dry_run and attempt in (PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT):
+        return _deploy(tx, builder, request, access, privileged=attempt == PRIVILEGED_PLAN_ATTEMPT)
     source = tx.view.get(GitSource, request.stack)
-    if source is None or source.attempt != request.release.git_attempt:
+    if source is None or source.attempt != attempt:
         raise Conflict(f"stack {request.stack}: the deploy of this commit was cancelled")
-    limited = access.everything and not source.settings.privileged
+    response = _deploy(tx, builder, request, access, privileged=source.settings.privileged)
+    notes = tuple(line[:MAX_NOTE_LENGTH] for line in request.release.git_notes[:MAX_NOTES])
+    number = response.stack_revision.number if response.stack_revision is not None else 0
+    tx.put(
+        replace(
+            idle(source),
+            commit=source.preparing,
+            revision=number,
+            failure="",
+            warnings=(),
+            notes=notes,
+            trouble="",
+        )
+    )
+    return response
+
+
+def _deploy(
+    tx: Transaction, builder: Builder, request: DeployRequest, access: Access, *, privileged: bool
+) -> DeployResponse:
+    """Deploy with the user's permissions, or with at most an operator's unless the repository is `privileged`."""
+    limited = access.everything and not privileged
     if limited:
         access = replace(access, grants=(Grant(role="operator"),))
     try:
@@ -89,10 +115,6 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
             else ""
         )
         raise PermissionDenied(f"{error}{hint}") from None
-    number = response.stack_revision.number if response.stack_revision is not None else 0
-    tx.put(
-        replace(idle(source), commit=source.preparing, revision=number, failure="", warnings=(), trouble="")
-    )
     return response
 
 

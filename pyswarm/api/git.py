@@ -5,9 +5,13 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
+from pyswarm.api.releases import SourceFile
 from pyswarm.objects import GitSettings, GitSource
 from pyswarm.specs import StrMap
 from pyswarm.transport.message import Message, dataclass
+
+PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT = "plan", "privileged-plan"
+"""The values of `Release.git_attempt` for the dry run of a repository that need not be connected."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -19,6 +23,8 @@ class GitInputs(Message):
     """The variables for interpolation. They override the repository's `.env`."""
     logins: StrMap = field(default_factory=dict[str, str])
     """The X-Registry-Auth value for each registry."""
+    env_files: tuple[SourceFile, ...] = ()
+    """Files that stand in for those that a commit lacks, named by their paths in the repository."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,6 +34,29 @@ class ConnectGitRequest(Message):
     stack: str
     settings: GitSettings = field(default_factory=GitSettings)
     inputs: GitInputs = field(default_factory=GitInputs)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlanGitRequest(Message):
+    """Asks what `connection` would change, without changing anything."""
+
+    connection: ConnectGitRequest
+    name_only: bool = False
+    """Report only the project's name: the one that its files set, or else `connection.stack`."""
+    format: str = "text"
+    unchanged: bool = False
+    """List unchanged objects too."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlanReport(Message):
+    stack: str = ""
+    notes: tuple[str, ...] = ()
+    """The lines to show before the plan."""
+    text: str = ""
+    has_changes: bool = False
+    refused: bool = False
+    """Whether the managers would refuse the deploy."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -75,12 +104,15 @@ class GitJob(Message):
     """The directory that holds the commit's files."""
     control: str = ""
     """The gRPC address of the control API."""
+    plan: PlanGitRequest | None = None
+    """If set, the commit is only planned."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GitJobResult(Message):
-    outcome: Literal["deployed", "broken", "interrupted"] = "interrupted"
+    outcome: Literal["deployed", "broken", "interrupted", "planned"] = "interrupted"
     """How the deploy of the commit ended. `broken`: it failed because of the commit, and is not retried. `interrupted`:
     it failed because of a problem in the cluster, and is retried."""
     error: str = ""
     warnings: tuple[str, ...] = ()
+    plan: PlanReport | None = None

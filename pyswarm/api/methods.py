@@ -57,6 +57,8 @@ from pyswarm.api.git import (
     GitWebhookKeyRequest,
     GitWebhookKeyResponse,
     GitWebhookRequest,
+    PlanGitRequest,
+    PlanReport,
 )
 from pyswarm.api.membership import (
     IssueRequest,
@@ -150,6 +152,7 @@ METHODS: tuple[Method, ...] = (
     Method("Control", "Builds", Empty, BuildsResponse, roles=_CONTROL),
     Method("Control", "GitSources", Empty, GitSourcesResponse, roles=_CONTROL),
     Method("Control", "ConnectGit", ConnectGitRequest, Empty, roles=_CONTROL),
+    Method("Control", "PlanGit", PlanGitRequest, PlanReport, roles=_CONTROL),
     Method("Control", "ChangeGit", ChangeGitRequest, Empty, roles=_CONTROL),
     Method("Control", "GitWebhookKey", GitWebhookKeyRequest, GitWebhookKeyResponse, roles=_CONTROL),
     Method("Control", "GitWebhook", GitWebhookRequest, Empty, roles=_CONTROL),

@@ -71,6 +71,8 @@ class Release(Message):
     git_attempt: str = ""
     """For a deploy that the managers started from a git repository: the one-time token that authorizes it
     (`GitSource.attempt`)."""
+    git_notes: tuple[str, ...] = ()
+    """The lines for `GitSource.notes`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -156,6 +156,8 @@ class GitSource(Message):
     commit's own files go into `failure` instead."""
     broken: tuple[BrokenCommit, ...] = ()
     """The most recent commits that could not be deployed, oldest first. The stack's history lists them."""
+    notes: tuple[str, ...] = ()
+    """What the last deploy reported before its rollout: its Compose files, notices and relative binds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -400,7 +400,7 @@ class StackSources(_message.Message):
     def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., secret_variables: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class Release(_message.Message):
-    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt")
+    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes")
     TRIGGER_FIELD_NUMBER: _ClassVar[int]
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -408,6 +408,7 @@ class Release(_message.Message):
     ATOMIC_FIELD_NUMBER: _ClassVar[int]
     TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     GIT_ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    GIT_NOTES_FIELD_NUMBER: _ClassVar[int]
     trigger: str
     commit: str
     message: str
@@ -415,7 +416,8 @@ class Release(_message.Message):
     atomic: bool
     timeout: float
     git_attempt: str
-    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ...) -> None: ...
+    git_notes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RevisionContent(_message.Message):
     __slots__ = ("services", "networks", "volumes", "secrets", "configs", "sources")
@@ -474,7 +476,7 @@ class RollbackStackRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., dry_run: _Optional[bool] = ...) -> None: ...
 
 class GitInputs(_message.Message):
-    __slots__ = ("variables", "logins")
+    __slots__ = ("variables", "logins", "env_files")
     class VariablesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -491,9 +493,11 @@ class GitInputs(_message.Message):
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     VARIABLES_FIELD_NUMBER: _ClassVar[int]
     LOGINS_FIELD_NUMBER: _ClassVar[int]
+    ENV_FILES_FIELD_NUMBER: _ClassVar[int]
     variables: _containers.ScalarMap[str, str]
     logins: _containers.ScalarMap[str, str]
-    def __init__(self, variables: _Optional[_Mapping[str, str]] = ..., logins: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    env_files: _containers.RepeatedCompositeFieldContainer[SourceFile]
+    def __init__(self, variables: _Optional[_Mapping[str, str]] = ..., logins: _Optional[_Mapping[str, str]] = ..., env_files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ...) -> None: ...
 
 class ConnectGitRequest(_message.Message):
     __slots__ = ("stack", "settings", "inputs")
@@ -504,6 +508,32 @@ class ConnectGitRequest(_message.Message):
     settings: _objects_pb2.GitSettings
     inputs: GitInputs
     def __init__(self, stack: _Optional[str] = ..., settings: _Optional[_Union[_objects_pb2.GitSettings, _Mapping]] = ..., inputs: _Optional[_Union[GitInputs, _Mapping]] = ...) -> None: ...
+
+class PlanGitRequest(_message.Message):
+    __slots__ = ("connection", "name_only", "format", "unchanged")
+    CONNECTION_FIELD_NUMBER: _ClassVar[int]
+    NAME_ONLY_FIELD_NUMBER: _ClassVar[int]
+    FORMAT_FIELD_NUMBER: _ClassVar[int]
+    UNCHANGED_FIELD_NUMBER: _ClassVar[int]
+    connection: ConnectGitRequest
+    name_only: bool
+    format: str
+    unchanged: bool
+    def __init__(self, connection: _Optional[_Union[ConnectGitRequest, _Mapping]] = ..., name_only: _Optional[bool] = ..., format: _Optional[str] = ..., unchanged: _Optional[bool] = ...) -> None: ...
+
+class PlanReport(_message.Message):
+    __slots__ = ("stack", "notes", "text", "has_changes", "refused")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    HAS_CHANGES_FIELD_NUMBER: _ClassVar[int]
+    REFUSED_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    notes: _containers.RepeatedScalarFieldContainer[str]
+    text: str
+    has_changes: bool
+    refused: bool
+    def __init__(self, stack: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., text: _Optional[str] = ..., has_changes: _Optional[bool] = ..., refused: _Optional[bool] = ...) -> None: ...
 
 class ChangeGitRequest(_message.Message):
     __slots__ = ("stack", "action")
@@ -546,28 +576,32 @@ class GitWebhookRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., body: _Optional[bytes] = ..., signature: _Optional[str] = ..., token: _Optional[str] = ...) -> None: ...
 
 class GitJob(_message.Message):
-    __slots__ = ("source", "inputs", "subject", "checkout", "control")
+    __slots__ = ("source", "inputs", "subject", "checkout", "control", "plan")
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     INPUTS_FIELD_NUMBER: _ClassVar[int]
     SUBJECT_FIELD_NUMBER: _ClassVar[int]
     CHECKOUT_FIELD_NUMBER: _ClassVar[int]
     CONTROL_FIELD_NUMBER: _ClassVar[int]
+    PLAN_FIELD_NUMBER: _ClassVar[int]
     source: _objects_pb2.GitSource
     inputs: GitInputs
     subject: str
     checkout: str
     control: str
-    def __init__(self, source: _Optional[_Union[_objects_pb2.GitSource, _Mapping]] = ..., inputs: _Optional[_Union[GitInputs, _Mapping]] = ..., subject: _Optional[str] = ..., checkout: _Optional[str] = ..., control: _Optional[str] = ...) -> None: ...
+    plan: PlanGitRequest
+    def __init__(self, source: _Optional[_Union[_objects_pb2.GitSource, _Mapping]] = ..., inputs: _Optional[_Union[GitInputs, _Mapping]] = ..., subject: _Optional[str] = ..., checkout: _Optional[str] = ..., control: _Optional[str] = ..., plan: _Optional[_Union[PlanGitRequest, _Mapping]] = ...) -> None: ...
 
 class GitJobResult(_message.Message):
-    __slots__ = ("outcome", "error", "warnings")
+    __slots__ = ("outcome", "error", "warnings", "plan")
     OUTCOME_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    PLAN_FIELD_NUMBER: _ClassVar[int]
     outcome: str
     error: str
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, outcome: _Optional[str] = ..., error: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    plan: PlanReport
+    def __init__(self, outcome: _Optional[str] = ..., error: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., plan: _Optional[_Union[PlanReport, _Mapping]] = ...) -> None: ...
 
 class RunningBuild(_message.Message):
     __slots__ = ("id", "image", "stack", "node_id", "started_at", "step", "last_line")

@@ -1802,7 +1802,7 @@ class BrokenCommit(_message.Message):
     def __init__(self, commit: _Optional[str] = ..., subject: _Optional[str] = ..., error: _Optional[str] = ..., at: _Optional[float] = ...) -> None: ...
 
 class GitSource(_message.Message):
-    __slots__ = ("id", "meta", "settings", "author", "author_id", "inputs", "webhook_key", "host_keys", "paused", "requested", "attempt", "preparing", "commit", "revision", "failure", "warnings", "trouble", "broken")
+    __slots__ = ("id", "meta", "settings", "author", "author_id", "inputs", "webhook_key", "host_keys", "paused", "requested", "attempt", "preparing", "commit", "revision", "failure", "warnings", "trouble", "broken", "notes")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -1821,6 +1821,7 @@ class GitSource(_message.Message):
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     TROUBLE_FIELD_NUMBER: _ClassVar[int]
     BROKEN_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     settings: GitSettings
@@ -1839,7 +1840,8 @@ class GitSource(_message.Message):
     warnings: _containers.RepeatedScalarFieldContainer[str]
     trouble: str
     broken: _containers.RepeatedCompositeFieldContainer[BrokenCommit]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[GitSettings, _Mapping]] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., inputs: _Optional[bytes] = ..., webhook_key: _Optional[bytes] = ..., host_keys: _Optional[str] = ..., paused: _Optional[bool] = ..., requested: _Optional[bool] = ..., attempt: _Optional[str] = ..., preparing: _Optional[str] = ..., commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., broken: _Optional[_Iterable[_Union[BrokenCommit, _Mapping]]] = ...) -> None: ...
+    notes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[GitSettings, _Mapping]] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., inputs: _Optional[bytes] = ..., webhook_key: _Optional[bytes] = ..., host_keys: _Optional[str] = ..., paused: _Optional[bool] = ..., requested: _Optional[bool] = ..., attempt: _Optional[str] = ..., preparing: _Optional[str] = ..., commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., broken: _Optional[_Iterable[_Union[BrokenCommit, _Mapping]]] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ImageWatch(_message.Message):
     __slots__ = ("id", "meta", "rejected", "trouble")

@@ -15,14 +15,18 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 def test_streams_flags_and_the_exit_code(shared: Cluster, tmp_path) -> None:
     (tmp_path / "file").write_text("bound\n")
-    flags = "--rm -i --name piped -h box -e A=b -w /in -v .:/in:ro --mount type=tmpfs,dst=/t --read-only -m 64m"
+    flags = (
+        "--rm -i --name piped -h box -e A=b -w /in -v .:/in:ro --mount type=tmpfs,dst=/t --read-only -m 64m"
+    )
     script = "cat - file; touch /t/x && echo $A $(hostname) >&2; exit 7"
     done = shared.run_cli("run", *flags.split(), "busybox", "sh", "-c", script, input="piped\n", cwd=tmp_path)
     assert (done.returncode, done.stdout, done.stderr) == (7, "piped\nbound\n", "b box\n")
     assert "piped" not in shared.cli("ps", "-a")
 
 
-@pytest.mark.parametrize(("arguments", "code"), [("absent", 125), ("busybox /bin", 126), ("busybox nope", 127)])
+@pytest.mark.parametrize(
+    ("arguments", "code"), [("absent", 125), ("busybox /bin", 126), ("busybox nope", 127)]
+)
 def test_a_command_that_never_runs(shared: Cluster, arguments: str, code: int) -> None:
     done = shared.run_cli("run", "--rm", "--pull", "never", "--name", "never", *arguments.split())
     assert done.returncode == code, done.stderr
@@ -54,7 +58,9 @@ def test_a_container_keeps_its_id_and_files_until_it_is_removed(shared: Cluster)
 def test_through_a_context_with_a_restart_policy(shared: Cluster, tmp_path) -> None:
     shared.cli("user", "create", "runner", "--role", "admin")
     home = context_of(shared, "runner", tmp_path)
-    done = remote_cli(home, "run", "--name", "remote", "--restart", "on-failure:2", "busybox", "echo", "hello")
+    done = remote_cli(
+        home, "run", "--name", "remote", "--restart", "on-failure:2", "busybox", "echo", "hello"
+    )
     assert (done.returncode, done.stdout) == (0, "hello\n"), done.stderr
     assert remote_cli(home, "container", "rm", "remote").returncode == 0
     shared.cli("user", "rm", "runner")

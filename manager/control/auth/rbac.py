@@ -76,6 +76,7 @@ REQUIRED_ROLES: Mapping[str, PersonRole] = {
     "Builds": "viewer",
     "GitSources": "viewer",
     "ConnectGit": "operator",
+    "PlanGit": "operator",
     "ChangeGit": "operator",
     "GitWebhookKey": "operator",
     "GitWebhook": "admin",  # the web UI's process passes on what a git server has signed

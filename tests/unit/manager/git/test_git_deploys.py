@@ -24,6 +24,7 @@ from pyswarm.api import (
     DeployRequest,
     Empty,
     GitWebhookKeyRequest,
+    PlanGitRequest,
     Release,
     RemoveUserRequest,
     SaveUserRequest,
@@ -384,3 +385,58 @@ def test_removing_the_last_service_pauses_following(swarm, repository):
     connect(swarm, repository)
     swarm("service", "rm", "shop_web")
     assert source(swarm).paused
+
+
+def named_project(name: str, **more) -> dict[str, str]:
+    return {"compose.yml": json.dumps({"name": name, "services": {"web": service(1, **more)}})}
+
+
+def test_the_files_name_is_used_unless_another_project_has_it(swarm, repository):
+    files = named_project("store")
+    commit = repository.push("First", {**files, "other/compose.yml": files["compose.yml"]})
+    deployed = swarm("stack", "deploy", "--git", repository.url)
+    assert "revision 1 of store" in deployed.stdout
+    assert f"Using compose.yml of commit {commit[:7]}" in deployed.stderr
+    swarm("stack", "plan", "--git", repository.url, "--detailed-exitcode")
+    refused = swarm("stack", "deploy", "--git", repository.url, "--path", "other", code=1)
+    assert "stack store may belong to another project" in refused.stderr
+
+
+def test_a_plan_changes_nothing_and_has_the_limits_of_a_deploy(swarm, repository):
+    repository.push("First", {**compose(1, privileged=True, volumes=["./site.conf:/c:ro"]), "site.conf": "x"})
+    planned = swarm("stack", "plan", "--git", repository.url, "--privileged", "--detailed-exitcode", code=3)
+    assert "shop_web" in planned.stdout
+    assert "./site.conf: " in planned.stderr and "refused" not in planned.stderr
+    assert "--git URL --privileged" in connect(swarm, repository, "--dry-run", code=1).stderr
+    assert source(swarm) is None and not specs(swarm) and not history(swarm)
+
+
+def test_an_operator_of_one_stack_can_read_a_projects_name_but_not_plan_another_stack(swarm, repository):
+    repository.push("First", named_project("store"))
+    user = SaveUserRequest(name="ann", grants=(Grant(role="operator", stack="store"),), create=True)
+    ann = Peer("user", call(swarm, swarm.control.save_user(user, ROOT)).id)
+    connection = ConnectGitRequest(stack="shop", settings=GitSettings(url=repository.url))
+    request = PlanGitRequest(connection=connection)
+    assert call(swarm, swarm.control.plan_git(replace(request, name_only=True), ann)).stack == "store"
+    with pytest.raises(PermissionDenied):
+        call(swarm, swarm.control.plan_git(request, ann))
+
+
+def test_env_files_stand_in_for_those_that_are_not_committed(swarm, repository, tmp_path, monkeypatch):
+    text = compose(1, env_file=[".env", "api/.env", "db.env", "kept.env"])["compose.yml"]
+    repository.push("First", {"deploy/compose.yml": text, "deploy/kept.env": "D=committed"})
+    assert "`--env-file api/.env`" in connect(swarm, repository, "--path", "deploy", code=1).stderr
+
+    (tmp_path / "clone/deploy/api").mkdir(parents=True)
+    monkeypatch.chdir(tmp_path / "clone")
+    monkeypatch.setenv("WORD", "shell")
+    local = {
+        ".env": "\ufeffA=$WORD\r\n",
+        "deploy/api/.env": "B='$2'",
+        "db.env=prod": "C=3",
+        "kept.env": "D=4",
+    }
+    for argument, content in local.items():
+        Path(argument.rpartition("=")[2]).write_text(content)
+    connect(swarm, repository, "--path", "deploy", *(f"--env-file={argument}" for argument in local))
+    assert sorted(specs(swarm)["shop_web"].task.container.env) == ["A=shell", "B=$2", "C=3", "D=committed"]

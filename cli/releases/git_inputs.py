@@ -1,0 +1,60 @@
+"""Reads the `--env-file` options of a deploy from git."""
+
+from __future__ import annotations
+
+import os
+import posixpath
+from collections.abc import Sequence
+from pathlib import Path, PurePosixPath
+
+from cli.compose.files import explained
+from compose import dotenv
+from compose.start import read_env_file
+from pyswarm.api import GitInputs, SourceFile
+from pyswarm.errors import Invalid
+
+
+def read_env_files(arguments: Sequence[str], project_path: str) -> GitInputs:
+    """Return the files by their paths in the repository, and their variables for interpolation.
+
+    An argument is `FILE`, or `PATH=FILE` for a file that only stands in for `PATH` in the project.
+    """
+    variables: dict[str, str] = {}
+    from_shell: dict[str, str] = {}
+    files: dict[str, bytes] = {}
+
+    def look_up(name: str) -> str | None:
+        if name in os.environ:  # the leader parses the file again, and needs the same values
+            from_shell[name] = os.environ[name]
+        return from_shell.get(name)
+
+    for argument in arguments:
+        renamed = "=" in argument and not Path(argument).exists()
+        target, path = argument.split("=", 1) if renamed else (_target(argument, project_path), argument)
+        name = posixpath.normpath(posixpath.join(project_path, target))
+        if not target or name.startswith(("/", "../")):
+            raise Invalid(
+                f"--env-file {argument}: write PATH=FILE, with a relative PATH inside the repository"
+            )
+        with explained():
+            source = read_env_file(path, None)
+            if not renamed:
+                variables.update(dotenv.parse(source, look_up, variables))
+        files[name] = source.text.encode(errors="surrogateescape")
+    variables = from_shell | variables
+    for key, value in variables.items():
+        if value != value.encode(errors="replace").decode():
+            raise Invalid(f"the value of {key} is not UTF-8: save the environment file as UTF-8")
+    return GitInputs(
+        variables=variables, env_files=tuple(SourceFile(name=name, data=data) for name, data in files.items())
+    )
+
+
+def _target(path: str, project_path: str) -> str:
+    """Return a local file's path in the project, for a command that runs in the project's directory or at the top of a
+    clone. A file from elsewhere goes into the project's directory."""
+    relative = PurePosixPath(os.path.relpath(path or "."))
+    leaves_repository = posixpath.normpath(project_path / relative).startswith("../")
+    if leaves_repository or (Path(path).is_absolute() and ".." in relative.parts):
+        return relative.name
+    return str(relative.relative_to(project_path) if relative.is_relative_to(project_path) else relative)

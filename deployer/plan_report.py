@@ -1,0 +1,32 @@
+"""Renders a deploy's plan for the user."""
+
+from __future__ import annotations
+
+from compose import plan as planning
+from deployer.deployment import Deployment
+from pyswarm.api import PlanReport
+
+
+async def plan_report(
+    deployment: Deployment, format: str, *, unchanged: bool, built: bool = False
+) -> PlanReport:
+    """Plan the deploy. `unchanged` lists unchanged objects too, and `built` says that the images are up to date."""
+    planned, builds = await deployment.plan(), deployment.stack.specs.builds
+    notes = [f"warning: a deploy would be refused: {planned.refused}"] if planned.refused else []
+    if builds and not built:
+        images = ", ".join(sorted({build.image for build in builds}))
+        notes.append(f"note: a deploy first builds {images}. This plan uses the last build")
+        if deployment.options.release.trigger != "git":
+            notes[-1] += "; `pyswarm stack plan --build` includes changes to the sources"
+    notes += [f"warning: {warning}" for warning in planned.warnings]
+    render = {"json": planning.render_json, "dot": planning.render_dot, "graph": planning.render_graph}.get(
+        format
+    )
+    text = render(planned.plan) if render else planning.render_text(planned.plan, unchanged=unchanged)
+    return PlanReport(
+        stack=deployment.stack.name,
+        notes=tuple(notes),
+        text=text.rstrip("\n"),
+        has_changes=not planned.plan.empty,
+        refused=bool(planned.refused),
+    )
