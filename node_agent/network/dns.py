@@ -30,7 +30,7 @@ from typing import NamedTuple
 from node_agent.network import namespaces
 from node_agent.network.netlink import family_of
 from node_agent.network.plan.resolv_conf import RESOLVER
-from node_agent.network.plan.service_names import Zone, linked, lookup, reverse_lookup
+from node_agent.network.plan.service_names import Zone, linked, lookup, reverse_lookup, seen_by
 from pyswarm.concurrency import Background
 
 _log = logging.getLogger(__name__)
@@ -358,7 +358,9 @@ class DnsServer:
             query = parse(data)
         except Malformed as exc:
             return exc.reply
-        searched = [linked(zones, client.links, client.stack), *zones] if client.links else zones
+        searched = [seen_by(zone, client.task_id, client.stack) for zone in zones]
+        if client.links:
+            searched.insert(0, linked(searched, client.links, client.stack))
         reply = answer(query, searched, client.rotation, 65535 if tcp else query.limit, client.stack)
         if reply is not None and not tcp and _is_usable_answer(reply):
             count = max(1, _records(reply))

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from node_agent.network.plan.addresses import by_address
 from node_agent.network.plan.overlay import vips_of
-from pyswarm.objects import NetworkTable, ServiceEntry, Task
+from pyswarm.objects import Member, NetworkTable, ServiceEntry, Task
 
 Names = Mapping[str, tuple[str, ...]]
 """Maps a lower-case DNS name to its addresses; () for a name that exists but has no healthy task."""
@@ -32,6 +32,8 @@ class Zone:
     """For each stack, the names of its own services on this network. For that stack's tasks, they take
     precedence over the same names in other stacks.
     """
+    starting: Mapping[str, Names] = field(default_factory=dict[str, Names])
+    """For each task that is not healthy yet, its service's names with the task's own addresses."""
 
 
 def zone(table: NetworkTable) -> Zone:
@@ -78,7 +80,36 @@ def zone(table: NetworkTable) -> Zone:
         reverse=reverse,
         subnets=tuple(pool.subnet for pool in table.network.pools),
         stacks=names,
+        starting=_own_names(table.services, members),
     )
+
+
+def _own_names(services: Iterable[ServiceEntry], members: Sequence[Member]) -> dict[str, Names]:
+    # New members of a clustered service find the healthy ones through its round-robin name, so that name stays.
+    served = {member.service_id for member in members if member.healthy}
+    names = {
+        entry.service_id: _service_names(entry)
+        for entry in services
+        if entry.mode == "vip" or entry.service_id not in served
+    }
+    addresses: dict[tuple[str, str], list[str]] = {}
+    for member in members:
+        if not member.healthy and member.service_id in names:
+            addresses.setdefault((member.task_id, member.service_id), []).append(member.address)
+    return {
+        task_id: dict.fromkeys(names[service_id], tuple(own))
+        for (task_id, service_id), own in addresses.items()
+    }
+
+
+def seen_by(zone: Zone, task_id: str, stack: str) -> Zone:
+    """Return the zone as one task sees it: until the task is healthy, its service's names resolve to the task itself.
+
+    A health check that calls the service by name could otherwise never pass, or would test another task."""
+    own = zone.starting.get(task_id)
+    if own is None:
+        return zone
+    return replace(zone, names={**zone.names, **own}, stacks={stack: {**zone.stacks.get(stack, {}), **own}})
 
 
 def _service_names(entry: ServiceEntry) -> list[str]:
