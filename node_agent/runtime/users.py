@@ -26,6 +26,7 @@ def resolve(text: str, passwd: str, group: str) -> User:
     the user's primary and supplementary groups apply.
     """
     name, separator, group_name = text.partition(":")
+    name = name or "0"  # as in `user: "${UID}:${GID}"` with neither variable set
     entry = _passwd_entry(name, passwd)
     if entry is None and not name.isdecimal():
         raise Invalid(f"unable to find user {name}: no matching entries in passwd file")

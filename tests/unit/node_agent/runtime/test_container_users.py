@@ -17,6 +17,8 @@ GROUP = "root:x:0:\nwheel:x:10:app,root\nextra:x:20:app\n"
     ("text", "user"),
     [
         ("root", User(0, 0, (10,))),
+        (":", User(0, 0, (10,))),
+        (":extra", User(0, 20)),
         ("app", User(1000, 1001, (10, 20))),
         ("1000", User(1000, 1001, (10, 20))),
         ("app:wheel", User(1000, 10)),
@@ -31,7 +33,7 @@ def test_resolve(text: str, user: User) -> None:
     assert resolve(text, PASSWD, GROUP) == user
 
 
-@pytest.mark.parametrize("text", ["nobody", "app:none", ":"])
+@pytest.mark.parametrize("text", ["nobody", "app:none"])
 def test_unknown_names(text: str) -> None:
     with pytest.raises(Invalid, match=r"unable to find (user|group) "):
         resolve(text, PASSWD, GROUP)
