@@ -11,9 +11,11 @@ from dataclasses import replace
 from compose import model
 from compose.convert import StackSpecs
 from deployer.loading import Stack
-from pyswarm.specs import ServiceSpec
+from pyswarm.docker.labels import PROJECT_LABEL
+from pyswarm.specs import ServiceSpec, with_container
+from pyswarm.status.revisions import DEFAULTS_LABEL
 
-DEFAULTS_LABEL = "pyswarm.defaults"
+_MAX_DNS_LABEL = 63
 
 
 def applied(stack: Stack, running: Sequence[ServiceSpec]) -> StackSpecs:
@@ -22,7 +24,10 @@ def applied(stack: Stack, running: Sequence[ServiceSpec]) -> StackSpecs:
     if not chosen or stack.project is None:
         return stack.specs
     declared = {f"{stack.name}_{name}": service for name, service in stack.project.services.items()}
-    services = (_with_compose_defaults(spec, declared[spec.name]) for spec in stack.specs.services)
+    services = (
+        _with_compose_defaults(_with_compose_names(spec, stack.name), declared[spec.name])
+        for spec in stack.specs.services
+    )
     return replace(stack.specs, services=tuple(services))
 
 
@@ -32,3 +37,25 @@ def _with_compose_defaults(spec: ServiceSpec, service: model.Service) -> Service
     if service.restart or service.deploy is not None:
         return spec
     return replace(spec, task=replace(spec.task, restart=replace(spec.task.restart, condition="on-failure")))
+
+
+def _with_compose_names(spec: ServiceSpec, project: str) -> ServiceSpec:
+    """Add Compose's container labels, and the name of its first container (`shop-web-1`) as a network alias.
+
+    There is no `config-hash` label, because Docker Compose manages the containers that have one. Nothing depends on the
+    number of replicas, so that scaling restarts no task."""
+    name = spec.name.removeprefix(f"{project}_")
+    labels = {
+        PROJECT_LABEL: project,
+        "com.docker.compose.service": name,
+        "com.docker.compose.oneoff": "False",
+    }
+    spec = with_container(spec, labels={**labels, **spec.task.container.labels})
+    alias = f"{project}-{name}-1"
+    if len(alias) > _MAX_DNS_LABEL:
+        return spec
+    networks = tuple(
+        network if alias in network.aliases else replace(network, aliases=(*network.aliases, alias))
+        for network in spec.task.networks
+    )
+    return replace(spec, task=replace(spec.task, networks=networks))

@@ -1,0 +1,23 @@
+"""Compose's container labels and names, in stacks that have Compose's defaults."""
+
+from __future__ import annotations
+
+import pytest
+
+from pyswarm.objects import Service
+from tests.unit.stack_releases import project, swarm
+
+__all__ = ["project", "swarm"]
+
+
+@pytest.mark.parametrize(("form", "named"), [("-p shop", True), ("shop", False)])
+def test_compose_names_do_not_make_a_compose_up_project(swarm, project, form, named):
+    for user in ("old", "new"):
+        (project / "compose.yml").write_text(f"services: {{web: {{image: app, user: {user}}}}}")
+        swarm("stack", "deploy", "-d", *form.split())
+    swarm("stack", "rollback", "-d", "shop", "1")
+    task = swarm.objects(lambda view: view.by_name(Service, "shop_web").spec.task)
+    assert task.container.user == "old"
+    assert (task.container.labels.get("com.docker.compose.service") == "web") == named
+    assert ("shop-web-1" in task.networks[0].aliases) == named
+    assert "shop" not in swarm("compose", "ls", "--all").stdout
