@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Literal
 
+from manager.orchestrator import first_start
 from manager.orchestrator.depends import unmet
 from manager.orchestrator.tasks import new_task, node_lost, paused
 from manager.scheduler.volume_affinity import exclusive_volume
@@ -128,6 +129,13 @@ class ServiceContext:
     @cached_property
     def waiting_for(self) -> Reason | None:
         return unmet(self.view, self.service)
+
+    @cached_property
+    def never_ran(self) -> bool:
+        """Whether the service is as it was created, and none of its tasks has reached RUNNING."""
+        return self.service.previous_spec is None and all(
+            map(first_start.continues, self.view.tasks_of_service(self.service.id))
+        )
 
     def change_service(self, service: Service) -> None:
         """Record the service's new state."""
@@ -318,6 +326,7 @@ def _blank(context: ServiceContext, slot: Slot) -> Task:
     iteration = None
     if is_job(context.service):
         iteration = slot.newest.job_iteration if slot.newest is not None else iteration_of(context.service)
+    first = all(map(first_start.continues, slot.tasks)) and context.never_ran
     return new_task(
         context.view,
         context.service,
@@ -325,6 +334,7 @@ def _blank(context: ServiceContext, slot: Slot) -> Task:
         slot=slot.number,
         node_id=slot.node_id,
         iteration=iteration,
+        first_start_deadline=first_start.deadline(context.service) if first else None,
     )
 
 

@@ -28,6 +28,7 @@ def new_task(
     slot: int = 0,
     node_id: str = "",
     iteration: int | None = None,
+    first_start_deadline: float | None = None,
 ) -> Task:
     """Create a task of the service's current spec. Its desired state stays READY (prepared but not started) until
     `slots.release` lets it start."""
@@ -37,6 +38,7 @@ def new_task(
         meta=Meta(created_at=now, updated_at=now),
         status=TaskStatus(state=TaskState.NEW, timestamp=now, message="created"),
         job_iteration=iteration,
+        first_start_deadline=first_start_deadline,
     )
 
 

@@ -158,6 +158,8 @@ class HealthPolicy:
     """Seconds between health checks during the start period. If None, the interval starts short and doubles after each
     check, up to Docker's default of 5 s.
     """
+    first_start_deadline: float = 0.0
+    """Seconds after the start during which a container that has never been healthy does not turn unhealthy."""
 
 
 def health_policy(
@@ -263,6 +265,8 @@ def observe(
     if health.state == "starting" and began < health.started_at + grace(policy):
         return seen
     streak = health.streak + 1
+    if health.state == "starting" and began < health.started_at + policy.first_start_deadline:
+        return replace(seen, streak=streak)
     return replace(seen, streak=streak, state="unhealthy" if streak >= policy.retries else health.state)
 
 
@@ -286,4 +290,6 @@ def waiting_message(policy: HealthPolicy, health: Health) -> str:
         return "starting container, waiting for the first health check"
     excerpt = " ".join(health.output.split())[:120]
     failed = f"{health.streak}/{policy.retries} failed checks" if health.streak else "not healthy yet"
+    if health.state == "starting" and health.streak >= policy.retries:
+        failed = "health check fails, but a first start may take until the progress deadline"
     return f"starting container, {failed}: {excerpt}" if excerpt else f"starting container, {failed}"

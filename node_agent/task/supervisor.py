@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections.abc import Callable, Coroutine, Generator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -633,6 +634,8 @@ class Supervisor:
                 self._set(TaskState.RUNNING, message="started", running_since=self._clock.now())
             await asyncio.Event().wait()
         assert policy is not None
+        if self.task.first_start_deadline is not None and self.status.state < TaskState.RUNNING:
+            policy = replace(policy, first_start_deadline=self.task.first_start_deadline or math.inf)
         forever = not standalone.depends_on_health(self.task)
         return await self.health.until_unhealthy(
             policy, self.status, self._unpaused, self._show_health, forever=forever

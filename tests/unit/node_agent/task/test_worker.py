@@ -474,6 +474,18 @@ async def test_an_unhealthy_container_is_stopped(bench: Bench) -> None:
         assert not bench.machine.containers
 
 
+@pytest.mark.parametrize(("deadline", "ran"), [(600.0, True), (0.0, True), (1e-6, False)])
+async def test_a_first_start_may_fail_its_checks_until_the_deadline(
+    bench: Bench, deadline: float, ran: bool
+) -> None:
+    bench.machine.probes["t1"] = [(1, "migrating")] * 8 + [(0, "ok"), (1, "down")]
+    check = Healthcheck(test=("CMD", "x"), interval=0.01, retries=2)
+    async with bench.agent() as worker:
+        await worker.apply(full(replace(task(healthcheck=check), first_start_deadline=deadline)))
+        status = await bench.reaches("t1", S.FAILED)
+        assert (status.health, bool(status.running_since)) == ("unhealthy", ran)
+
+
 async def test_an_unhealthy_standalone_container_keeps_running_and_can_recover(bench: Bench) -> None:
     bench.machine.probes["t1"] = [(1, "not yet")] * 4 + [(0, "ok")]
     check = Healthcheck(test=("CMD", "x"), interval=0.01, retries=2)

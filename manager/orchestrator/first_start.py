@@ -1,0 +1,28 @@
+"""Gives a new service until its progress deadline to become healthy.
+
+A first start often creates a database or runs migrations, for longer than the health check allows. Docker Compose
+never stops such a container, so Compose files rarely set a `start_period` that covers it."""
+
+from __future__ import annotations
+
+from pyswarm.objects import Service, Task
+from pyswarm.specs import update_config
+from pyswarm.status.convergence.deadline import DEADLINE
+from pyswarm.status.revisions import from_compose_up
+from pyswarm.status.tasks import is_job, ran_for
+
+
+def deadline(service: Service) -> float | None:
+    """Return `Task.first_start_deadline` for a new service's tasks. Jobs get none, and neither do `docker run` and
+    `compose up`, which report an unhealthy container as soon as Docker would."""
+    if is_job(service) or service.spec.standalone or from_compose_up(service.spec):
+        return None
+    configured = update_config(service.spec.update).progress_deadline
+    return DEADLINE if configured is None else configured
+
+
+def continues(task: Task) -> bool:
+    """Return whether the task is part of a first start, and has neither reached RUNNING nor missed the deadline."""
+    return (
+        task.first_start_deadline is not None and ran_for(task) is None and task.status.health != "unhealthy"
+    )
