@@ -112,6 +112,8 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     volumes = _volumes_of(found, tasks, cluster)
     data = tuple(text for each in volumes for text in _failover(each, cluster))
     notice = (f"Its last update failed and was undone: {state.notice}.",) if state.notice else ()
+    if progress.restart_loop is not None:
+        notice = (*notice, _sentence(progress.restart_loop))
     if state.healthy:
         skipped = map(_sentence, notes_on_sockets(cluster.known.nodes.values(), [found]))
         sentences = (

@@ -52,6 +52,8 @@ class ProgressDeadline:
         """Check whether to give up waiting for the services. Returns a message with the reason and advice, or "" to
         keep waiting."""
         in_progress = {each.name: each for each in found if each.verdict == "going"}
+        if not in_progress and any(progress.restart_loop for progress in found):
+            return ""  # one more short run is not progress
         awaited = [service for service in services if service.spec.name in in_progress]
         if not in_progress or any(
             _is_advancing(in_progress[service.spec.name], service, now) for service in awaited

@@ -21,7 +21,7 @@ from pyswarm.specs import update_config
 from pyswarm.status.codes import Code
 from pyswarm.status.pending_reasons import end_reason, pending_reason, restart_delay
 from pyswarm.status.reasons import reason, task_error, task_waiting, update_state
-from pyswarm.status.restarts import fails_each_time, followed
+from pyswarm.status.restarts import STABLE, fails_each_time, followed
 from pyswarm.status.tasks import (
     PAUSED_UPDATE,
     SELF_ENDED,
@@ -35,6 +35,7 @@ from pyswarm.status.tasks import (
     live,
     lost,
     of_service,
+    ran_for,
     running,
     running_since,
     updating,
@@ -66,6 +67,10 @@ class Lagging:
     cause: Reason | None = None
     """Why the slot has not converged; `reason` is its text."""
 
+    @property
+    def keeps_completing(self) -> bool:
+        return self.cause is not None and self.cause.code == Code.KEEPS_COMPLETING
+
 
 @dataclass(frozen=True, slots=True)
 class Progress:
@@ -94,6 +99,8 @@ class Progress:
     phase: str = ""
     """While the service's update is in its canary phase: a description of that phase, which explains why some slots
     (replicas) have not been updated yet. Otherwise ""."""
+    restart_loop: Reason | None = None
+    """Set if a task keeps exiting with 0 and being restarted, but no lagging slot says so: it may be running now."""
 
     @property
     def works(self) -> bool:
@@ -192,6 +199,19 @@ class _Snapshot:
             return self._stays_on_paused_node(newest)
         return live(newest) or (newest.desired_state != TaskState.REMOVE and followed(newest, self.service))
 
+    def keeps_completing(self, slot: Sequence[Task], within: float) -> bool:
+        """Return whether the slot's last two runs exited with 0 within so many seconds, and were restarted."""
+        newest = slot[0]
+        if newest.restarts < 2 or (running(newest) and self.now - running_since(newest) > within):
+            return False
+        ended = [task for task in slot if not alive(task.status.state)][:2]
+        return bool(ended) and all(
+            task.status.state == TaskState.COMPLETE
+            and (ran_for(task) or 0.0) <= within
+            and followed(task, self.service)
+            for task in ended
+        )
+
     def given_up(self, slot: Sequence[Task]) -> bool:
         """Return whether the slot's newest task has stopped and will not be replaced."""
         newest = slot[0]
@@ -209,17 +229,22 @@ def _progress(snapshot: _Snapshot) -> Progress:
     desired = snapshot.desired()
     completed = len(done) >= desired > 0 and not rest and not any(map(running, done))
     failed = [task for task in snapshot.tasks if task.status.state in (TaskState.FAILED, TaskState.REJECTED)]
+    lagging = tuple(_lagging(snapshot, slot) for slot in rest)
+    loops = not any(lag.keeps_completing for lag in lagging) and any(
+        snapshot.keeps_completing(slot, STABLE) for slot in snapshot.slots
+    )
     return Progress(
         name=snapshot.service.spec.name,
         running=min(len(done), desired),
         desired=desired,
         verdict="going",
-        lagging=tuple(_lagging(snapshot, slot) for slot in rest),
+        lagging=lagging,
         since=max((running_since(task) for task in done if running(task)), default=0.0),
         failing_task=max(failed, key=lambda t: (t.status.timestamp, t.id)).id if failed else "",
         verb="completed" if is_job(snapshot.service) or completed else "running",
         notes=tuple(_notes(snapshot)),
         phase=_phase(snapshot.service),
+        restart_loop=reason(Code.KEEPS_COMPLETING) if loops else None,
     )
 
 
@@ -269,6 +294,8 @@ def _lagging(snapshot: _Snapshot, slot: Sequence[Task]) -> Lagging:
     cause = pending_reason(task, snapshot.now) or _inferred_reason(snapshot, slot, task, needs)
     if cause is not None and cause.code == Code.RESTART_DELAY:
         cause = restart_delay(task, snapshot.now, _previous_error(slot, task))
+    if not needs and snapshot.keeps_completing(slot, monitor(snapshot.service)):
+        needs, cause = "repair", reason(Code.KEEPS_COMPLETING)
     troubled = (bool(task.status.err) and not in_preflight(task)) or _is_retrying(
         task, previous, snapshot.now
     )

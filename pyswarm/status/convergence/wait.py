@@ -200,6 +200,8 @@ async def _explained(client: Client, failed: Sequence[Progress], headline: str) 
         if each.why:
             text = f"service {each.name}: {each.why}"
         reasons = [f"\n  {reason_of(lag)}" for lag in each.lagging[:MOST_REASONS]]
+        if each.restart_loop is not None:
+            reasons.append(f"\n  {each.restart_loop}")
         log = await _last_lines(client, each)
         parts.append(text + "".join(reasons) + log)
     return "\n".join(parts) or f"services {headline}: no status was received"
