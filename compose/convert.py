@@ -412,7 +412,8 @@ class _Converter:
             if network.external and network.name in OWN_NETWORKS:
                 continue
             settings = settings or model.ServiceNetwork()
-            fixed = tuple(part for part in (settings.ipv4_address, settings.ipv6_address) if part)
+            ipv6_unused = not network.enable_ipv6 and any(":" in pool.subnet for pool in network.ipam.config)
+            fixed = tuple(filter(None, (settings.ipv4_address, "" if ipv6_unused else settings.ipv6_address)))
             if fixed and not convert_fields.single(service):
                 self._report.warn(
                     f"the static address {fixed[0]} can be used by only one task at a time: the service's "
@@ -644,6 +645,11 @@ class _Converter:
                 "a custom IPAM driver has no effect: the managers allocate the addresses",
                 *self._project.place("networks", key, "ipam", "driver"),
             )
+        if network.enable_ipv6 is None and any(":" in pool.subnet for pool in network.ipam.config):
+            self._report.warn(
+                "the IPv6 subnet has no effect: set enable_ipv6 to use it",
+                *self._project.place("networks", key, "ipam"),
+            )
         return NetworkSpec(
             name=self._scoped(key, network.name),
             labels={**network.labels, **self._labels},
@@ -664,6 +670,7 @@ class _Converter:
                     aux_addresses=pool.aux_addresses,
                 )
                 for pool in network.ipam.config
+                if network.enable_ipv6 or ":" not in pool.subnet
             ),
         )
 

@@ -36,6 +36,7 @@ from compose.short_syntax import (
     read_extra_hosts,
     read_mode,
     read_published,
+    read_script,
     read_target_port,
     read_test,
     read_volume,
@@ -55,6 +56,7 @@ STRING_OR_LIST = ListOf(TEXT, "refused", scalar=True)
 WORD_OR_LIST = ListOf(TEXT, "dropped", scalar=True)
 LABELS = MapOrList("")
 OPTIONS = MapOf(AnyScalarText())
+SCRIPT = Custom("a string or a list", read_script, ANY_STRINGS)
 COMMAND = Custom("a string or a list", read_command, ANY_STRINGS)
 TEST = Custom("a string or a list", read_test, ANY_STRINGS)
 EXTRA_HOSTS = Custom("a mapping or a list", read_extra_hosts, ANY_STRINGS)

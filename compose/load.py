@@ -20,7 +20,7 @@ from compose import dotenv, model
 from compose.check import check
 from compose.errors import ComposeErrors, Position, Report, Source, refusal
 from compose.interpolate import Variable, interpolate, variables
-from compose.merge import drop_repeats, merge_files, merge_service, settle
+from compose.merge import drop_repeats, merge_definition, merge_files, merge_service, settle
 from compose.normalize import default_contexts, named_only, normalize, project_name
 from compose.paths import Resolver, absolute, is_remote
 from compose.project import Content, Project, canonical_form
@@ -315,8 +315,8 @@ class _Loader:
         `trail` lists the chain of files that included this one, ending with this file.
         """
         tree = self._expand(document, layer)
-        tree = self._extends(tree, layer, trail[-1])
-        return self._include(tree, layer, trail)
+        tree = self._include(tree, layer, trail)
+        return self._extends(tree, layer, trail[-1])
 
     def _expand(self, document: Node, layer: _Layer) -> Node:
         filled = (
@@ -456,7 +456,7 @@ class _Loader:
         for index, entry in enumerate(sequence(include)):
             included = self._included(entry, f"include[{index}]", layer, trail)
             if included is not None:
-                root = self._import(root, included, f"include[{index}]", entry)
+                root = self._import(root, included)
         return root
 
     def _included(self, entry: Node, path: str, layer: _Layer, trail: Sequence[str]) -> Node | None:
@@ -515,10 +515,10 @@ class _Loader:
             return None
         return {**found, **layer.environment}
 
-    def _import(self, root: Node, included: Node, path: str, entry: Node) -> Node:
+    def _import(self, root: Node, included: Node) -> Node:
         """Return the project tree `root` with the services, networks and other definitions of an `include`d file added.
 
-        A name that both define is an error, unless the two definitions are identical.
+        If both define a name, the definition in `root` overrides the included one, as an override file would.
         """
         value = dict(mapping(root))
         for kind, node in mapping(included).items():
@@ -529,13 +529,10 @@ class _Loader:
             keys = dict((declared.keys if declared is not None else None) or {})
             for name, child in mapping(node).items():
                 known = entries.get(name)
+                if known is not None and known.tag == "!reset":
+                    continue
                 if known is not None and plain(settle(known)) != plain(settle(child)):
-                    self._report.error(
-                        f"{kind[:-1]} {name} is also defined in an included file",
-                        path,
-                        entry.pos,
-                        (("here", known.pos), ("and", child.pos)),
-                    )
+                    entries[name] = merge_definition(child, known, kind, name, self._report)
                     continue
                 entries[name] = child
                 keys[name] = node.key_position(name)

@@ -153,6 +153,12 @@ def merge_service(base: Node, over: Node, path: str, report: Report) -> Node:
     return _Merger(report).merge(base, over, _SERVICE, path)
 
 
+def merge_definition(base: Node, over: Node, kind: str, name: str, report: Report) -> Node:
+    """Merge two definitions of `name` in the top-level section `kind`, such as `services`."""
+    section = _ROOT.at(kind)
+    return _Merger(report).merge(base, over, section and section.at(name), child_path(kind, name))
+
+
 def _kind(node: Node) -> type:
     """Classify a node as a mapping, a list or a scalar."""
     return type(node.value) if isinstance(node.value, (dict, list)) else str

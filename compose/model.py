@@ -22,6 +22,7 @@ from compose.forms import (
     PROVIDER_OPTIONS,
     PUBLISHED,
     RESTART,
+    SCRIPT,
     SSH,
     STRING_OR_LIST,
     STRINGS,
@@ -184,6 +185,7 @@ class PreStart(Hook, open_ended=True):
 
     command = maybe(COMMAND)
     image = TEXT
+    per_replica = BOOL
 
 
 class Build(Part):
@@ -462,7 +464,7 @@ class Pyswarm(Part, extensions=False):
     """An update fails if it makes no progress for this long; `0s` disables the limit. Default: `10m`."""
     restart_max_delay = SPAN
     """The longest delay between restarts in a crash loop. Default: `5m`."""
-    pre_deploy = maybe(COMMAND)
+    pre_deploy = maybe(SCRIPT)
     """A command that `stack deploy` runs once with the new image, before it changes any service."""
     auto_update = maybe(of(AutoUpdate))
     """Deploys the image's tag again when it points to a new digest. Only in stacks."""
@@ -492,9 +494,9 @@ class PyswarmVolume(Part, extensions=False):
     """
     every = SPAN
     """The time between replica updates, at least `10s`. Default: `5m`."""
-    before = maybe(COMMAND)
+    before = maybe(SCRIPT)
     """A command that runs before each copy or backup, in a container that mounts the volume."""
-    after = maybe(COMMAND)
+    after = maybe(SCRIPT)
     """A command that runs after the snapshot for a copy or backup is taken, in the same container as `before`."""
     failover = SPAN
     """How long the home node must be down before the newest replica takes over, at least `30s`. Default: never."""

@@ -424,6 +424,15 @@ class MapOf(Shape[dict[str, A]]):
         return node.replaced(entries)
 
 
+_EXTENSION = "x-pyswarm"
+
+
+def _resembles_extension(key: str) -> bool:
+    from difflib import SequenceMatcher  # imported lazily: only files with extensions need it
+
+    return SequenceMatcher(None, key.lower(), _EXTENSION).ratio() > 0.88  # one typo, but not `x-swarm`
+
+
 class Obj(Shape[A]):
     """Parses a mapping with a fixed set of keys, each with its own parser."""
 
@@ -462,6 +471,7 @@ class Obj(Shape[A]):
             shape = self.fields.get(key)
             if shape is None:
                 if (key.startswith("x-") and self._extensions) or self._open:
+                    self._check_extension(node, key, path, report)
                     entries[key] = child
                 else:
                     self._unknown(node, key, path, report)
@@ -474,6 +484,17 @@ class Obj(Shape[A]):
             if key not in value:
                 report.error(f'key "{key}" is missing', path, node.pos)
         return node.replaced(entries)
+
+    def _check_extension(self, node: Node, key: str, path: str, report: Report) -> None:
+        """Warn about a misplaced or misspelt `x-pyswarm`. At the top level, it may only be holding a YAML anchor."""
+        position = node.key_position(key)
+        if not _resembles_extension(key) or (not path and "&" in position.source.line(position.line)):
+            return
+        if _EXTENSION in self.fields:
+            advice = f'did you mean "{_EXTENSION}"?'
+        else:
+            advice = f'"{_EXTENSION}" belongs directly under a service, a volume or a bind mount'
+        report.warn(f'"{shown(key)}" is ignored: {advice}', path, position)
 
     def _unknown(self, node: Node, key: str, path: str, report: Report) -> None:
         advice = self._deprecated.get(key)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ipaddress
 import posixpath
 import re
+from contextlib import suppress
 
 from compose.errors import Report
 from compose.shapes import in_quotes, shown, wrong_type, wrong_value
@@ -307,6 +308,14 @@ def read_device(node: Node, text: str, path: str, report: Report) -> Node:
         return lift(parse_device(text), node)
     except ShortSyntaxError as error:
         return wrong_value(str(error), node, path, report)
+
+
+def read_script(node: Node, path: str, report: Report) -> Node:
+    """Read a command of `x-pyswarm`. A string with a shell operator runs whole, in a shell that stops at an error."""
+    with suppress(ShortSyntaxError):  # `read_command` reports it
+        if isinstance(node.value, str) and shell_words(node.value)[1]:
+            return lift(["/bin/sh", "-ec", node.value], node)
+    return read_command(node, path, report)
 
 
 def read_command(node: Node, path: str, report: Report) -> Node:

@@ -4,7 +4,8 @@ What is normalised away, and why:
 - key order: Go sorts, we keep what was written;
 - `exec: {command: null}` in watches: Go prints the zero value of a struct;
 - `Path`, `Rate`, `Weight` in blkio_config: docker compose prints Go's field names and cannot read them back;
-- `bind: {}`: docker compose leaves out `create_host_path: false`, which then reads back as unset;
+- `create_host_path: true`: docker compose leaves it out;
+- `label_file`: docker compose still lists the files after it has read them into `labels`;
 - `x-` keys below the top level: the JSON form of docker compose drops them, its YAML form does not;
 - the order of hosts given as a mapping: Go's maps have none.
 """
@@ -69,7 +70,7 @@ def _case(directory: Path) -> Case:
     )
 
 
-def oracle(program: str = "docker-compose") -> str:
+def oracle(program: str = "docker-compose-5.5.1") -> str:
     """Return the path of a reference program (docker-compose or docker). It is downloaded if it is missing."""
     result = subprocess.run([HERE / "get_oracle.sh", program], capture_output=True, text=True, check=False)
     if result.returncode:
@@ -137,7 +138,7 @@ def normalise(value: Json, path: str = "") -> Json:
         entries = cast(dict[str, Json], value)
         done: dict[str, Json] = {}
         for key, child in entries.items():
-            if key.startswith("x-") and path:
+            if (key.startswith("x-") and path) or key == "label_file":
                 continue
             if ".blkio_config" in path:
                 key = key.lower()
@@ -145,7 +146,9 @@ def normalise(value: Json, path: str = "") -> Json:
                 continue
             child = normalise(child, f"{path}.{key}")
             if key == "bind" and isinstance(child, dict):
-                child = {name: part for name, part in child.items() if part is not False}
+                child = {
+                    name: part for name, part in child.items() if (name, part) != ("create_host_path", True)
+                }
             done[key] = child
         return done
     if isinstance(value, list):

@@ -1,12 +1,16 @@
 #!/usr/bin/env bash
 # Prints the path of a reference program for differential tests. If it is not cached, it is downloaded from Debian sid
-# and unpacked into the cache, not installed. Works without root.
-# usage: get_oracle.sh docker-compose|docker|docker-buildx|dockerd|etcd
+# and unpacked into the cache, not installed. Works without root. The loader is compared with a newer Docker Compose
+# than Debian has: docker-compose-5.5.1, from conda-forge.
+# usage: get_oracle.sh docker-compose|docker-compose-5.5.1|docker|docker-buildx|dockerd|etcd
 # The cache is $PYSWARM_TEST_CACHE, or ~/.cache/pyswarm-tests.
 set -euo pipefail
 program="${1:-docker-compose}"
+conda=""
 case "$program" in # PACKAGE:PATH of the program, then of the helpers that go into the same directory
     docker-compose) files=(docker-compose:usr/libexec/docker/cli-plugins/docker-compose) version="version" ;;
+    docker-compose-5.5.1) conda=linux-64/$program-hfc2019e_0.conda
+        sha256=3e0d851dd1a79de75ae7b07d4821179dac2724d870a76b207a6832670bec1bc0 ;;
     docker) files=(docker-cli:usr/bin/docker) version="--version" ;;
     docker-buildx) files=(docker-buildx:usr/libexec/docker/cli-plugins/docker-buildx) version="version" ;;
     dockerd) files=(docker.io:usr/sbin/dockerd docker.io:usr/sbin/docker-proxy containerd:usr/bin/containerd
@@ -19,14 +23,23 @@ if [ -x "$cache/$program" ]; then
     echo "$cache/$program"
     exit 0
 fi
+mkdir -p "$cache"
+work=$(mktemp -d "$cache/fetch.XXXXXX")
+trap 'rm -rf "$work"' EXIT
+if [ -n "$conda" ]; then
+    curl -fsSL --retry 3 -o "$work/package.zip" "https://conda.anaconda.org/conda-forge/$conda"
+    echo "$sha256  $work/package.zip" | sha256sum --check >&2
+    python3 -m zipfile --extract "$work/package.zip" "$work"
+    tar --zstd -xf "$work"/pkg-*.tar.zst -C "$work"
+    mv "$(find "$work" -type f -name docker-compose -print -quit)" "$cache/$program"
+    echo "$cache/$program"
+    exit 0
+fi
 for tool in apt-get dpkg-deb tar; do
     command -v "$tool" >/dev/null || { echo "$tool is missing: $program comes as a Debian package" >&2; exit 1; }
 done
 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
 [ -e "$keyring" ] || { echo "$keyring is missing: apt-get install debian-archive-keyring" >&2; exit 1; }
-mkdir -p "$cache"
-work=$(mktemp -d "$cache/fetch.XXXXXX")
-trap 'rm -rf "$work"' EXIT
 mirror=$(cat /etc/apt/sources.list /etc/apt/sources.list.d/* 2>/dev/null \
     | grep -oE 'https?://[^ ]+/debian/?([[:space:]]|$)' | head -1 | tr -d '[:space:]' || true)
 mirror="${mirror:-http://deb.debian.org/debian}"

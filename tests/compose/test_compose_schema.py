@@ -26,14 +26,13 @@ pytestmark = pytest.mark.differential
 
 EXTRA = {
     "secrets.*.content": "a secret's content may stand in the file, as a config's may",
-    "services.*.build.no_cache_filter": "newer than this version of the schema",
-    "services.*.pre_start": "newer than this version of the schema",
     "services.*.x-pyswarm": "what a cluster adds",
     "volumes.*.x-pyswarm": "the same",
+    "services.*.volumes.*.x-pyswarm": "the same",
 }
 """Attributes that pyswarm has and the schema lacks, including their nested attributes."""
 OWN = {"x-pyswarm", "pre_start"}
-"""Attributes of a service that the schema does not have."""
+"""Attributes of a service that the schema does not have, or that pyswarm refuses to deploy."""
 UNLISTED = {f"{kind}.*.external.name" for kind in ("configs", "networks", "secrets", "volumes")}
 """Attributes that the schema marks as deprecated. pyswarm converts them to `name`, with a warning."""
 LENIENT = dict.fromkeys(
@@ -141,7 +140,7 @@ def _paths(part: dict[str, Any], path: str, found: set[str], seen: tuple[str, ..
     if "$ref" in part:
         name = part["$ref"].rsplit("/", 1)[-1]
         if name not in seen:
-            _paths(schema()["definitions"][name], path, found, (*seen, name))
+            _paths(schema()["$defs"][name], path, found, (*seen, name))
         return
     for choice in part.get("oneOf", []):
         _paths(choice, path, found, seen)
@@ -242,7 +241,7 @@ def _generated(part: dict[str, Any]) -> st.SearchStrategy[Any]:
     """Documents that a part of the schema allows. (hypothesis-jsonschema does not run with current
     hypothesis, and knows more than this schema needs.)"""
     if "$ref" in part:
-        return _generated(schema()["definitions"][part["$ref"].rsplit("/", 1)[-1]])
+        return _generated(schema()["$defs"][part["$ref"].rsplit("/", 1)[-1]])
     if "oneOf" in part:
         return st.one_of([_generated(choice) for choice in part["oneOf"]])
     if "enum" in part:
@@ -292,7 +291,7 @@ def _both(first: dict[str, Any], second: dict[str, Any]) -> dict[str, Any]:
 
 @functools.cache
 def _valid_values(name: str) -> st.SearchStrategy[Any]:
-    return _generated(schema()["definitions"]["service"]["properties"][name])
+    return _generated(schema()["$defs"]["service"]["properties"][name])
 
 
 @settings(max_examples=500, deadline=None, suppress_health_check=[HealthCheck.too_slow])

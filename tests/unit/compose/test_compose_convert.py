@@ -775,3 +775,37 @@ def test_an_invalid_log_server_address_is_refused(stack: Convert, address: str) 
 def test_an_invalid_network_is_reported_at_its_line(stack: Convert, snippet: str, words: str) -> None:
     with pytest.raises(ComposeErrors, match=f"compose.yml:2:12: networks.n: {words}"):
         stack(f"services: {{a: {{image: x, networks: [n]}}}}\nnetworks: {{n: {snippet}}}")
+
+
+@pytest.mark.parametrize(
+    ("command", "argv"), [("a && b", ("/bin/sh", "-ec", "a && b")), ("a 'x && y'", ("a", "x && y"))]
+)
+def test_pre_deploy_runs_whole(stack: Convert, command: str, argv: tuple[str, ...]) -> None:
+    specs = stack(f"services: {{a: {{image: x, x-pyswarm: {{pre_deploy: {command}}}}}}}")
+    assert specs.services[0].pre_deploy == argv
+
+
+def test_ipv6_settings_are_unused_while_ipv6_is_off(stack: Convert) -> None:
+    specs = stack("""
+services: {a: {image: x, networks: {default: {ipv6_address: "fd00::9"}}}}
+networks: {default: {enable_ipv6: false, ipam: {config: [{subnet: 10.9.0.0/24}, {subnet: "fd00::/64"}]}}}
+""")
+    assert [pool.subnet for pool in specs.networks[0].ipam] == ["10.9.0.0/24"]
+    assert "fd00" not in repr(specs.services[0].task.networks)
+
+
+@pytest.mark.parametrize(
+    ("top", "setting", "advice"),
+    [
+        ("", "deploy: {x-pyswarm: {}}", "directly under a service"),
+        ("", "x-pyswam: {}", 'did you mean "x-pyswarm"'),
+        ("", "x-PySwram: {}", 'did you mean "x-pyswarm"'),
+        ("x-pyswarm: {}", "", "directly under a service"),
+        ("x-pyswarm: &shared {}", "x-pyswarm: *shared, x-swarm: 1", ""),
+    ],
+)
+def test_an_ignored_extension_gets_a_warning(tmp_path: Path, top: str, setting: str, advice: str) -> None:
+    file = tmp_path / "compose.yml"
+    file.write_text(f"{top}\nservices: {{a: {{image: x, {setting}}}}}")
+    warnings = load_project([file], environ={}, project_name="p").warnings
+    assert [advice in warning.message for warning in warnings] == ([True] if advice else [])

@@ -86,9 +86,9 @@ def test_positions_are_kept_through_include_extends_and_override(tmp_path: Path)
         "base.yml": "services:\n  b:\n    image: x\n    restart: sometimes\n",
     }
     assert _problems(tmp_path, files, load=["compose.yml", "override.yml"]) == [
+        'sub/inc.yml:2:22: services.c.tty: "perhaps" is not true or false',
         'base.yml:4:14: services.b.restart: "sometimes" is not one of no, always, on-failure[:times], '
         "unless-stopped",
-        'sub/inc.yml:2:22: services.c.tty: "perhaps" is not true or false',
         'override.yml:3:13: services.a.ports[0]: "x" is not a port or a range of ports',
     ]
 

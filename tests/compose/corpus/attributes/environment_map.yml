@@ -1,1 +1,1 @@
-services: {a: {image: x, environment: {RACK_ENV: development, SHOW: "true", NUM: 1, FLT: 1.5, BOOL: true, EMPTY: "", NULLED: , OCT: 0777, HEX: 0x1F, EXP: 1e3, BIG: 12345678901234567890, UNDERSCORE: 1_000, YES: yes, NO: no, ON: on, TILDE: ~, SEXA: 1:30, VER: 1.10, NEG: -5, PLUS: +5, INF: .inf}}}
+services: {a: {image: x, environment: {RACK_ENV: development, SHOW: "true", NUM: 1, FLT: 1.5, BOOL: true, EMPTY: "", NULLED: , OCT: 0777, HEX: 0x1F, EXP: 1e3, BIG: 12345678901234567890, UNDERSCORE: 1_000, YES: yes, NO: no, ON: on, TILDE: ~, SEXA: 1:30, VER: 1.10, NEG: -5, PLUS: +5}}}

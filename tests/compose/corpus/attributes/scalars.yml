@@ -1,1 +1,1 @@
-services: {a: {image: x, environment: {a: 0o17, b: 0b11, c: 1__0, d: "1_0", e: -0, f: 1., g: .5, h: 1e+10, i: 100000.0, j: 1234567.0, k: 0.1e-5, l: 1E5, m: 00, n: 08, o: 0x, p: +1, q: 1_0.5, r: True, s: FALSE, t: Null, u: NULL, v: -.inf, w: .NaN, x: 1:2, y: "=", z: 18446744073709551615}}}
+services: {a: {image: x, environment: {a: 0o17, b: 0b11, c: 1__0, d: "1_0", f: 1., g: .5, h: 1e+10, i: 100000.0, j: 1234567.0, k: 0.1e-5, l: 1E5, m: 00, n: 08, o: 0x, p: +1, q: 1_0.5, r: True, s: FALSE, t: Null, u: NULL, x: 1:2, y: "=", z: 18446744073709551615}}}

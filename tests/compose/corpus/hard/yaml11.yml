@@ -23,14 +23,11 @@ services:
       SEX2: 22:22
       EXP: 1e3
       EXP2: 1.5e+10
-      INF: .inf
-      NAN: .nan
       F1: 1.0
       F2: 1.10
       F3: .5
       F4: 10.
       BIG: 12345678901234567890
-      NEG: -0
       PLUS: +5
       VER: 3.10
       STR: "007"

@@ -1,0 +1,4 @@
+services:
+  a:
+    image: x
+    environment: {HIGH: .inf, LOW: -.inf, NEITHER: .nan}

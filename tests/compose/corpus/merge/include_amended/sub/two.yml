@@ -1,0 +1,2 @@
+services:
+  shared: {image: two, hostname: two}
