@@ -17,6 +17,7 @@ from pyswarm.specs import (
     AUTOSCALE_METRICS,
     KEEP,
     NO_SIZE,
+    STACK_LABEL,
     Autoscale,
     ClusterSpec,
     ConfigSpec,
@@ -300,7 +301,10 @@ def _service(spec: ServiceSpec) -> Problems:
     if spec.standalone:  # a container's name need not be a valid DNS name
         yield from _named(re.sub(r"[-_.]\Z", "0", spec.name))
     else:
-        yield from _named(spec.name, _SERVICE_NAME_MAX)
+        # A stack's services reach each other without its prefix, so only the rest must fit in a DNS label.
+        prefix = f"{spec.labels.get(STACK_LABEL, '')}_"
+        extra = min(len(prefix), _SERVICE_NAME_MAX) if spec.name.startswith(prefix) else 0
+        yield from _named(spec.name, _SERVICE_NAME_MAX + extra)
     yield from _task(spec.task)
     yield from templating.invalid_fields(spec)
     yield from _mode(spec)

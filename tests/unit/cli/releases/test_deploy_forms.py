@@ -108,3 +108,9 @@ def test_the_first_deploy_decides_the_restart_default(swarm, project, first, sec
     deploy(swarm, *first.split())
     assert "is up to date" in deploy(swarm, *second.split()).stdout
     assert restart_conditions(swarm) == {"s_seed": default, "s_web": "any"}
+
+
+@pytest.mark.parametrize(("length", "code"), [(63, 0), (64, 1)])
+def test_the_stacks_name_does_not_count_towards_the_length_of_a_service_name(swarm, project, length, code):
+    deploy(swarm, create(project, WEB.replace("web", "w" * length)), code=code)
+    assert len(restart_conditions(swarm)) == 1 - code
