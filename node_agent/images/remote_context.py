@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import os
 import shutil
 import tarfile
+import urllib.parse
 import urllib.request
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -16,7 +18,7 @@ from pyswarm.errors import Invalid, MissingProgram, Unavailable
 from pyswarm.host.subprocesses import spawn
 from pyswarm.host.unpacking import unpack
 from pyswarm.images.access import RegistryAccess
-from pyswarm.images.registry_http import proxy_handler
+from pyswarm.images.registry_http import USER_AGENT, proxy_handler
 
 DOWNLOAD_TIMEOUT = 60.0
 """A download fails after this many seconds without data."""
@@ -59,13 +61,24 @@ def download(url: str, target: Path, access: RegistryAccess) -> None:
     try:
         with (
             urllib.request.build_opener(proxy_handler(access)).open(
-                url, timeout=DOWNLOAD_TIMEOUT
+                _request(url), timeout=DOWNLOAD_TIMEOUT
             ) as response,
             target.open("wb") as file,
         ):
             shutil.copyfileobj(response, file)
     except (OSError, HTTPException) as error:
         raise Unavailable(f"cannot download {url}: {error}") from error
+
+
+def _request(url: str) -> urllib.request.Request:
+    """Return the request for a URL. A login in the URL is sent to that address only, not after a redirect."""
+    parts = urllib.parse.urlsplit(url)
+    login, _, host = parts.netloc.rpartition("@")
+    request = urllib.request.Request(parts._replace(netloc=host).geturl(), headers={"User-Agent": USER_AGENT})
+    if login:
+        token = base64.b64encode(urllib.parse.unquote_to_bytes(login if ":" in login else f"{login}:"))
+        request.add_unredirected_header("Authorization", f"Basic {token.decode()}")
+    return request
 
 
 def unpack_context(archive: Path, target: Path) -> None:

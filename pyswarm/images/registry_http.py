@@ -21,9 +21,12 @@ from functools import cached_property
 from http.client import HTTPException, HTTPMessage
 from typing import IO, Any, cast
 
+from pyswarm import __version__
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.images.access import RegistryAccess, certificate_directory
 
+USER_AGENT = f"pyswarm/{__version__}"
+"""Cloudflare's browser check refuses Python's default User-Agent."""
 ANSWER_LIMIT = 4 * 1024 * 1024
 """The most bytes that are read of a response. Registries limit manifests to this size."""
 _ATTEMPTS, _MAX_RETRY_AFTER = 3, 5.0
@@ -197,7 +200,9 @@ class RegistryHost:
         CAs is slow."""
         tls = urllib.request.HTTPSHandler(context=_tls_context(self.host, unverified=self._unverified))
         proxy = urllib.request.ProxyHandler({}) if self._local else _Proxy(self._access)
-        return urllib.request.build_opener(tls, _Redirects(), proxy)
+        opener = urllib.request.build_opener(tls, _Redirects(), proxy)
+        opener.addheaders = [("User-Agent", USER_AGENT)]
+        return opener
 
     def ask(self, method: str, path: str, scope: str, headers: Mapping[str, str]) -> Answer:
         """Send a request, authenticated for `scope` if the registry demands it.

@@ -43,6 +43,8 @@ class Host(BaseHTTPRequestHandler):
         pass
 
     def do_GET(self) -> None:
+        if not self.headers["User-Agent"].startswith("pyswarm/"):  # Cloudflare refuses Python's default
+            return self._answer(403, "{}", [])
         given = self.headers.get("Authorization")
         self.secrets.extend(value for name, value in self.headers.items() if "auth" in name.lower())
         if self.accepted and given not in self.accepted and not self.path.startswith("/token"):
