@@ -41,6 +41,7 @@ async def build_images(
         return {}
     auths = credentials.registry_auths(lambda text: on_event(Notice(text))) if logins is None else logins
     digests: dict[str, str] = {}
+    image_ids: dict[str, str] = {}
 
     async def run(build: Build) -> None:
         lines: deque[str] = deque(maxlen=ERROR_LINES)
@@ -54,12 +55,15 @@ async def build_images(
                 Notice(f"services.{build.service}.build.platforms: building only for the node's own platform")
             )
         on_event(BuildStarted(build.image))
+        request = replace(request_for(build), stack=git_stack, pinned_images=dict(image_ids))
         try:
-            built = await build_on(client, replace(request_for(build), stack=git_stack), node, on_line, auths)
+            built = await build_on(client, request, node, on_line, auths)
         except PyswarmError as error:
             output = "".join(f"\n  {line}" for line in lines)
             raise reworded(error, f"services.{build.service}.build: {error}{output}") from None
         digests.update(built.get("digests", {}))
+        # A node that would refuse `pinned_images` returns no digests.
+        image_ids.update((name, built["id"]) for name in built.get("digests", {}))
         on_event(BuildFinished(build.image))
 
     await run_builds(builds, run)

@@ -19,6 +19,7 @@ from node_agent.images.dockerfile import (
     Image,
     Inputs,
     Option,
+    Selection,
     Step,
     Translation,
     translate,
@@ -32,6 +33,8 @@ from node_agent.images.stripping import stripped, triggers
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from pyswarm.images.references import image_id, parse
+
+_ID_LENGTH = 64
 
 
 class BuildInputs:
@@ -58,6 +61,8 @@ class BuildInputs:
                     inputs.images[missing] = await self._base(missing)
                 case Contents():
                     inputs.digests[missing] = await self._digest(missing, translation)
+                case Selection():
+                    inputs.selections[missing] = await self._stages.sources.select(missing)
                 case Option(name):
                     inputs.options[missing] = name in await self._library.buildah.run("config", "--help")
 
@@ -89,6 +94,21 @@ class BuildInputs:
             triggers=triggers(self._library, image.id),
         )
 
+    def _pinned(self, name: str) -> StoredImage | None:
+        """Return the image that an earlier build of the same deploy produced under this name, if there was one."""
+        pins = {parse(tag).made_name: id for tag, id in self._request.pinned_images.items()}
+        if (
+            not pins
+            or len(image_id(name)) == _ID_LENGTH
+            or parse(name).digest
+            or parse(name).made_name not in pins
+        ):
+            return None
+        image = self._library.store.find(pins[parse(name).made_name])
+        if image is None:
+            raise Invalid(f"image {name} was removed after this deploy built it: deploy again")
+        return image
+
     async def _image(self, wanted: Image) -> StoredImage:
         """Return an image that the build needs, pulling it if necessary. The build request's registry credentials, pull
         policy and additional contexts apply."""
@@ -99,6 +119,8 @@ class BuildInputs:
                 f"FROM {wanted.name}: an additional build context can be used as a base image only if it names an "
                 "image: set it to docker-image://IMAGE"
             )
+        if pinned := self._pinned(name):
+            return pinned
         image, architecture = store.find(name), (wanted.platform or node_platform()).split("/")[1]
         if image is not None and (image_id(name) or made_here(image, parse(name))):
             return image

@@ -169,11 +169,7 @@ class Builder:
                     environment=environment,
                 )
             except Invalid as error:
-                hint = (
-                    ": other flags need a newer buildah on the node"
-                    if " only supports the --" in str(error)
-                    else ""
-                )
+                hint = ": this node's buildah lacks the flag" if " only supports the --" in str(error) else ""
                 raise Invalid(translation.restore_error(str(error)) + hint) from error
             await self._names.given(*(parse(tag).made_name for tag in request.tags))
             return id_file.read_text().strip().removeprefix("sha256:")

@@ -4,6 +4,7 @@ raises its errors as exceptions."""
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import pty
 import re
@@ -151,6 +152,10 @@ class Buildah:
         if command in (*_ADD_LAYERS, "from", "tag"):
             await asyncio.to_thread(self._sync.metadata)
         return "\n".join(output)
+
+    async def version(self) -> tuple[int, ...]:
+        """Return buildah's major and minor version."""
+        return tuple(map(int, json.loads(await self.run("version", "--json"))["version"].split(".")[:2]))
 
     async def make_image(self, command: str, *arguments: str) -> str:
         """Run a command whose last line is an image id, and return that id."""

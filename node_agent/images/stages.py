@@ -8,20 +8,21 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import shutil
-import subprocess
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
+from pathlib import Path
 
 from node_agent.images.context_files import ContextFiles
-from node_agent.images.dockerfile import Step, Translation, resume
+from node_agent.images.dockerfile import Step, Translation, cache_locks, resume
 from node_agent.images.dockerfile.output import STAGE, count_user_steps
 from node_agent.images.library import Library
 from node_agent.images.program import Progress
 from node_agent.images.step_cache import StepCache
+from node_agent.images.step_sources import StepSources, copy_tree
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.concurrency import unbroken
-from pyswarm.errors import Invalid, Unavailable
+from pyswarm.errors import Invalid
 from pyswarm.images.references import parse
 
 Build = Callable[[BuildImage, Translation], Awaitable[str]]
@@ -58,6 +59,7 @@ class StageBuilder:
         self._build = build
         self._progress = progress
         self._built: dict[str, str] = {}
+        self.sources = StepSources(library, cache, request, files)
 
     async def target(self, translation: Translation) -> str:
         """Build the last stage, give it the request's tags and return its id."""
@@ -100,7 +102,7 @@ class StageBuilder:
             stages = {name: self._built[name] for each in reads[done:] for name in each.stages}
             rest = resume.resumed(translation, number, done, images[done], stages)
             request = self._request if final else replace(self._request, tags=())
-            image_id = await self._run(request, rest, writes=any(each.writes for each in reads[done:]))
+            image_id = await self._run(request, rest)
             self._record(images[done], image_id, len(rest.stages[-1]) - 1, inputs[done:])
             return image_id
 
@@ -144,25 +146,52 @@ class StageBuilder:
                 if number:
                     self._progress(f"--> Using cache {image_id}")
 
-    async def _run(self, request: BuildImage, rest: Translation, *, writes: bool) -> str:
-        async with self._writable(request, needed=writes or request.privileged) as request:
+    async def _run(self, request: BuildImage, rest: Translation) -> str:
+        async with self._writable(request) as request, self._lock_caches(rest) as rest:
             for _ in range(_ATTEMPTS - 1):
                 try:
-                    return await self._build(request, rest)
+                    return await self._attempt(request, rest)
                 except Invalid as error:
                     if _CACHE_RACE not in str(error):
                         raise
-            return await self._build(request, rest)
+            return await self._attempt(request, rest)
+
+    async def _attempt(self, request: BuildImage, rest: Translation) -> str:
+        """Run buildah once, with a new copy of the source of each writable bind mount."""
+        contexts = dict(request.additional_contexts)
+        async with AsyncExitStack() as copies:
+            for name, contents in rest.writable.items():
+                if name in rest.text:
+                    work = copies.enter_context(self._library.buildah.scratch("mount"))
+                    copies.push_async_callback(_remove_tree, work)
+                    await self.sources.copy_mounted(contents, work)
+                    contexts[name] = str(work)
+            return await self._build(replace(request, additional_contexts=contexts), rest)
 
     @asynccontextmanager
-    async def _writable(self, request: BuildImage, *, needed: bool) -> AsyncGenerator[BuildImage]:
+    async def _lock_caches(self, rest: Translation) -> AsyncGenerator[Translation]:
+        """Hold the locks of the cache mounts if buildah cannot, and yield the Dockerfile to build."""
+        unlocked, caches = cache_locks.without_locks(rest)
+        if not caches or await self._library.buildah.version() >= cache_locks.FIXED_IN:
+            yield rest
+            return
+        async with AsyncExitStack() as held:
+            for cache in caches:
+                lock = self._cache.lock(f"cache mount {cache}")
+                if lock.locked():
+                    self._progress(f"Waiting for another build to release the cache mount {cache}")
+                await held.enter_async_context(lock)
+            yield unlocked
+
+    @asynccontextmanager
+    async def _writable(self, request: BuildImage) -> AsyncGenerator[BuildImage]:
         """Yield a build request whose build contexts the build's steps can safely write to.
 
-        Set `needed` if a step may write to a context. The request then points to temporary copies of the contexts. The
-        original files must not change, because cache keys are computed from them.
+        A privileged step can write even to a read-only mount, so its request points to temporary copies of the
+        contexts. The original files must not change, because cache keys are computed from them.
         """
         files = self._files
-        if not needed or files is None:
+        if not request.privileged or files is None:
             yield request
             return
         with self._library.buildah.scratch("writable") as work:
@@ -172,13 +201,13 @@ class StageBuilder:
                 return location if (folder := files.folder_of(location)) is None else str(copy / folder)
 
             try:
-                await unbroken(asyncio.to_thread(_copy_tree, str(files.root), str(copy)))
+                await unbroken(asyncio.to_thread(copy_tree, files.root, copy))
                 extra_contexts = {
                     name: moved(location) for name, location in request.additional_contexts.items()
                 }
                 yield replace(request, context=moved(request.context), additional_contexts=extra_contexts)
             finally:
-                await unbroken(asyncio.to_thread(shutil.rmtree, copy, ignore_errors=True))
+                await _remove_tree(copy)
 
     def _record(self, start: str, result: str, steps_run: int, inputs: Sequence[str]) -> None:
         """Record in the build cache the images that one run of buildah produced.
@@ -202,11 +231,9 @@ class StageBuilder:
             self._cache.record({_key(ids[n], each): ids[n + 1] for n, each in enumerate(inputs) if each})
 
 
+async def _remove_tree(path: Path) -> None:
+    await unbroken(asyncio.to_thread(shutil.rmtree, path, ignore_errors=True))
+
+
 def _key(parent: str, inputs: str) -> str:
     return hashlib.sha256(f"{parent} {inputs}".encode()).hexdigest()
-
-
-def _copy_tree(source: str, target: str) -> None:
-    done = subprocess.run(["cp", "-a", "--reflink=auto", source, target], capture_output=True, check=False)
-    if done.returncode:
-        raise Unavailable(f"cannot copy the build context: {done.stderr.decode(errors='replace').strip()}")

@@ -10,7 +10,7 @@ import shutil
 import sys
 from collections import defaultdict, deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import TypeVar
 
@@ -39,6 +39,8 @@ sandboxed build of any user.
 """
 _COPIED = "copied.json"
 """A file next to each sandbox, which lists the node's images that the sandbox has a copy of."""
+_BUILT = "built.json"
+"""A file next to each sandbox, which maps the node's id of each image built there to its id in the sandbox."""
 _MAX_TEXT = 64 * 1024
 _ENVIRONMENT = {
     "PATH": "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin",
@@ -83,8 +85,11 @@ class SandboxedBuilds:
             try:
                 await asyncio.to_thread(_prepare, directory)
                 copied = await self._supervise(self._run(request, directory, exchange), directory)
-                await asyncio.to_thread(result.copy_image, directory / "store" / RESULT, directory / RESULT)
+                inner_id = await asyncio.to_thread(
+                    result.copy_image, directory / "store" / RESULT, directory / RESULT
+                )
                 (image,) = await self._images.load(directory / RESULT)
+                bases.note_copied(directory / _BUILT, {image.removeprefix("sha256:"): inner_id})
                 for tag in request.tags:
                     await self._images.tag(image, tag)
                 bases.note_copied(directory / _COPIED, copied | bases.local(self._images, request.tags))
@@ -151,6 +156,9 @@ class SandboxedBuilds:
             os.chown(directory / "work" / CONTEXT, jail.FIRST_ID, jail.FIRST_ID)
         copied = await self._copy_bases(request, directory) if request.local_bases else {}
         request = with_host_gateway(request, self._network.host_address())
+        inner_ids = bases.copied(directory / _BUILT)
+        pins = {name: inner_ids.get(id, id) for name, id in request.pinned_images.items()}
+        request = replace(request, pinned_images=pins)
         job = json.dumps({"request": request.arguments(), "access": asdict(self._images.access)})
         async with (
             self._own_network(connected=request.network != "none") as build_id,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import io
 import json
 import os
@@ -17,10 +18,11 @@ _MAX_INDEX_SIZE, _MAX_CONFIG_SIZE = 1024 * 1024, 4 * 1024 * 1024
 _MARK = "pyswarm: built in a sandbox"
 
 
-def copy_image(source: Path, target: Path) -> None:
+def copy_image(source: Path, target: Path) -> str:
     """Copy the image in the archive `source` to a new archive, keeping only its configuration and layers.
 
-    Any tags that the sandbox gave it are dropped. This call blocks. Raises Invalid.
+    Any tags that the sandbox gave it are dropped. Returns the id that the image has in the sandbox, which differs
+    from the copy's. This call blocks. Raises Invalid.
     """
     try:
         if not stat.S_ISREG(source.lstat().st_mode):
@@ -38,6 +40,7 @@ def copy_image(source: Path, target: Path) -> None:
                 _add(clean, new, _marked(member) if name == wanted[0] else member)
             index = [{"Config": names[wanted[0]], "Layers": [names[name] for name in wanted[1:]]}]
             _add(clean, INDEX, io.BytesIO(json.dumps(index).encode()))
+            return hashlib.sha256(_member(given, wanted[0]).read(_MAX_CONFIG_SIZE)).hexdigest()
     except (
         OSError,
         tarfile.TarError,

@@ -340,7 +340,6 @@ process-isolation:
 
 symbolic-mode:
   files: {file: x}
-  refused: chmod
   dockerfile: |
     FROM scratch
     COPY --chmod=u+x,go-r file /
@@ -372,3 +371,55 @@ ports-with-two-protocols:
     FROM first
     EXPOSE 53/udp
     EXPOSE 80/TCP
+
+symbolic-modes-of-trees:
+  files: {d/plain: a, d/sub/tool: {text: b, mode: "700"}, d/link: {link: plain}, a.tgz: {tar: {packed: c}}}
+  dockerfile: |
+    FROM scratch AS owned
+    COPY --chown=5:6 d /d
+    FROM scratch
+    COPY --chmod=u=rwX,go=rX d /tree
+    COPY --from=owned --chmod=g=u,o-r+t,u+s /d/sub/tool /renamed
+    ADD --chmod=+xw d/link a.tgz /added/
+
+empty-wildcards:
+  files: {.dockerignore: hidden, hidden: x}
+  dockerfile: |
+    FROM scratch AS first
+    WORKDIR /app
+    COPY .npmrc* ./
+    FROM scratch
+    ADD hid* */*.txt /nothing/
+    COPY --from=first /app/.npm* /app/
+  rebuilds:
+    - files: {.npmrc: x}
+    - dockerfile: "FROM scratch\nCOPY missing/* /"
+
+excluded-files:
+  files: {a.md: a, a.txt: b, d/b.md: c, d/keep.md: d, d/var/log: e, d/sub/c.md: f, d/twin: {hardlink: d/b.md}}
+  dockerfile: |
+    FROM scratch AS first
+    COPY --chown=5:6 --exclude=Dockerfile --exclude=*.md . /all
+    FROM scratch
+    COPY --from=first --exclude=d/var/ /all /staged
+    ADD --exclude=**/*.md --exclude=!keep.md d /added
+    COPY --exclude=*.md a.* /matched/
+  rebuilds:
+    - files: {d/keep.md: changed}
+
+mount-options:
+  differs: [/a, /b, /file]
+  files: {d/file: original}
+  dockerfile: |
+    FROM base AS first
+    COPY d /d
+    FROM base
+    RUN mkdir /a /b
+    RUN --mount=type=cache,target=/a,sharing=locked --mount=type=cache,target=/b,sharing=private touch /a/root
+    RUN --mount=type=cache,target=/a,sharing=locked --mount=type=cache,target=/b,sharing=locked ls /a > /cached
+    RUN --mount=type=cache,target=/a,uid=1000 (stat -c %u /a; ls /a) > /owner
+    RUN --mount=type=tmpfs,target=/a,size=2MB df -k /a | awk 'END {print $2}' > /size
+    RUN --mount=target=/a,rw --mount=from=first,source=/d,target=/b,rw=true touch /a/d/new /b/new
+    RUN --mount=target=/a,rw --mount=source=d/file,target=/file,rw echo x > /file && ls /a/d > /seen
+    COPY d /context
+    COPY --from=first /d /stage

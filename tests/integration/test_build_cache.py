@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from compose.builds import Build
+from deployer.builds import images as deploy_images
 from node_agent.images.buildah import Images
 from node_agent.images.program import Buildah
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from tests.integration.image_lab import *  # noqa: F403  fixtures
-from tests.integration.image_lab import Lab, build_from_client
+from tests.integration.image_lab import Lab, NodeLink, build_from_client
+from tests.integration.registry_front import serving
 
 pytestmark = pytest.mark.root
 
@@ -102,3 +108,76 @@ async def test_concurrent_builds_run_a_common_step_once(lab: Lab, images: Images
     await asyncio.gather(*(build_from_client(lab, images, request) for request in requests))
     assert given.count("COPY busybox /bin/sh") == 1
     assert [await _file(images, "out", name) for name in "ab"] == ["a\n", "b\n"]
+
+
+@pytest.mark.parametrize("origin", ["", "--from=all"])
+async def test_only_selected_files_invalidate_a_copy(lab: Lab, images: Images, origin: str) -> None:
+    request = _request(
+        lab, f"FROM scratch AS all\nCOPY a /a\nFROM scratch\nCOPY {origin} --parents **/*.json /app"
+    )
+    (lab.context / "a").mkdir()
+    (lab.context / "a/package.json").write_text("1")
+    first = await build_from_client(lab, images, request)
+    (lab.context / "a/main.js").touch()
+    assert await build_from_client(lab, images, request) == first
+    (lab.context / "a/package.json").write_text("22")
+    await build_from_client(lab, images, request)
+    assert await _file(images, "app/a/package.json") == "22"
+
+
+async def test_a_selection_in_a_directory_of_the_node_follows_dockerignore(lab: Lab, images: Images) -> None:
+    (lab.context / ".dockerignore").write_text("*\n!app*\n")
+    for name in ("app", "app.md"):
+        (lab.context / name).touch()
+    await images.build(_request(lab, "FROM scratch\nCOPY busy* /\nCOPY --exclude=*.md . /"), print)
+    root = await images.mount(await images.ensure("app", "never", ""))
+    assert [path.name for path in root.iterdir()] == ["app"]
+
+
+async def test_a_download_is_verified_and_cached_by_its_checksum(lab: Lab, images: Images) -> None:
+    checksum = hashlib.sha256(b"right").hexdigest()
+    handler = partial(SimpleHTTPRequestHandler, directory=lab.directory)
+    with serving(ThreadingHTTPServer(("127.0.0.1", 0), handler)) as server:
+        url = f"http://me:secret@127.0.0.1:{server.server_port}/tool?v=1"
+        request = _request(lab, f"FROM scratch\nADD --checksum=sha256:{checksum} {url} /opt/")
+        (lab.directory / "tool").write_text("wrong")
+        with pytest.raises(Invalid, match="digest mismatch"):
+            await images.build(request, print)
+        (lab.directory / "tool").write_text("right")
+        first = await images.build(request, print)
+    assert await images.build(request, print) == first
+    assert await _file(images, "opt/tool") == "right"
+
+
+async def test_concurrent_builds_take_turns_with_a_locked_cache(lab: Lab, images: Images) -> None:
+    step = "RUN --mount=type=cache,target=/c,sharing=locked mkdir /c/held && sleep 1 && rmdir /c/held"
+    await asyncio.gather(
+        *(images.build(_request(lab, f"{SHELL}{step} && echo {tag} >/out", tag), print) for tag in "xy")
+    )
+    assert [await _file(images, "out", tag) for tag in "xy"] == ["x\n", "y\n"]
+
+
+async def test_a_deploy_builds_on_its_own_image_after_another_took_the_name(
+    lab: Lab, images: Images, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    base, build_on = "FROM scratch\nCOPY <<E /target\n{}\nE\n", deploy_images.build_on
+
+    async def after_staging(*arguments: Any) -> Any:
+        await images.build(_request(lab, base.format("staging"), "base"), print)
+        return await build_on(*arguments)
+
+    monkeypatch.setattr(deploy_images, "build_on", after_staging)
+    build = partial(Build, context=str(lab.context), args={}, labels={}, additional_contexts={}, secrets={})
+    builds = [
+        build(service="base", image="base", dockerfile_inline=base.format("live")),
+        build(
+            service="app",
+            image="app",
+            dockerfile_inline="FROM base AS base\nCOPY --from=extra /target /copied",
+            additional_contexts={"extra": "docker-image://base:latest"},
+        ),
+    ]
+    await deploy_images.build_images(
+        NodeLink(images, lab.directory / "scratch").client, builds, print, logins={}
+    )
+    assert [await _file(images, name) for name in ("target", "copied")] == ["live\n", "live\n"]

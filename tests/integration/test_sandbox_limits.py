@@ -63,6 +63,15 @@ async def failure_of(lab: Lab, images: Images, script: str, limits: Limits) -> s
     (lab.context / "Dockerfile").write_text(
         f'FROM scratch\nCOPY busybox /\nSHELL ["/busybox", "sh", "-c"]\nRUN {script}\n'
     )
+    output, build = await build_in_sandbox(lab, images, BuildInSandbox(context="-", owner="ci"), limits)
+    assert isinstance(build.exception(), Invalid)
+    return "\n".join([*output, str(build.exception())])
+
+
+async def build_in_sandbox(
+    lab: Lab, images: Images, request: BuildInSandbox, limits: Limits
+) -> tuple[list[str], asyncio.Future[Any]]:
+    """Return the output and the finished build. Its context has busybox and the lab's Dockerfile."""
     context = io.BytesIO()
     with tarfile.open(fileobj=context, mode="w") as archive:
         archive.add(BUSYBOX, "busybox")
@@ -74,15 +83,31 @@ async def failure_of(lab: Lab, images: Images, script: str, limits: Limits) -> s
         lab.paths, images, network, BuildCgroups(layout, parent, systemd=False), limits, SystemClock()
     )
     exchange = Exchange(NodeCommand(data=context.getvalue(), eof=True), no_more_input())
-    request = BuildInSandbox(context="-", owner="ci")
     build = asyncio.ensure_future(builds.handlers()[BuildInSandbox](request, exchange))
     try:
         output = [reply.text async for reply in exchange.replies(build)]
-        assert isinstance(build.exception(), Invalid)
         assert not [path for top in layout.directories(parent) for path in Path(top).glob("*/")]
     finally:
         assert cgroups.remove(layout, parent)
-    return "\n".join([*output, str(build.exception())])
+    return output, build
+
+
+async def test_a_build_selects_files_of_a_pinned_image_whose_name_has_moved(lab: Lab, images: Images) -> None:
+    async def build(tag: str, text: str, **pins: str) -> str:
+        request = BuildInSandbox(
+            context="-", owner="ci", tags=(tag,), dockerfile_inline=text, pinned_images=pins
+        )
+        return (await build_in_sandbox(lab, images, request, Limits(memory=MEMORY)))[1].result()["id"]
+
+    live = await build("base", "FROM scratch\nCOPY --chown=5 Dockerfile /etc/live")
+    await build("base", "FROM scratch\nCOPY Dockerfile /etc/staging")
+    text = """FROM scratch
+        COPY --exclude=Dockerfile . /
+        RUN --mount=from=base,target=/base,rw ["/busybox", "rm", "/base/etc/live"]
+        COPY --from=base --parents --chmod=a=r /etc/* /out/"""
+    await build("app", text, base=live)
+    (file,) = (await images.mount(await images.ensure("app", "never", "")) / "out/etc").iterdir()
+    assert (file.name, file.stat().st_uid, file.stat().st_mode) == ("live", 5, 0o100444)
 
 
 async def test_a_build_that_needs_too_much_memory_is_killed(lab: Lab, images: Images) -> None:

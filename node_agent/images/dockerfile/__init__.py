@@ -4,7 +4,7 @@ The rewritten file works with every supported buildah version. The tests in test
 with BuildKit's.
 """
 
-from node_agent.images.dockerfile.inputs import BaseImage, Contents, Image, Inputs, Option
+from node_agent.images.dockerfile.inputs import BaseImage, Contents, Image, Inputs, Option, Selection
 from node_agent.images.dockerfile.output import CONTEXT, EMPTY, Step, Translation, ignore_file
 from node_agent.images.dockerfile.translate import translate
 
@@ -16,6 +16,7 @@ __all__ = [
     "Image",
     "Inputs",
     "Option",
+    "Selection",
     "Step",
     "Translation",
     "ignore_file",

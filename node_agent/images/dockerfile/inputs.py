@@ -4,9 +4,15 @@ options that buildah supports. The builder fetches each input when the translato
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, TypeVar
+
+URL = re.compile(r"https?://")
+WILDCARD = re.compile(r"[*?\[]")
+SELECTED = "selected"
+"""The path of the files in an image or context that pyswarm prepared for one step."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,17 +64,50 @@ class Option:
     name: str
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CopyOptions:
+    """The flags of COPY and ADD that pyswarm applies itself."""
+
+    parents: bool = False
+    exclude: tuple[str, ...] = ()
+    mode: str = ""
+    """A symbolic mode. buildah applies octal ones."""
+    checksum: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Selection:
+    """The sources of a COPY or ADD that pyswarm must look at before buildah can copy them."""
+
+    instruction: str
+    origin: str
+    """An image id, or the name of an additional build context; "" for the main one."""
+    sources: tuple[str, ...]
+    options: CopyOptions
+    unpack: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Selected:
+    """The files of a `Selection`. Both fields are empty if nothing matches."""
+
+    image: str = ""
+    """The image that has the prepared files, as the only entry of its directory SELECTED."""
+    direct: Sequence[str] = ()
+    """The sources that buildah takes straight from the origin."""
+
+
 class MissingInput(Exception):
     """Raised to interrupt the translation of a Dockerfile when it needs an input, such as a base image, that has not
     been fetched yet.
     """
 
-    def __init__(self, key: Image | Contents | Option) -> None:
+    def __init__(self, key: Image | Contents | Option | Selection) -> None:
         super().__init__(key)
         self.key = key
 
 
-_K = TypeVar("_K", Image, Contents, Option)
+_K = TypeVar("_K", Image, Contents, Option, Selection)
 _V = TypeVar("_V")
 
 
@@ -81,6 +120,7 @@ class Inputs:
     digests: dict[Contents, str] = field(default_factory=dict[Contents, str])
     """For each mount, a digest of its files."""
     options: dict[Option, bool] = field(default_factory=dict[Option, bool])
+    selections: dict[Selection, Selected] = field(default_factory=dict[Selection, Selected])
 
 
 def require(known: Mapping[_K, _V], key: _K) -> _V:

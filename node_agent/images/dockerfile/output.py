@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from node_agent.images.dockerfile.inputs import Contents, Image, Option
+from node_agent.images.dockerfile.inputs import Contents, Image, Option, Selection
 
 CONTEXT = "pyswarm-heredocs"
 """The name of the additional context that holds `Translation.files`."""
@@ -34,8 +34,10 @@ class Translation:
     """The text of each here-document, by its path in CONTEXT. The files must be executable by every user."""
     arguments: Mapping[str, str] = field(default_factory=dict[str, str])
     """The build arguments to pass to buildah."""
+    writable: Mapping[str, Contents] = field(default_factory=dict[str, Contents])
+    """The source of each writable bind mount, by the name of the additional context that must hold a copy of it."""
     warnings: Sequence[str] = ()
-    missing: Image | Contents | Option | None = None
+    missing: Image | Contents | Option | Selection | None = None
     """The input that must be fetched before the translation can be completed, or None if it is complete. In an
     incomplete translation, `stages` ends where the translator stopped.
     """

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import json
-import re
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from node_agent.images.dockerfile.inputs import URL
 from node_agent.images.dockerfile.output import (
     CONTEXT,
     STAGE,
@@ -16,10 +16,8 @@ from node_agent.images.dockerfile.output import (
     count_user_steps,
     stage_name,
 )
-from pyswarm.images.dockerfiles import mount_fields, sources
+from pyswarm.images.dockerfiles import sources
 from pyswarm.images.instructions import Instruction, instructions
-
-_URL = re.compile(r"https?://")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,8 +37,6 @@ class Reads:
     """Whether the step's result depends on the values of the build arguments."""
     remote: bool = False
     """Whether the step downloads files. If so, only buildah can tell whether a cached result is still valid."""
-    writes: bool = False
-    """Whether the step can modify a build context through a writable mount. buildah 1.28 does not undo such changes."""
 
 
 def reads(step: Step, contexts: Mapping[str, str]) -> Reads:
@@ -52,15 +48,11 @@ def reads(step: Step, contexts: Mapping[str, str]) -> Reads:
         stages=[name for name in origins if name.startswith(STAGE) and name not in contexts],
         arguments=instruction.keyword in ("RUN", "ARG") or "$" in step.text,
     )
-    if instruction.keyword == "RUN":
-        mounts = [mount_fields(flag.removeprefix("--mount=")) for flag in instruction.flags]
-        binds = [fields for fields in mounts if fields.get("type") == "bind"]
-        return replace(found, writes=any("rw" in fields or fields.get("ro") == "false" for fields in binds))
     origin = next(iter(origins), "")
     if instruction.keyword not in ("COPY", "ADD") or origin == CONTEXT or (origin and origin not in contexts):
         return found
     paths = _sources(instruction)
-    return replace(found, context=origin, files=paths, remote=not paths or any(map(_URL.match, paths)))
+    return replace(found, context=origin, files=paths, remote=not paths or any(map(URL.match, paths)))
 
 
 def _parsed(step: Step) -> Instruction:

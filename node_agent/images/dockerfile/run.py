@@ -10,19 +10,21 @@ import json
 import posixpath
 import re
 import shlex
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 
 from node_agent.images.dockerfile.output import CONTEXT
 from node_agent.images.dockerfile.stage import Stage, short_digest
+from pyswarm.docker.units import parse_size
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import mount_fields
 from pyswarm.images.instructions import HEREDOC, Instruction
 
-Source = Callable[[str, str], tuple[str, str]]
-"""Resolves a `RUN --mount=type=bind`. It takes the mount's `from` and `source` fields, and returns the `from` value to
-give buildah and a digest of the mounted files.
+Source = Callable[[Mapping[str, str]], tuple[Mapping[str, str], str]]
+"""Resolves a `RUN --mount=type=bind`. It takes the mount's fields, and returns those that must change for buildah and a
+digest of the mounted files.
 """
+_TRUE = ("", "1", "t", "true")
 
 
 def translate_run(instruction: Instruction, stage: Stage, source: Source, files: dict[str, str]) -> str:
@@ -102,7 +104,23 @@ def _fields(text: str, stage: Stage) -> dict[str, str]:
         fields["required"] = "true"
     if fields["type"] == "cache" and fields.get("sharing") == "private":
         fields["sharing"] = "locked"
+    if fields["type"] == "cache" and fields.keys() & {"uid", "gid", "mode"}:
+        # BuildKit keeps a cache for each owner and mode. buildah applies them only when it creates the cache.
+        owner = (fields.get("uid", "0"), fields.get("gid", "0"), fields.get("mode", "755").lstrip("0"))
+        fields["id"] = short_digest(ascii((fields.get("id") or fields.get("target"), *owner)))
+    if fields["type"] == "tmpfs" and "size" in fields:
+        fields["tmpfs-size"] = str(_bytes(fields.pop("size")))
+    if fields["type"] == "bind":
+        writable, read_only = fields.pop("rw", "false"), fields.pop("ro", "true")
+        if writable.lower() in _TRUE or read_only.lower() not in _TRUE:
+            fields["rw"] = ""
     return fields
+
+
+def _bytes(size: str) -> int:
+    if (count := parse_size(size)) is None:
+        raise Invalid(f"RUN --mount=type=tmpfs: size={size} is not a size, such as 64m")
+    return count
 
 
 def _mount(fields: dict[str, str], source: Source) -> list[str]:
@@ -114,9 +132,9 @@ def _mount(fields: dict[str, str], source: Source) -> list[str]:
     """
     if fields["type"] != "bind":
         return [_flag(fields)]
-    origin, digest = source(fields.get("from", ""), fields.get("source", ""))
+    changes, digest = source(fields)
     marker = {"type": "secret", "id": f"contents-{short_digest(digest)}"}
-    return [_flag({**fields, "from": origin} if origin else fields), _flag(marker)]
+    return [_flag({**fields, **changes}), _flag(marker)]
 
 
 def _flag(fields: dict[str, str]) -> str:

@@ -7,6 +7,7 @@ only literal values.
 
 from __future__ import annotations
 
+import glob
 import json
 import posixpath
 import re
@@ -16,18 +17,25 @@ from dataclasses import replace
 from itertools import zip_longest
 from typing import Literal
 
+from node_agent.images.dockerfile.copy_flags import split_flags
 from node_agent.images.dockerfile.inputs import (
+    SELECTED,
+    URL,
+    WILDCARD,
     BaseImage,
     Contents,
+    CopyOptions,
     Image,
     Inputs,
     MissingInput,
     Option,
+    Selection,
     require,
 )
-from node_agent.images.dockerfile.output import CONTEXT, EMPTY, Step, Translation, stage_name
+from node_agent.images.dockerfile.modes import apply_mode
+from node_agent.images.dockerfile.output import CONTEXT, EMPTY, STAGE, Step, Translation, stage_name
 from node_agent.images.dockerfile.run import add_file, one_line_script, translate_run
-from node_agent.images.dockerfile.stage import Stage
+from node_agent.images.dockerfile.stage import Stage, short_digest
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import global_arguments, sources
@@ -59,6 +67,7 @@ def translate(text: str, request: BuildImage, node_platform: str, inputs: Inputs
         stages=[stage.steps for stage in translator.stages],
         files=translator.files,
         arguments=translator.passed,
+        writable=translator.writable,
         warnings=translator.warnings,
         missing=missing,
     )
@@ -86,6 +95,7 @@ class _Translator:
         self.passed = {name: value for name, value in request.args.items() if name not in declared}
         self.stages: list[Stage] = []
         self.files: dict[str, str] = {}
+        self.writable: dict[str, Contents] = {}
         self.warnings: list[str] = []
 
     def run(self) -> None:
@@ -183,13 +193,24 @@ class _Translator:
             self._image(name, self._platform, "files").id if location.startswith("docker-image://") else name
         ), None
 
-    def _mount_input(self, name: str, path: str) -> tuple[str, str]:
-        reference, number = self._source(name) if name else ("", None)
-        if number is None:
-            return reference, require(
-                self._inputs.digests, Contents(name, path)
-            ) if reference == name else reference
-        return reference, require(self._inputs.digests, Contents(reference, stage=True))
+    def _origin(self, reference: str) -> str:
+        """Return the image id of a stage, or any other result of `_source` unchanged."""
+        if reference.startswith(STAGE):
+            return require(self._inputs.digests, Contents(reference, stage=True))
+        return reference
+
+    def _mount_input(self, fields: Mapping[str, str]) -> tuple[Mapping[str, str], str]:
+        name, path = fields.get("from", ""), fields.get("source", "")
+        reference = self._source(name)[0] if name else ""
+        origin = self._origin(reference)
+        digest = require(self._inputs.digests, Contents(name, path)) if origin == name else origin
+        if "rw" not in fields:
+            return {"from": reference} if reference else {}, digest
+        # BuildKit discards the writes and buildah 1.28 does not, so each mount of a stage gets its own copy.
+        identity = (origin, path, len(self.stages[-1].steps), fields.get("target"))
+        context = f"pyswarm-writable-{short_digest(ascii(identity))}"
+        self.writable[context] = Contents(origin, path)
+        return {"from": context, "source": SELECTED}, digest
 
     def _finish(self, stage: Stage) -> None:
         """Append the closing instructions to the last stage: its VOLUME, EXPOSE and ONBUILD instructions, which were
@@ -275,17 +296,8 @@ class _Translator:
     def _copy(self, instruction: Instruction, stage: Stage) -> Iterator[str]:
         """Translate a COPY or ADD instruction for buildah.
 
-        `--link` is dropped, since it changes only how layers are cached. A here-document (`COPY <<EOF`) becomes a file
-        in an additional build context, and is copied from there.
+        A here-document (`COPY <<EOF`) becomes a file in an additional build context, and is copied from there.
         """
-        flags = [stage.expand(flag) for flag in instruction.flags if flag.partition("=")[0] != "--link"]
-        flags = [
-            f"--from={self._source(flag.removeprefix('--from='))[0]}" if flag.startswith("--from=") else flag
-            for flag in flags
-            if flag not in ("--from=", "--chown=", "--chmod=")
-        ]
-        if any(re.search(r"\s", flag) for flag in flags):
-            raise Invalid(f"{instruction.text}: the value of a flag contains a space or a line break")
         paths = [
             stage.expand(word)
             for word in _paths(instruction)
@@ -298,16 +310,57 @@ class _Translator:
                 f"{instruction.text}: a git repository as a source is not supported: "
                 "clone it in a RUN step, or pass it as an additional build context"
             )
-        if len(paths) > 1 or not instruction.documents:
+        options, flags = split_flags(
+            instruction, [stage.expand(flag) for flag in instruction.flags], paths[:-1]
+        )
+        flags = [
+            f"--from={self._source(flag.removeprefix('--from='))[0]}" if flag.startswith("--from=") else flag
+            for flag in flags
+        ]
+        may_be_empty = all(WILDCARD.search(path) and not URL.match(path) for path in paths[:-1])
+        if len(paths) > 1 and (may_be_empty or options != CopyOptions()):
+            lines = list(self._copy_selected(instruction, options, flags, paths, stage))
+            # A step that copies nothing still appears in the output, and creates a pending WORKDIR.
+            yield from lines or [f"COPY --from={CONTEXT} {EMPTY} ./"]
+        elif len(paths) > 1 or not instruction.documents:
             yield _copy_line(instruction.keyword, flags, paths, stage)
         if instruction.documents:
             texts = [
                 (d.name, expand_document(d.text, stage.variables) if d.expand else d.text)
                 for d in instruction.documents
             ]
-            mode = [] if any(flag.startswith("--chmod=") for flag in flags) else ["--chmod=0644"]
+            mode = (
+                []
+                if any(flag.startswith("--chmod=") for flag in flags)
+                else [f"--chmod={apply_mode(options.mode, 0o644):04o}"]
+            )
             files = [add_file(name, text, self.files) for name, text in texts]
             yield _copy_line("COPY", [f"--from={CONTEXT}", *flags, *mode], [*files, *paths[-1:]], stage)
+
+    def _copy_selected(
+        self,
+        instruction: Instruction,
+        options: CopyOptions,
+        flags: Sequence[str],
+        paths: Sequence[str],
+        stage: Stage,
+    ) -> Iterator[str]:
+        """Translate a COPY or ADD whose files pyswarm selects. Yields nothing if no source matches."""
+        *patterns, target = paths
+        reference = next((flag.removeprefix("--from=") for flag in flags if flag.startswith("--from=")), "")
+        other_flags = [flag for flag in flags if not flag.startswith("--from=")]
+        unpack = instruction.keyword == "ADD" and options != CopyOptions()
+        # ADD may mix URLs, archives and plain files, and a later source overwrites an earlier one.
+        for group in [(pattern,) for pattern in patterns] if unpack else [tuple(patterns)]:
+            selection = Selection(instruction.text, self._origin(reference), group, options, unpack)
+            selected = require(self._inputs.selections, selection)
+            if selected.image:
+                yield _copy_line(
+                    "COPY", [f"--from={selected.image}", *other_flags], [f"/{SELECTED}/*", target], stage
+                )
+            if selected.direct:
+                direct = map(glob.escape, selected.direct) if unpack else selected.direct
+                yield _copy_line(instruction.keyword, flags, [*direct, target], stage)
 
     def _healthcheck(self, instruction: Instruction) -> str:
         kept = [flag for flag in instruction.flags if not flag.startswith("--start-interval=")]

@@ -75,6 +75,9 @@ class BuildImage(NodeRequest[Built]):
     """The name of a cached copy of the build context on the node. If this is set and `context` is "-", the client does
     not send a tar archive. Instead it updates the cached copy, with the protocol in `pyswarm.images.context_listing`.
     Nodes before 0.3.0 refuse this argument."""
+    pinned_images: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The ids of the images that the same deploy has built, by name. The build uses them even if the names have moved
+    to other images. Nodes before 0.4.0 refuse this argument."""
     stack: str = ""
     """If the build is part of an automatic deploy from a git repository: the stack that is being deployed. The leader
     has such a build run in a sandbox (see `BuildInSandbox`), unless the user connected the stack to the repository with
