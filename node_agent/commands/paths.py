@@ -68,7 +68,9 @@ async def _record_uploader(root: Path, uid: int, gid: int) -> None:
     """Record the user's files under the weakest claim, so that a container's user takes them over."""
     listing = await output("find", str(root), "-uid", str(uid), "!", "-type", "l", "-printf", r"%P\0")
     names = sorted(filter(record.is_content, os.fsdecode(listing).split("\0")))
-    summary = record.Summary(claims={CONTENT: record.Claim(uid, gid, service="", writes=False)}, created=names)
+    summary = record.Summary(
+        claims={CONTENT: record.Claim(uid, gid, service="", writes=False)}, created=names
+    )
     await asyncio.to_thread(record.write_summary, root, summary)
 
 

@@ -168,7 +168,7 @@ def drain_notices(
                 f"{service.spec.name} leaves its anonymous volume at {', '.join(paths)} in the trash of {host} "
                 "(`pyswarm volume trash`)"
             )
-        pinned = [path for path, ids in recorded_nodes(service.spec.labels).items() if ids == {node.id}]
+        pinned = [path for path, ids in recorded_nodes(service.spec.labels).items() if set(ids) == {node.id}]
         if service_tasks and pinned:
             notices.append(
                 f"{service.spec.name} cannot run until {host}, which has {', '.join(pinned)}, is active"
