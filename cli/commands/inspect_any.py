@@ -104,7 +104,11 @@ def _lookups(client: Client) -> Mapping[str, Lookup]:
         return structs.node(await client.get(Node, ref))
 
     async def service(ref: str) -> Struct:
-        return structs.service(await client.get(Service, ref), defaults=True)
+        stored = await client.get(Service, ref)
+        shown = structs.service(stored, defaults=True)
+        if stored.spec.standalone:  # the container has its service's name and id
+            return Struct({**shown, **await container(stored.id)}, zero=shown.zero)
+        return shown
 
     async def task(ref: str) -> Struct:
         networks = {each.id: each for each in await client.networks()}

@@ -94,7 +94,10 @@ def container_row(
         State=state(task),
         Ports=", ".join(
             [
-                *(f"0.0.0.0:{p.published_port}->{p.target_port}/{p.protocol}" for p in task.status.ports),
+                *(
+                    f"{p.host_ip or '0.0.0.0'}:{p.published_port}->{p.target_port}/{p.protocol}"
+                    for p in task.status.ports
+                ),
                 *(f"{p.target_port}/{p.protocol}" for p in container_filters.meshed(task)),
             ]
         ),

@@ -43,14 +43,18 @@ def test_signals_reach_the_process(shared: Cluster) -> None:
 
 def test_a_container_keeps_its_id_and_files_until_it_is_removed(shared: Cluster) -> None:
     script = "test -e /mark && echo again && exit 4; echo first; exec sleep 1000"
-    id = shared.cli("run", "-d", "--init", "--name", "kept", "busybox", "sh", "-c", script).strip()
+    id = shared.cli(
+        "run", "-d", "--init", "-p127.0.0.1::80", "--name", "kept", "busybox", "sh", "-c", script
+    ).strip()
     until(lambda: "first" in shared.cli("logs", "kept"), "the container has logged")
+    assert shared.cli("ps", "-f", f"id={id}", "--format", "{{.Ports}}").startswith("127.0.0.1:")
     shared.cli("exec", id[:12], "touch", "/mark")
     assert "container is running" in shared.run_cli("container", "rm", "kept").stderr
     shared.cli("container", "stop", "kept")
     again = shared.run_cli("container", "start", "-a", "kept")
     assert (again.returncode, again.stdout) == (4, "again\n")
     assert shared.cli("ps", "-a", "-f", "name=kept", "--format", "{{.ID}} {{.Names}}") == f"{id[:12]} kept\n"
+    assert shared.cli("inspect", "-f", "{{.State.ExitCode}}", id[:12]) == "4\n"
     shared.cli("container", "rm", id[:12])
     assert not shared.cli("ps", "-aq", "-f", "name=kept")
 
