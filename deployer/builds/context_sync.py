@@ -47,7 +47,7 @@ class DigestCache:
     is noticed even if the mtime was restored afterwards.
     """
 
-    def __init__(self, name: str, hasher: Hasher = hash_file) -> None:
+    def __init__(self, name: str, hasher: Hasher) -> None:
         self._hasher = hasher
         cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")  # noqa: PTH111 - never raises
         self._file = Path(cache, "pyswarm", "contexts", name)
@@ -98,7 +98,7 @@ class LocalContext:
         self.accepted = False
         """Whether the node has answered, which shows that it supports synchronisation."""
         self._paths = {PACKED: str(folders[0][1])} if extra_contexts else {}
-        known = DigestCache(self.name)
+        known = DigestCache(self.name, hash_file)
         try:
             for folder, source, ignore_file in folders:
                 root = self._paths[folder] = str(source)
