@@ -27,11 +27,11 @@ class Checkout:
     root: Path
     supplied: Mapping[str, bytes] = field(default_factory=dict[str, bytes])
     """Files that stand in for missing ones, by their paths from `root`. They stay in memory, so that they reach neither
-    a build context nor a bind mount."""
+    a build context nor a bound directory."""
     missing: list[str] = field(default_factory=list[str])
     """The paths that the loader tried to read and that do not exist."""
 
-    def _stand_in(self, path: str) -> bytes | None:
+    def stand_in(self, path: str) -> bytes | None:
         return None if DISK.has(path) else self.supplied.get(os.path.relpath(path, self.root))
 
     def contains(self, path: str | Path) -> bool:
@@ -42,17 +42,17 @@ class Checkout:
     def read(self, path: str, most: int) -> bytes:
         if not self.contains(path):
             raise PermissionError(errno.EACCES, "it is outside the repository")
-        if (data := self._stand_in(path)) is not None:
+        if (data := self.stand_in(path)) is not None:
             return data[:most]
         if not DISK.has(path):
             self.missing.append(path)
         return DISK.read(path, most)
 
     def has(self, path: str) -> bool:
-        return self.contains(path) and (DISK.has(path) or self._stand_in(path) is not None)
+        return self.contains(path) and (DISK.has(path) or self.stand_in(path) is not None)
 
     def is_file(self, path: str) -> bool:
-        return self.contains(path) and (DISK.is_file(path) or self._stand_in(path) is not None)
+        return self.contains(path) and (DISK.is_file(path) or self.stand_in(path) is not None)
 
     def compose_files(self, settings: GitSettings) -> list[str]:
         """Return the names of the Compose files to load. Raises Invalid if there are none."""

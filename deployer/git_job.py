@@ -85,9 +85,7 @@ def _load(job: GitJob, checkout: Checkout, *, named: bool = True) -> Stack:
     if not stack.specs.services:
         raise Invalid("the Compose file has no services")
     checkout.check(stack.specs, privileged=settings.privileged)
-    return replace(
-        stack, compose_defaults=settings.compose_defaults, reader=DiskReader(directory, checkout.root)
-    )
+    return replace(stack, compose_defaults=settings.compose_defaults, reader=DiskReader(directory, checkout))
 
 
 class _Messages:

@@ -12,6 +12,7 @@ from typing import Literal, Protocol
 from deployer import commit
 from deployer.binds.bundles import Source
 from deployer.binds.declared import Bind
+from deployer.checkout import Checkout
 from pyswarm.api import KEPT_SECRET
 from pyswarm.bundles import MAX_FILES
 from pyswarm.errors import Invalid
@@ -68,17 +69,21 @@ class Reader(Protocol):
 class DiskReader:
     """Reads a project on this machine. With `checkout`, it is a commit's files, and nothing outside them is read."""
 
-    def __init__(self, directory: Path, checkout: Path | None = None) -> None:
+    def __init__(self, directory: Path, checkout: Checkout | None = None) -> None:
         self._directory = Path(os.path.realpath(directory))
-        self._checkout = checkout and Path(os.path.realpath(checkout))
+        self._checkout = checkout
+        self._root = Path(os.path.realpath(checkout.root)) if checkout else self._directory
         self.is_local = checkout is None
 
     def read(self, bind: Bind, *, may_be_data: bool, without: Collection[str], deployed: bool) -> Content:
         top = Path(os.path.realpath(bind.source))
-        if self._checkout is not None and bind.path.startswith("~"):
-            return Content()
-        if self._checkout is not None and not top.is_relative_to(self._checkout):
-            raise Invalid(f"the bind mount {bind.path} leads out of the repository")
+        if self._checkout is not None:
+            if bind.path.startswith("~"):
+                return Content()
+            if not self._checkout.contains(top):
+                raise Invalid(f"the bind mount {bind.path} leads out of the repository")
+            if (supplied := self._checkout.stand_in(bind.source)) is not None:
+                return Content("file", {"": supplied})
         kind: Literal["file", "directory"] = "directory"
         try:
             if not top.exists():
@@ -86,7 +91,7 @@ class DiskReader:
             if not top.is_dir() and not top.is_file():
                 return Content("special")
             kind = "directory" if top.is_dir() else "file"
-            linked = bind.path.startswith("./") and not top.is_relative_to(self._checkout or self._directory)
+            linked = bind.path.startswith("./") and not top.is_relative_to(self._root)
             if linked and bind.mode != "files":
                 return Content(kind, obstacle=f"is a link to {top}, outside the project")
             return self._content(

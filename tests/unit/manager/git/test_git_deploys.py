@@ -355,7 +355,7 @@ def test_a_project_is_confined_to_its_checkout(tmp_path, web, link, problem):
         stack = deployment.specs_of(loaded, "shop")
         Checkout(root).check(stack, privileged=False)
         for bind in binds_of(loaded, stack, {}):
-            DiskReader(root, root).read(bind, may_be_data=True, without=(), deployed=False)
+            DiskReader(root, Checkout(root)).read(bind, may_be_data=True, without=(), deployed=False)
 
 
 @pytest.mark.parametrize(
@@ -440,3 +440,9 @@ def test_env_files_stand_in_for_those_that_are_not_committed(swarm, repository, 
         Path(argument.rpartition("=")[2]).write_text(content)
     connect(swarm, repository, "--path", "deploy", *(f"--env-file={argument}" for argument in local))
     assert sorted(specs(swarm)["shop_web"].task.container.env) == ["A=shell", "B=$2", "C=3", "D=committed"]
+
+
+def test_a_supplied_env_file_can_be_bound(swarm, repository):
+    repository.push("First", compose(1, volumes=["./.env:/app/.env:ro"]))
+    Path(".env").write_text("A=1\n")
+    assert "./.env: shipped read-only (1 file" in connect(swarm, repository, "--env-file", ".env").output
