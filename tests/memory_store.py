@@ -59,6 +59,7 @@ class MemoryServer:
 
     def __init__(self) -> None:
         self.revision = 0
+        self.padding = 0
         self.oldest = 1
         """The first revision whose changes are kept."""
         self.down = False
@@ -275,6 +276,9 @@ class MemoryStore:
                 raise Unavailable("no answer from the store in time: whether it wrote is not known")
         await self._network_hop()
         return revision
+
+    async def pad_log(self, entries: int) -> None:
+        self.server.padding += entries
 
     async def compact(self, revision: int) -> None:
         await self._network_hop()

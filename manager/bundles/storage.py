@@ -32,6 +32,12 @@ RESERVATION = 3600.0
 COLLECT_PERIOD = 60.0
 COMPACT_AFTER = 32 << 20
 """The deleted bytes after which etcd's history is compacted. Until then they count towards its quota."""
+PAD_AFTER = 64 << 20
+"""The uploaded bytes after which the Raft log is padded. etcd keeps that log in memory and truncates it by the number
+of entries alone, so in a quiet cluster it would hold gigabytes of old uploads."""
+_CATCH_UP_ENTRIES = 5000
+"""The entries that etcd keeps after a snapshot, by default."""
+_MAX_PADDING = 200_000
 _SUMMARY_BYTES = 100
 _MAX_STACK_NAME = 255
 
@@ -50,6 +56,7 @@ class BundleStorage:
         self._writing = asyncio.Lock()
         """Held across store writes, so that an upload cannot rely on a chunk that is being deleted."""
         self._deleted_bytes = 0
+        self._logged_bytes = 0
 
     async def upload(self, request: UploadBundleRequest, peer: Peer) -> UploadBundleResponse:
         def authorized(view: View) -> StoredBundle:
@@ -85,6 +92,7 @@ class BundleStorage:
         for key, data in {bundle.chunk_key(chunk.id): chunk.data for chunk in chunks}.items():
             if await store.get("chunk", key) is None:
                 puts.append(Put(StoredChunk(id=key, data=self._seal(data))))
+                self._logged_bytes += len(data)
         for part in in_parts(puts, size=1 << 20):  # small commits do not hold up the control loop's
             await store.commit(part, self._controller.fence)
 
@@ -93,8 +101,17 @@ class BundleStorage:
             await asyncio.sleep(COLLECT_PERIOD)
             try:
                 await self.collect()
+                await self.release_log()
             except PyswarmError as error:
                 log.warning("cannot delete unused project files: %s", error)
+
+    async def release_log(self) -> None:
+        """Make etcd drop the uploaded chunks from its Raft log, if there are enough of them."""
+        if (logged := self._logged_bytes) >= PAD_AFTER:
+            raft = await self._controller.read(lambda view: view.settings.raft)
+            retained = raft.snapshot_interval + max(raft.slow_follower_entries, _CATCH_UP_ENTRIES)
+            await self._controller.store.pad_log(min(retained, _MAX_PADDING))
+            self._logged_bytes -= logged
 
     async def collect(self) -> None:
         """Delete the unused bundles, and the chunks that no other bundle lists."""

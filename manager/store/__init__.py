@@ -123,6 +123,10 @@ class Store(Records, Protocol):
         """Discard the history before `revision`, which frees the space of deleted objects."""
         ...
 
+    async def pad_log(self, entries: int) -> None:
+        """Append entries that change nothing to the Raft log, so that its older entries are dropped."""
+        ...
+
     def campaign(
         self, candidate: str, ttl: float = 1.0, until_gone: UntilGone | None = None
     ) -> AbstractAsyncContextManager[Leadership]:

@@ -47,6 +47,7 @@ PREFIX = "/pyswarm"
 _FIRST_PAGE = 128
 _PAGE = 2000
 _CHUNK_PAGE = 16
+_PADDING_BATCH = 20
 _PAGE_BYTES = 16 * 1024 * 1024
 _ATTEMPTS = 4
 """The maximum number of attempts for a commit that etcd rejects for a recoverable reason. There are two such reasons:
@@ -298,6 +299,12 @@ class EtcdStore:
     async def compact(self, revision: int) -> None:
         """Discard the history before `revision`. etcd does this automatically after 100,000 revisions."""
         await self._client.call(COMPACT, pb.CompactionRequest(revision=revision, physical=True))
+
+    async def pad_log(self, entries: int) -> None:
+        request = pb.TxnRequest()
+        _write(request, self._keys.names, None)  # deletes a key that never exists
+        for _ in range(0, entries, _PADDING_BATCH):
+            await asyncio.gather(*(self._client.call(TXN, request) for _ in range(_PADDING_BATCH)))
 
     # --------------------------------------------------------------------------------------- leadership
 

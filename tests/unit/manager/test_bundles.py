@@ -200,6 +200,14 @@ async def test_bundles_stay_as_long_as_something_needs_them(rig: Rig, tmp_path: 
     assert len((await BundleCache(tmp_path / "node", rig.fetch).get("t1", ids[3])).entries) == 3
 
 
+async def test_large_uploads_are_pushed_out_of_the_raft_log(rig: Rig, monkeypatch) -> None:
+    monkeypatch.setattr(storage, "PAD_AFTER", 15_000)
+    for seed, padding in enumerate((0, 15_000, 15_000)):
+        await rig.ship({"content": noise(10_000, seed)})
+        await rig.leader.control.bundles.release_log()
+        assert rig.leader.store.server.padding == padding
+
+
 async def test_a_full_store_refuses_uploads_until_fewer_revisions_are_kept(rig: Rig, monkeypatch) -> None:
     monkeypatch.setattr(storage, "CAPACITY", 45_000)
     monkeypatch.setattr(storage, "COMPACT_AFTER", 1)
