@@ -27,11 +27,17 @@ deps-test deps-dev deps-migrate deps-machines:
 	@$(BIN)/python -m pip install -q --disable-pip-version-check -c constraints.txt -e .
 	@touch $@
 
-.venv/installed-dev: pyproject.toml constraints.txt
+.venv/installed-test .venv/installed-dev: pyproject.toml constraints.txt
 	@echo "installing pyswarm and its tools into .venv"
 	@[ -x $(BIN)/python ] || $(PYTHON) -m venv .venv
-	@$(BIN)/python -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[dev]'
-	@touch $@ .venv/installed
+	@$(BIN)/python -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[$(@:.venv/installed-%=%)]'
+	@touch $@ .venv/installed .venv/installed-test
+
+JS_TOOLS := .venv/javascript/node_modules/.package-lock.json
+$(JS_TOOLS): scripts/javascript/package-lock.json
+	@command -v npm > /dev/null || { echo "npm is missing: apt-get install npm" >&2; exit 1; }
+	@mkdir -p .venv/javascript && cp scripts/javascript/package*.json .venv/javascript
+	cd .venv/javascript && npm ci --ignore-scripts --no-audit --no-fund
 
 deb: ## Build a Debian package with pyswarm and its Python dependencies, for this machine's distribution (build/deb)
 	@packaging/deb.sh
@@ -49,15 +55,23 @@ LANES := 3
 # A module's tests share a worker, and with it their cluster. Modules start in the order of tests/suites.py.
 BY_MODULE := --dist loadfile --no-loadscope-reorder
 
-test: deps-test .venv/installed-dev ## Run the fast tests and, as root, real containers on one node and on three
+test: deps-test .venv/installed-test ## Run the fast tests and, as root, real containers on one node and on three
 	$(BIN)/python -m pytest -q -n $(WORKERS) $(BY_MODULE) -m "fast or core" $(ARGS)
 
 test-all: deps-dev test test-long test-gitops test-ssh test-migrate ## Run `test` and the long, git, SSH fault and migration tests (as root)
 
 # Run the other cluster and browser tests, the simulation and the comparisons with Docker (as root)
-test-long: deps-dev .venv/installed-dev
+test-long: deps-dev .venv/installed-dev test-runtimes
 	$(BIN)/python -m pytest -q -m alone $(ARGS)
-	$(BIN)/python -m pytest -q -n $(LANES) $(BY_MODULE) --durations=30 -m "not (fast or core or alone)" $(ARGS)
+	$(BIN)/python -m pytest -q -n $(LANES) $(BY_MODULE) --durations=30 -m "not (fast or core or alone)" \
+		--ignore-glob '*/integration/test_runtime*.py' $(ARGS)
+
+RUNTIME_TESTS := $(BIN)/python -m pytest -q tests/integration/test_runtime*.py
+
+# Run the container runtime's tests with runc and with crun (as root)
+test-runtimes: deps-test .venv/installed-test
+	PYSWARM_TEST_RUNTIME=runc $(RUNTIME_TESTS)
+	PYSWARM_TEST_RUNTIME=crun scripts/with-crun.sh $(RUNTIME_TESTS)
 
 # Push good and bad commits and images to a lab that loses a machine, and count the notifications (as root)
 test-gitops: deps-dev .venv/installed-dev
@@ -96,17 +110,18 @@ test-debian13: deps-machines .venv/installed-dev
 test-lowest: deps-machines .venv/installed-dev
 	$(BIN)/python -m tests.machines.distribution --lowest 12 $(ARGS)
 
-test-fast: .venv/installed-dev ## Run the tests that need no root
+test-fast: .venv/installed-test ## Run the tests that need no root
 	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m fast $(ARGS)
 
 check: static test-fast ## Check formatting, lint, types, imports and generated files, then run `test-fast`
 
 # Check formatting, lint, types, import contracts and generated files
-static: .venv/installed-dev
+static: .venv/installed-dev $(JS_TOOLS)
 	$(BIN)/ruff format --check $(SOURCES)
 	$(BIN)/ruff check $(SOURCES)
 	$(BIN)/pyright
 	$(BIN)/lint-imports
+	scripts/javascript/check.sh
 	$(BIN)/python proto/generate.py --check
 	$(BIN)/python scripts/generate_docs.py --check
 
