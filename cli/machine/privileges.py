@@ -7,11 +7,11 @@ from pathlib import Path
 
 from pyswarm.errors import Invalid
 
-_PROBE = Path(__file__).with_name("check-privileges.sh")
+PROBE = Path(__file__).with_name("check-privileges.sh")
 
 
 def check_privileges() -> None:
     """Raise Invalid, naming the missing privilege, unless this process may run containers."""
-    probe = subprocess.run(["/bin/sh", _PROBE], capture_output=True, text=True, check=False)
+    probe = subprocess.run(["/bin/sh", PROBE], capture_output=True, text=True, check=False)
     if probe.returncode:
         raise Invalid(probe.stderr.strip())

@@ -32,6 +32,8 @@ class Facts:
     system: str = ""
     """The distribution and its version, such as `debian 12`."""
     has_apt: bool = False
+    missing_privilege: str = ""
+    """Why root may not run containers there; "" if it may."""
     machine: str = ""
     """The CPU architecture, as `uname -m` prints it."""
     python: tuple[int, int] | None = None
@@ -66,6 +68,7 @@ def parse(lines: Iterable[str]) -> Facts:
     return Facts(
         system=last.get("system", "").strip(),
         has_apt=bool(last.get("apt")),
+        missing_privilege=last.get("unprivileged", ""),
         machine=last.get("machine", ""),
         python=(int(python[1]), int(python[2])) if python else None,
         free={directory: int(size) for size, directory in split("free") if size.isdecimal()},
@@ -101,6 +104,8 @@ def needs_install(facts: Facts, version: str) -> bool:
 
 def problems(facts: Facts, version: str, ports: Sequence[int]) -> Iterator[str]:
     """Yield the reasons why the server cannot become a node with this pyswarm version and these TCP ports."""
+    if facts.missing_privilege:
+        yield facts.missing_privilege
     if not facts.has_apt:
         yield (
             f"{facts.system or 'its distribution'} has no apt: use Debian or Ubuntu, or install pyswarm there by hand "

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
 
+from cli.machine import privileges
 from pyswarm.contexts.ssh import connection
 from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import Fatal, PermissionDenied
@@ -52,7 +53,7 @@ class Server:
         Raises Fatal with the function's error output if the function fails, and Unavailable if the SSH connection
         fails.
         """
-        script = _SCRIPT.read_bytes()
+        script = server_script()
         environment = ["env", f"PYSWARM_STATE_DIR={state_dir}"] if state_dir else []
         command = [*self.sudo, *environment, "bash", "-c", _LOAD, "bash", str(len(script)), *arguments]
         errors: list[bytes] = []
@@ -85,6 +86,11 @@ class Server:
     def run(self, command: Sequence[str]) -> subprocess.CompletedProcess[str]:
         """Run a command as root, and return its result."""
         return connection.run(self.address, [*self.sudo, *command], self.password)
+
+
+def server_script() -> bytes:
+    """Return `server.sh`, with `check-privileges.sh` as its function `check_privileges`."""
+    return b"%s\ncheck_privileges() (\n%s)\n" % (_SCRIPT.read_bytes(), privileges.PROBE.read_bytes())
 
 
 def _feed(pipe: IO[bytes], *parts: bytes) -> None:

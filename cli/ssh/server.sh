@@ -37,6 +37,7 @@ probe() {
     # An earlier run may have lost its connection and still be running.
     [ ! -e /run/pyswarm-install.lock ] || flock /run/pyswarm-install.lock true
     fact system "$(. /etc/os-release && echo "${ID:-} ${VERSION_ID:-}")"
+    error=$(check_privileges 2>&1) || fact unprivileged "$error" # server.py appends that function
     fact apt "$(command -v apt-get)"
     fact machine "$(uname -m)"
     # Without Python, apt knows which version it would install.

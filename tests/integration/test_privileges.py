@@ -9,6 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from cli.ssh import checks
+from cli.ssh.server import server_script
+
 ROOT = Path(__file__).parents[2]
 NO_SYS_ADMIN = ("setpriv", "--bounding-set=-sys_admin", "--inh-caps=-sys_admin")
 NO_NET_ADMIN = ("setpriv", "--bounding-set=-net_admin", "--inh-caps=-net_admin")
@@ -40,6 +43,15 @@ def test_a_missing_privilege_is_named_before_anything_changes(command, restricti
     assert (result.returncode, result.stdout) == (1, "")
     assert f"this needs {privilege}," in result.stderr
     assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize("restriction", [(), NO_NET_ADMIN])
+def test_the_probe_of_a_remote_server_names_a_missing_privilege(restriction):
+    result = run(*restriction, "bash", "-c", f"{server_script().decode()}probe")
+    assert result.returncode == 0, result.stderr
+    problems = checks.problems(checks.parse(result.stdout.splitlines()), "1.0", ())
+    needs = [problem.partition(",")[0] for problem in problems if problem.startswith("this needs")]
+    assert needs == (["this needs CAP_NET_ADMIN"] if restriction else [])
 
 
 @pytest.mark.parametrize(("ci", "exit_code", "summary"), [("", 0, "1 skipped"), ("true", 1, "1 error")])
