@@ -3,7 +3,9 @@
 `python benchmarks/task.py [ROUNDS]`, as root. Each round first measures the baseline: `runc create` and `runc start` of
 the same root file system, four at a time. It then scales a service on a real cluster from 1 to 40 tasks and back, on an
 overlay network and without a health check. Only the ratio within a round is meaningful, because absolute times depend
-on the machine.
+on the machine. It also compares the CPU time of a health check with that of a bare `runc exec`.
+
+On a machine with hybrid cgroups, `scripts/with-crun.sh make bench` measures the node with crun.
 """
 
 from __future__ import annotations
@@ -14,6 +16,7 @@ import os
 import shutil
 import signal
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
@@ -28,6 +31,7 @@ from pyswarm.client import Client
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.specs import (
     ContainerSpec,
+    Healthcheck,
     NetworkAttachmentSpec,
     NetworkSpec,
     ServiceMode,
@@ -35,13 +39,17 @@ from pyswarm.specs import (
     TaskSpec,
 )
 from tests.e2e.cluster import SLEEPER, Cluster, busybox_context, until
-from tests.e2e.machine import processes
+from tests.e2e.machine import command_line, processes
 
 TASKS = 40
 PARALLEL = 4
 SETTLE_SECONDS = 20.0
 """The wait before a node counts as idle, because threads keep polling for a while after their last work."""
 IDLE_SECONDS = 30.0
+CHECK = ("/bin/busybox", "true")
+CHECKED_TASKS = 20
+CHECK_SECONDS = 15.0
+BARE_EXECS = 100
 TICKS = os.sysconf("SC_CLK_TCK")
 
 
@@ -119,12 +127,12 @@ def resident(pids: list[int]) -> float:
     return total / 1024
 
 
-def cpu_seconds(pids: list[int]) -> float:
-    """Return the CPU seconds that the processes have used so far."""
+def cpu_seconds(pids: list[int], *, children: bool = False) -> float:
+    """Return the CPU seconds that the processes, and optionally their exited children, have used so far."""
     ticks = 0
     for pid in pids:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        ticks += int(fields[11]) + int(fields[12])
+        ticks += sum(map(int, fields[11 : 15 if children else 13]))
     return ticks / TICKS
 
 
@@ -159,6 +167,43 @@ def _each_container(cluster: Cluster) -> float:
     return (after - before) / (TASKS - 1)
 
 
+def _runtime(cluster: Cluster) -> str:
+    """Return the name of the OCI runtime that the node chose for its only container."""
+    (conmon,) = cluster.conmons().values()
+    arguments = command_line(conmon)
+    return Path(arguments[arguments.index("--runtime") + 1]).name
+
+
+def _bare_exec(cluster: Cluster) -> float:
+    """Return the CPU milliseconds of one `runc exec` of the health check's command."""
+    spec = TaskSpec(container=ContainerSpec(image="busybox", args=tuple(SLEEPER)), runtime="runc")
+    cluster.ask(lambda client: client.create(ServiceSpec(name="bare", task=spec)))
+    (task,) = cluster.wait_running("bare", 1)
+    before = os.times()
+    for _ in range(BARE_EXECS):
+        command = ["runc", f"--root={cluster.run}/agent/runc", "exec", task.id, *CHECK]
+        subprocess.run(command, stdin=subprocess.DEVNULL, check=True)
+    after = os.times()
+    seconds = after.children_user + after.children_system - before.children_user - before.children_system
+    return seconds / BARE_EXECS * 1000
+
+
+def _health_check(cluster: Cluster, spans: Path) -> float:
+    """Return the CPU milliseconds per health check of all daemons, the OCI runtime and the command."""
+    check = Healthcheck(test=("CMD", *CHECK), interval=1.0)
+    task = TaskSpec(container=ContainerSpec(image="busybox", args=tuple(SLEEPER), healthcheck=check))
+    service = ServiceSpec(name="checked", task=task, mode=ServiceMode(replicas=CHECKED_TASKS))
+    cluster.ask(lambda client: client.create(service))
+    cluster.wait_running("checked", CHECKED_TASKS)
+    pids = _daemons(cluster)
+    _collect_spans(cluster, spans)
+    before = cpu_seconds(pids, children=True)
+    time.sleep(CHECK_SECONDS)
+    seconds = cpu_seconds(pids, children=True) - before
+    checks, _ = _collect_spans(cluster, spans)["health check"]
+    return seconds / checks * 1000
+
+
 def main() -> None:
     rounds = int(sys.argv[1]) if len(sys.argv) > 1 else 3
     directory = Path(
@@ -173,6 +218,7 @@ def main() -> None:
     try:
         idle_memory, idle_cpu = _idle(cluster)
         _prepare(cluster)
+        runtime = _runtime(cluster)
         root = busybox_root(directory)
         asyncio.run(_wave(cluster, spans))  # a warm-up run fills the caches
         rows: list[tuple[float, float, float, float]] = []
@@ -184,11 +230,16 @@ def main() -> None:
             rows.append((floor.bare_start, each[0], floor.bare_delete, each[1]))
         each_container = _each_container(cluster)
         assert not [a for a in processes(str(cluster.directory)).values() if "defunct" in " ".join(a)]
+        bare_exec, check = _bare_exec(cluster), _health_check(cluster, spans)
     finally:
         cluster.leave()
         shutil.rmtree(directory, ignore_errors=True)
     assert last is not None
     _print(rows, last, idle_memory, idle_cpu, each_container)
+    print(
+        f"CPU per health check: {check:.1f} ms, runc exec {bare_exec:.1f} ms, ratio {check / bare_exec:.2f} (goal 0.33)"
+    )
+    print(f"the node's OCI runtime: {runtime}")
 
 
 def _print(
