@@ -104,6 +104,7 @@ SPANS = {
     "create": "runtime: create",
     "start": "runtime: start",
     "delete": "runtime: delete",
+    "probe": "health check",
     "ensure": "image",
     "mount": "image",
     "prepare": "mount",
@@ -135,7 +136,11 @@ class Agent:
         """Set when the rules that block containers from the managers' ports must be updated."""
         self._other_managers.set()
         self._runtime = Conmon(
-            self._paths, runtime=config.runtime, driver=config.cgroup_driver, clock=self._clock
+            self._paths,
+            runtime=config.runtime,
+            prefer_crun=config.prefer_crun,
+            driver=config.cgroup_driver,
+            clock=self._clock,
         )
         self._health = HealthMonitor(lambda: self._config, self._clock)
         self._description = replace(

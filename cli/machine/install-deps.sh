@@ -3,7 +3,7 @@
 # `make test` (--test), the other tests (--dev), the migration tests (--migrate) or virtual machines (--machines).
 # Contacts no mirror if all are installed. `--missing` only prints the missing ones, `--list` all that a node needs.
 set -eu
-packages=(etcd-server runc conmon buildah nftables libnftables1 iproute2 catatonit
+packages=(etcd-server crun runc conmon buildah nftables libnftables1 iproute2 catatonit
     golang-github-containers-common python3 python3-venv mount ca-certificates wireguard-tools haproxy
     git openssh-client)
 # Every buildah after Debian 12's needs netavark to build images.

@@ -63,8 +63,8 @@ class Start:
         argv += ["--conmon-pidfile", str(self.monitor_pidfile), "--log-path", log]
         argv += ["--exit-dir", str(self.exits), "--socket-dir-path", str(self.sockets), "--no-sync-log"]
         argv += ["--runtime", self.runtime, f"--runtime-arg=--root={self.runtime_root}"]
-        if Path(self.runtime).name == "runc":
-            # Otherwise runc's warnings go to the container's stderr. It still prints errors there.
+        if separates_warnings(self.runtime):
+            # Otherwise the runtime's warnings go to the container's stderr. It still prints errors there.
             argv.append(f"--runtime-arg=--log={self.bundle / 'runc.log'}")
         if self.terminal:
             argv.append("--terminal")
@@ -75,6 +75,11 @@ class Start:
         if self.systemd:
             argv.append("--systemd-cgroup")
         return argv
+
+
+def separates_warnings(runtime: str) -> bool:
+    """Return whether the OCI runtime at this path still prints errors when `--log` redirects its warnings."""
+    return Path(runtime).name in ("crun", "runc")
 
 
 async def start(request: Start, environment: dict[str, str]) -> int:

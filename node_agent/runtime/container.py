@@ -43,12 +43,6 @@ class Record:
     systemd: bool
     stdin_once: bool = True
     """Whether conmon closes the container's input as soon as any client disconnects."""
-    hooked: bool = False
-    """Whether the container has OCI hooks, so that the runtime itself must start and delete it."""
-
-    @property
-    def known_to_runc(self) -> bool:
-        return Path(self.runtime).name == "runc"
 
     def save(self, bundle: Path) -> None:
         write(bundle / "container.json", json.dumps(asdict(self)))

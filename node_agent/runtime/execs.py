@@ -11,17 +11,19 @@ import asyncio
 import fcntl
 import os
 import signal
+import stat
 import struct
 import subprocess
 import termios
 import tty
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from node_agent.interfaces import ExecEvent, ExecInput
+from node_agent.runtime import crun
 from node_agent.runtime.oci_spec.process import DEFAULT_COLS, DEFAULT_ROWS
 from node_agent.runtime.processes import writable
 from pyswarm.api import FOLLOWED
@@ -30,6 +32,7 @@ from pyswarm.errors import Invalid
 from pyswarm.status.container_state import not_started
 
 _CHUNK = 1 << 16
+_PTY_SLAVE_MAJOR = 136
 _MAX_QUEUED = 32
 """Output chunks that may be queued for the reader before the exec's streams are paused."""
 
@@ -48,6 +51,12 @@ class Command:
     environment: dict[str, str]
     pidfile: Path
     processes: Processes
+    program: str = ""
+    """The program that runs in the container."""
+
+    @property
+    def uses_crun(self) -> bool:
+        return Path(self.argv[0]).name == "crun"
 
 
 class Exec:
@@ -144,9 +153,15 @@ class Exec:
         self._wakeup.set()
 
     def _buffer_output(self, name: str, data: bytes) -> None:
+        if not self._head and self._command.uses_crun and not self._command.pidfile.exists():
+            data = self._reword_error(data)
         self._queue.append((name, data))
         if len(self._head) < 2048:
             self._head += data[:2048]
+
+    def _reword_error(self, data: bytes) -> bytes:
+        line = data.rstrip()
+        return os.fsencode(crun.docker_error(os.fsdecode(line), self._command.program)) + data[len(line) :]
 
     def _close_output(self, descriptor: int) -> None:
         if self._open.pop(descriptor, None) is not None:
@@ -296,6 +311,8 @@ class Exec:
         rows, _, cols = data.decode(errors="replace").partition("x")
         if self._terminal and rows.isdecimal() and cols.isdecimal() and self._input >= 0 and not self._ended:
             _resize(self._input, int(rows), int(cols))
+            if self._command.uses_crun:
+                _resize_inner(self._command.pidfile, int(rows), int(cols))
             # This is not the runtime's controlling terminal, so the kernel does not signal it.
             self._process.send_signal(signal.SIGWINCH)
 
@@ -354,6 +371,19 @@ class Exec:
 def _resize(descriptor: int, rows: int, cols: int) -> None:
     with suppress(OSError):
         fcntl.ioctl(descriptor, termios.TIOCSWINSZ, struct.pack("HHHH", rows, cols, 0, 0))
+
+
+def _resize_inner(pidfile: Path, rows: int, cols: int) -> None:
+    """Resize the command's own terminal, because Debian 12's crun does not pass a new size on."""
+    with suppress(OSError, ValueError), ExitStack() as stack:
+        # The command may have replaced its input, so check what that is before opening it.
+        path = os.open(f"/proc/{int(pidfile.read_text())}/fd/0", os.O_PATH)
+        stack.callback(os.close, path)
+        status = os.fstat(path)
+        if stat.S_ISCHR(status.st_mode) and os.major(status.st_rdev) == _PTY_SLAVE_MAJOR:
+            terminal = os.open(f"/proc/self/fd/{path}", os.O_RDONLY | os.O_NOCTTY | os.O_NONBLOCK)
+            stack.callback(os.close, terminal)
+            _resize(terminal, rows, cols)
 
 
 def children(pid: int) -> list[int]:

@@ -47,6 +47,8 @@ def recursive_read_only(runtime: str) -> bool:
     mount_setattr(2) that it needs. The result is cached."""
     if seccomp_machine().kernel < (5, 12):
         return False
+    if Path(runtime).name == "crun":  # Debian 12's has `rro`, but no `features` command
+        return True
     result = subprocess.run([runtime, "features"], capture_output=True, check=False)
     try:
         return "rro" in json.loads(result.stdout)["mountOptions"]

@@ -5,9 +5,8 @@ All state that must survive an agent restart is in files: the configuration, pid
 caches them, so a new one with the same paths finds the same running and exited containers. `run` is a tmpfs, so a
 reboot clears everything, as intended.
 
-To keep overhead low, only one conmon and one `runc create` are forked per container. Starting does directly what `runc
-start` would do (see `runc_shortcuts`). Pidfds are used to send signals and to detect exits. Removal deletes the cgroup
-and the state directly when that is safe, and otherwise uses `runc delete --force`."""
+A container keeps the OCI runtime that created it, which its bundle records. Pidfds are used to send signals and to
+detect exits."""
 
 from __future__ import annotations
 
@@ -29,10 +28,10 @@ from node_agent.runtime import (
     cgroups,
     conmon,
     connections,
+    crun,
     exec_process,
     host,
     kernel_log,
-    runc_shortcuts,
     seccomp,
     tmpfs_modes,
 )
@@ -72,6 +71,7 @@ class Conmon:
         paths: Paths,
         *,
         runtime: str = "runc",
+        prefer_crun: bool = True,
         runtimes: Mapping[str, str] | None = None,
         driver: CgroupDriver = "auto",
         parallel: int = 0,
@@ -81,7 +81,7 @@ class Conmon:
 
         `runtimes` maps the names of additional OCI runtimes to their programs. Well-known ones such as crun need no
         entry if they are in PATH. `parallel` limits how many containers are created at once; 0 means twice the number
-        of CPUs."""
+        of CPUs. With `prefer_crun`, crun replaces a default of runc where it works."""
         self._paths = paths
         self._clock = clock or SystemClock()
         self._conmon = host.program("conmon", "conmon", "it monitors containers")
@@ -91,6 +91,9 @@ class Conmon:
         self.uses_systemd = driver == "systemd"
         self._runtimes = OciRuntimes(paths.run / "runc", runtime, runtimes or {}, systemd=self.uses_systemd)
         self._host = host.read()
+        self.uses_crun = (
+            prefer_crun and runtime == "runc" and crun.works(self._host.init, systemd=self.uses_systemd)
+        )
         self._profiles = seccomp.Profiles(host.seccomp_machine())
         self._exits = paths.run / "exits"
         self._sockets = paths.run / "attach"
@@ -125,13 +128,16 @@ class Conmon:
         existing = self._find(task_id)
         if existing is not None:
             await existing.wait_for_creation()
-            if existing.pid and not self._never_ran(existing):
-                if runc_shortcuts.exec_fifo(self._runtimes.root, task_id).exists():
+            if existing.pid:
+                if await self._status(existing) == "created":
                     tmpfs_modes.apply(existing.pid, launch.mounts)
                 return existing.pid
             await self.delete(task_id)
             self._paths.log(task_id).unlink(missing_ok=True)
-        runtime = self._runtimes.path(launch.task.spec.runtime)
+        runtime = self._runtime_for(launch.task)
+        if Path(runtime).name == "crun":
+            mounts = tuple(tmpfs_modes.with_image_mode(mount, launch.rootfs) for mount in launch.mounts)
+            launch = replace(launch, mounts=mounts)
         deep = any("rro" in mount.options for mount in launch.mounts) and host.recursive_read_only(runtime)
         bundle = build(
             launch,
@@ -167,7 +173,6 @@ class Conmon:
             cgroup=bundle.cgroup,
             systemd=self.uses_systemd,
             stdin_once=_stdin_once(spec),
-            hooked=bool({"poststart", "poststop"} & set(bundle.config.get("hooks", ()))),
         ).save(directory)
         logfile = self._paths.log(task_id)
         logfile.parent.mkdir(0o700, parents=True, exist_ok=True)
@@ -195,15 +200,25 @@ class Conmon:
                     f"the memory limit of {human.binary_size(limit)} is too small to start a container: the kernel "
                     "killed the OCI runtime for lack of memory. Raise the limit to 16 MiB or more"
                 ) from error
-            raise
+            raise Invalid(crun.docker_error(str(error), bundle.config["process"]["args"][0])) from None
         # conmon is init's parent and reaps it only when it writes the exit file, so the pid has not been reused.
         write(directory / "init", f"{pid} {start_time(pid)}")
         self._adopt(task_id)
         tmpfs_modes.apply(pid, launch.mounts)
         return pid
 
-    def _never_ran(self, container: Container) -> bool:
-        return runc_shortcuts.never_ran(container, self._runtimes.root, self._paths.log(container.task_id))
+    def _runtime_for(self, task: Task) -> str:
+        """Return the path of the OCI runtime for a new container of the task. Raises Invalid."""
+        use_crun = self.uses_crun and crun.suits(task.spec.container, apparmor=bool(self._host.apparmor))
+        return self._runtimes.path(task.spec.runtime or ("crun" if use_crun else ""))
+
+    async def _status(self, container: Container) -> str:
+        """Return the container's status in the terms of the OCI runtime specification, or "" if it is unknown."""
+        _, output = await self._runtimes.run_exclusive(container, "state")
+        try:
+            return json.loads(output)["status"]
+        except ValueError:
+            return ""
 
     async def _discard(self, task_id: str) -> None:
         """Clean up after a creation that failed or was cancelled."""
@@ -218,13 +233,12 @@ class Conmon:
         Does nothing if the container is running or has exited.
         """
         container = self._require(task_id)
-        if container.ended.done() or await runc_shortcuts.start(container, self._runtimes.root):
+        if container.ended.done():
             return
-        code, output = await self._runtimes.run(container.record.runtime, "start", task_id)
-        already_started = (
-            "already running" in output or "has stopped" in output
-        )  # its exit may not have been noticed yet
-        if code and not container.ended.done() and not already_started:
+        code, output = await self._runtimes.run_exclusive(container, "start")
+        if not code or await self._status(container) in ("running", "paused", "stopped"):
+            return
+        if not container.ended.done():
             raise Invalid(conmon.runtime_error_message(output))
 
     async def kill(self, task_id: str, signal: str) -> None:
@@ -238,7 +252,8 @@ class Conmon:
         """Return a command line with which another process, such as the fencing watchdog, can kill the task's
         container. Raises Invalid.
         """
-        runtime = self._runtimes.path(task.spec.runtime)
+        record = Record.load(self._bundle(task.id))
+        runtime = record.runtime if record else self._runtime_for(task)
         driver = ["--systemd-cgroup"] if self.uses_systemd else []
         return [runtime, f"--root={self._runtimes.root}", *driver, "kill", "--all", task.id, "KILL"]
 
@@ -317,15 +332,7 @@ class Conmon:
             found = sorted(entry.name for entry in tasks.iterdir() if (entry / "bundle").is_dir())
         except FileNotFoundError:
             return ()
-        return tuple(task_id for task_id in found if not self._is_void(task_id))
-
-    def _is_void(self, task_id: str) -> bool:
-        """Return whether the container's start was interrupted before its command ran, so that it must be recreated."""
-        fifo = runc_shortcuts.exec_fifo(self._runtimes.root, task_id)
-        if not fifo.exists() or not (self._exits / task_id).exists():
-            return False
-        container = self._find(task_id)
-        return container is not None and self._never_ran(container)
+        return tuple(found)
 
     # ------------------------------------------------------------------------------------ adoption
 
@@ -384,29 +391,23 @@ class Conmon:
             return
         await container.wait_for_creation()
         await container.finish()
-        if not runc_shortcuts.delete(container, self._runtimes.root):
-            await self._thorough_removal(container)
+        await self._delete_from_runtime(container)
         self._containers.pop(task_id, None)
         container.close()
         self._remove_files(task_id)
         if not container.ended.done():
             container.ended.set_result(Exit(code=UNKNOWN_EXIT, finished_at=self._clock.now()))
 
-    async def _thorough_removal(self, container: Container) -> None:
-        """Kill the processes that are left in a container's cgroup, then delete the container, through the OCI runtime
-        if necessary. Processes can be left because, with `pid: host`, they do not die with the container's init
-        process.
+    async def _delete_from_runtime(self, container: Container) -> None:
+        """Kill the processes that are left in a container's cgroup, then have the OCI runtime delete the container.
+        Processes can be left because, with `pid: host`, they do not die with the container's init process.
         """
         cgroups.kill(self.layout, container.record.cgroup)
         pause = 0.001
         while pause < 1 and container.processes():
             await asyncio.sleep(pause)
             pause *= 2
-        if runc_shortcuts.delete(container, self._runtimes.root):
-            return
-        code, output = await self._runtimes.run(
-            container.record.runtime, "delete", "--force", container.task_id
-        )
+        code, output = await self._runtimes.run_exclusive(container, "delete", "--force")
         left = not cgroups.remove(self.layout, container.record.cgroup)
         if (code and "does not exist" not in output) or left:
             raise Unavailable(
@@ -535,7 +536,7 @@ class Conmon:
         document = container.bundle / f"exec-{self._serial}.json"
         pidfile = container.bundle / f"exec-{self._serial}.pid"
         argv = [container.record.runtime, f"--root={self._runtimes.root}", "exec", "--process", str(document)]
-        if container.record.known_to_runc:
+        if conmon.separates_warnings(container.record.runtime):
             # Errors still reach the client, as plain text.
             argv.insert(1, "--log=/dev/null")
         argv += ["--pid-file", str(pidfile), container.task_id]
@@ -544,7 +545,9 @@ class Conmon:
                 raise NotFound(f"the container of task {container.task_id} is not running")
             write(document, json.dumps(process))
             try:
-                yield Command(argv, self._runtimes.environment, pidfile, container.processes)
+                yield Command(
+                    argv, self._runtimes.environment, pidfile, container.processes, process["args"][0]
+                )
             finally:
                 document.unlink(missing_ok=True)
 

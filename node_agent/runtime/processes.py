@@ -7,27 +7,17 @@ import os
 import select
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
 
 
-async def readable(descriptor: int, instead: asyncio.Future[Any] | None = None) -> None:
-    """Wait until the descriptor is readable (for a pidfd, until the process has exited), or until the future `instead`
-    is done. That future is never cancelled."""
+async def readable(descriptor: int) -> None:
+    """Wait until the descriptor is readable (for a pidfd, until the process has exited)."""
     loop = asyncio.get_running_loop()
     future: asyncio.Future[None] = loop.create_future()
-
-    def done(_: asyncio.Future[Any]) -> None:
-        _done(future)
-
-    if instead is not None:
-        instead.add_done_callback(done)
     loop.add_reader(descriptor, _done, future)
     try:
         await future
     finally:
         loop.remove_reader(descriptor)
-        if instead is not None:
-            instead.remove_done_callback(done)
 
 
 async def writable(descriptor: int) -> None:

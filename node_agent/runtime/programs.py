@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import fcntl
 import os
 import subprocess
 from collections.abc import Mapping, Sequence
@@ -9,12 +11,17 @@ from contextlib import suppress
 from pathlib import Path
 
 from node_agent.runtime import host
-from node_agent.runtime.processes import readable
-from pyswarm.errors import Fatal, Invalid
+from node_agent.runtime.container import Container
+from node_agent.runtime.processes import exits_within, readable
+from pyswarm.errors import Fatal, Invalid, Unavailable
 from pyswarm.host.limits import lacking
 
 _ALIASES: Mapping[str, str] = {"io.containerd.runc.v2": "runc", "oci": "runc"}
 _WELL_KNOWN = ("crun", "kata-runtime", "runc", "runsc", "youki")
+_TIMEOUT = 120.0
+_CANCEL_GRACE = 5.0
+"""Seconds that a cancelled command may take to finish. Killing `start` would leave its container half started."""
+_LOCK_POLL_INTERVAL = 0.005
 
 
 class OciRuntimes:
@@ -56,12 +63,36 @@ class OciRuntimes:
             self._paths[wanted] = path
         return path
 
-    async def run(self, runtime: str, *arguments: str) -> tuple[int, str]:
-        """Run the OCI runtime and return its exit code and output."""
+    async def run_exclusive(self, container: Container, *arguments: str) -> tuple[int, str]:
+        """Run a lifecycle command for a container, after any that a killed agent left running. Raises Unavailable.
+
+        The runtimes do not lock their state, so the command inherits a lock on the bundle.
+        """
+        try:
+            lock = os.open(container.bundle, os.O_RDONLY | os.O_CLOEXEC)
+        except FileNotFoundError:  # deleted meanwhile
+            return await self.run(container.record.runtime, *arguments, container.task_id)
+        try:
+            async with asyncio.timeout(_TIMEOUT):
+                await _acquire(lock)
+                return await self.run(
+                    container.record.runtime, *arguments, container.task_id, inherit=(lock,)
+                )
+        except TimeoutError:
+            raise Unavailable(
+                f"the OCI runtime did not finish `{arguments[0]}` for task {container.task_id} "
+                f"in {_TIMEOUT:.0f} seconds"
+            ) from None
+        finally:
+            fcntl.flock(lock, fcntl.LOCK_UN)  # a hook's process may still have the descriptor
+            os.close(lock)
+
+    async def run(self, runtime: str, *arguments: str, inherit: Sequence[int] = ()) -> tuple[int, str]:
+        """Run the OCI runtime, which gets the descriptors `inherit`, and return its exit code and output."""
         argv = [runtime, f"--root={self.root}"]
         if self._systemd:
             argv.append("--systemd-cgroup")
-        process, reader = _spawn([*argv, *arguments], self.environment)
+        process, reader = _spawn([*argv, *arguments], self.environment, inherit)
         descriptor = os.pidfd_open(process.pid)
         try:
             await readable(descriptor)
@@ -69,6 +100,9 @@ class OciRuntimes:
             output = b""
             with suppress(BlockingIOError):
                 output = os.read(reader, 1 << 16)
+        except asyncio.CancelledError:
+            await exits_within(descriptor, _CANCEL_GRACE)
+            raise
         finally:
             if process.poll() is None:
                 process.kill()
@@ -78,12 +112,27 @@ class OciRuntimes:
         return process.returncode, output.decode(errors="replace")
 
 
-def _spawn(argv: Sequence[str], environment: dict[str, str]) -> tuple[subprocess.Popen[bytes], int]:
+async def _acquire(lock: int) -> None:
+    while True:
+        with suppress(BlockingIOError):
+            return fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        await asyncio.sleep(_LOCK_POLL_INTERVAL)
+
+
+def _spawn(
+    argv: Sequence[str], environment: dict[str, str], inherit: Sequence[int]
+) -> tuple[subprocess.Popen[bytes], int]:
     """Start a process, and return it with a descriptor for reading its stdout and stderr."""
     reader, writer = os.pipe()
     try:
         process = subprocess.Popen(
-            argv, env=environment, stdin=subprocess.DEVNULL, stdout=writer, stderr=writer
+            argv,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            stdout=writer,
+            stderr=writer,
+            pass_fds=inherit,
+            start_new_session=True,
         )
     except OSError as error:
         os.close(reader)

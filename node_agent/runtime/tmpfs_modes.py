@@ -1,17 +1,27 @@
 """Sets the mode of a container's tmpfs mounts.
 
 runc before 1.1.8 (Debian 12 has 1.1.5) ignores `mode=` if the image has a directory at the target, and gives the tmpfs
-that directory's mode instead.
+that directory's mode instead. Without `mode=`, that is the right mode, but Debian 12's crun does not use it.
 """
 
 from __future__ import annotations
 
+import stat
 from collections.abc import Iterable
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 from node_agent.interfaces import BindMount
 from node_agent.storage import mounts
+
+
+def with_image_mode(mount: BindMount, rootfs: Path) -> BindMount:
+    """Give a tmpfs mount without `mode=` the mode of the image's directory at its target, if there is one."""
+    if mount.type == "tmpfs" and not any(option.startswith("mode=") for option in mount.options):
+        with suppress(OSError), mounts.path_in_root(rootfs, mount.target, directory=True) as path:
+            return replace(mount, options=(*mount.options, f"mode={stat.S_IMODE(path.stat().st_mode):o}"))
+    return mount
 
 
 def apply(pid: int, wanted: Iterable[BindMount]) -> None:

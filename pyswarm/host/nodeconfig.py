@@ -104,6 +104,8 @@ class NodeConfig:
     """
     service_manager: str = "supervisor"
     """What restarts the daemons: `systemd` or `supervisor`."""
+    prefer_crun: bool = True
+    """Whether crun replaces a `runtime` of runc, which every release has stored by default, where crun works."""
 
     @property
     def state(self) -> Path:

@@ -172,7 +172,7 @@ def _containers(machine: Machine) -> list[int]:
 def _has_started(pid: int) -> bool:
     """Return whether a container's process runs its command, rather than still being `runc init`."""
     try:
-        return not Path(f"/proc/{pid}/comm").read_text().startswith("runc")
+        return not any(name in Path(f"/proc/{pid}/cmdline").read_text() for name in ("runc\0", "crun\0"))
     except OSError:
         return False
 

@@ -322,7 +322,7 @@ def container_resources(machine: Machine) -> set[str]:
     for pid in machine.processes():
         with contextlib.suppress(OSError):
             program = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")[0].decode(errors="replace")
-            if Path(program).name in ("conmon", "runc"):
+            if Path(program).name in ("conmon", "crun", "runc"):
                 found.add(f"process {program}")
     for namespace in (machine.directory / "net", *sorted((machine.run / "agent").glob("*netns*/*"))):
         found.add(f"namespace {namespace}")

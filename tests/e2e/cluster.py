@@ -183,13 +183,13 @@ class Cluster:
     def containers(self) -> dict[str, int]:
         """Map the task id of each live container to the pid of its first process."""
         found: dict[str, int] = {}
-        for path in (self.run / "agent" / "runc").glob("*/state.json"):
+        for path in (self.run / "agent" / "tasks").glob("*/bundle/pid"):
             try:
-                pid = int(json.loads(path.read_text())["init_process_pid"])
-            except (OSError, ValueError, KeyError):
+                pid = int(path.read_text())
+            except (OSError, ValueError):
                 continue
             if serves(pid):
-                found[path.parent.name] = pid
+                found[path.parents[1].name] = pid
         return found
 
 

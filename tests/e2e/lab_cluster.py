@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import json
 import os
 import shutil
 import subprocess
@@ -124,13 +123,13 @@ class LabCluster(Cluster):
 def containers_of(machine: Machine) -> dict[str, int]:
     """Map the task id of each live container on this machine to the pid of its first process."""
     found: dict[str, int] = {}
-    for path in (machine.run / "agent" / "runc").glob("*/state.json"):
+    for path in (machine.run / "agent" / "tasks").glob("*/bundle/pid"):
         try:
-            pid = int(json.loads(path.read_text())["init_process_pid"])
-        except (OSError, ValueError, KeyError):
+            pid = int(path.read_text())
+        except (OSError, ValueError):
             continue
         if serves(pid):
-            found[path.parent.name] = pid
+            found[path.parents[1].name] = pid
     return found
 
 

@@ -22,9 +22,9 @@ def command_line(pid: int) -> list[str]:
 
 
 def serves(pid: int) -> bool:
-    """Whether a container's first process is alive and runs its command, rather than still being `runc init`."""
+    """Whether a container's first process is alive and runs its command, rather than still being the OCI runtime."""
     arguments = command_line(pid)
-    return bool(arguments) and arguments[1:] != ["init"]
+    return bool(arguments) and arguments[1:] != ["init"] and Path(arguments[0]).name != "crun"
 
 
 def processes(mark: str) -> dict[int, list[str]]:

@@ -15,6 +15,7 @@ import pytest
 
 from node_agent.interfaces import Exit, ImageConfig, Launch, LogSelection, Paths
 from node_agent.logs.log_files import Logs
+from node_agent.runtime.container import Record
 from node_agent.runtime.oci import Conmon
 from node_agent.runtime.processes import readable
 from pyswarm.objects import Task
@@ -62,13 +63,22 @@ def paths(scratch: Path) -> Paths:
 async def runtime(paths: Paths) -> AsyncIterator[Conmon]:
     """The runtime. When the test ends, its remaining containers are removed, and the fixture checks that none is
     left."""
-    runtime = Conmon(paths)
+    wanted = os.environ.get("PYSWARM_TEST_RUNTIME")
+    runtime = Conmon(paths, prefer_crun=wanted != "runc")
+    assert runtime.uses_crun or wanted != "crun", "crun does not work on this machine"
     yield runtime
     for task_id in await runtime.known():
         await runtime.delete(task_id)
     runtime.close()
     assert runtime.remove_parent()
     assert not [d for d in runtime.layout.directories(paths.cgroup_parent) if Path(d).exists()]
+
+
+def runtime_of(paths: Paths, task_id: str) -> str:
+    """Return the name of the OCI runtime that created the task's container."""
+    record = Record.load(paths.task_run(task_id) / "bundle")
+    assert record is not None
+    return Path(record.runtime).name
 
 
 class Make:

@@ -48,7 +48,7 @@ async def test_created_container_waits_for_start(runtime: Conmon, make: Make, pa
     launch = make("/bin/echo", "hello")
     pid = await runtime.create(launch)
     assert await runtime.running(launch.task.id)
-    assert b"init" in Path(f"/proc/{pid}/cmdline").read_bytes()
+    assert (b"crun\0" if runtime.uses_crun else b"init") in Path(f"/proc/{pid}/cmdline").read_bytes()
     assert await printed(paths, launch.task.id) == ""
     await runtime.start(launch.task.id)
     assert (await ended(runtime, launch.task.id)).code == 0
@@ -240,32 +240,18 @@ async def test_adoption_after_the_monitor_was_killed(
         after.close()
 
 
-def command(pid: int) -> str:
-    """Return the name of a process, or "" if it has exited."""
-    try:
-        return Path(f"/proc/{pid}/comm").read_text() if start_time(pid) else ""
-    except OSError:
-        return ""
-
-
-async def test_agent_killed_while_it_started_a_container(runtime: Conmon, make: Make, paths: Paths) -> None:
-    """The agent opened runc's FIFO and then died. Either the container's init had already written to it, or the
-    container never ran."""
-    for _ in range(12):
+async def test_interrupted_start_runs_the_command_once(runtime: Conmon, make: Make, paths: Paths) -> None:
+    for step in range(12):
         launch = make("/bin/sh", "-c", "echo once; sleep 1000")
         task_id = launch.task.id
         pid = await runtime.create(launch)
-        async with asyncio.timeout(DEADLINE):
-            while command(pid).startswith("runc:["):  # waits until init has reached the FIFO
-                os.close(os.open(paths.run / "runc" / task_id / "exec.fifo", os.O_RDONLY | os.O_NONBLOCK))
-                await asyncio.to_thread(os.sched_yield)
-        ran = bool(command(pid))
-        if not ran:
-            await ended(runtime, task_id)
+        starting = asyncio.ensure_future(runtime.start(task_id))
+        await asyncio.sleep(step * 0.002)
+        starting.cancel()
+        await asyncio.wait([starting])
         runtime.close()
-        assert (task_id in await runtime.known()) == ran
         async with asyncio.timeout(DEADLINE):
-            await runtime.create(launch)
+            assert await runtime.create(launch) == pid
             await runtime.start(task_id)
         assert await runtime.running(task_id)
         await wait_for_output(runtime, paths, task_id, "once")

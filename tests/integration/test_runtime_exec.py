@@ -308,7 +308,7 @@ async def test_execs_of_a_killed_agent_are_terminated(runtime: Conmon, make: Mak
     before = inside(runtime, make, task_id)
     bundle = make.paths.task_run(task_id) / "bundle"
     orphan = (
-        "runc",
+        containers.runtime_of(make.paths, task_id),
         f"--root={make.paths.run / 'runc'}",
         "exec",
         "--detach",

@@ -47,10 +47,10 @@ async def test_oom_kill_is_reported_after_the_cgroup_was_removed(
 
 
 async def test_a_memory_limit_too_small_for_the_runtime_is_named(runtime: Conmon, make: Make) -> None:
-    """Which limit is too small depends on the runc, so the parent cgroup gets one that no runc can start with."""
+    """Which limit is too small depends on the runtime, so the parent cgroup gets one that it cannot start with."""
     parent = Path(runtime.layout.directory(make.paths.cgroup_parent, "memory"))
     parent.mkdir()
-    tiny = str(256 << 10)
+    tiny = str((16 if runtime.uses_crun else 256) << 10)
     for name in ("memory.max", "memory.swap.max", "memory.limit_in_bytes", "memory.memsw.limit_in_bytes"):
         if (parent / name).exists():
             (parent / name).write_text(tiny)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import random
 import signal
 import sys
@@ -49,7 +50,7 @@ def launches(paths: Paths, rootfs: Path) -> Sequence[Launch]:
 
 async def live(paths: Paths, rootfs: Path) -> None:
     """The process that gets killed: it creates, starts and removes containers in a loop."""
-    runtime = Conmon(paths)
+    runtime = Conmon(paths, prefer_crun=os.environ.get("PYSWARM_TEST_RUNTIME") != "runc")
 
     async def one(launch: Launch) -> None:
         while True:

@@ -17,7 +17,8 @@ def check_confinement(node: Guest) -> None:
     """The container is in a systemd scope with the limits of its Compose file, under AppArmor and seccomp."""
     pid = server_pid(node)
     cgroup = node.run(f"cat /proc/{pid}/cgroup").removeprefix("0::")
-    assert cgroup.startswith("/pyswarm.slice/") and cgroup.endswith(".scope")
+    # crun uses a child of the scope's cgroup.
+    assert cgroup.startswith("/pyswarm.slice/") and cgroup.endswith((".scope", ".scope/container"))
     limits = node.run(f"cd /sys/fs/cgroup{cgroup} && cat memory.max cpu.max pids.max")
     assert limits.splitlines() == [str(64 << 20), "50000 100000", "50"]
     assert node.run(f"cat /proc/{pid}/attr/apparmor/current").endswith("(enforce)")

@@ -26,6 +26,10 @@ def test_containers_are_limited_and_confined(cluster: Cluster) -> None:
     checks.check_confinement(cluster.manager)
 
 
+def test_containers_run_under_crun(cluster: Cluster) -> None:
+    assert "--runtime /usr/bin/crun " in cluster.manager.run("pgrep -ax conmon")
+
+
 def test_an_oom_kill_is_reported(cluster: Cluster) -> None:
     checks.check_oom_kill_is_reported(cluster)
 

@@ -57,7 +57,7 @@ d exec web sh -c 'echo out; exit 7'
 d exec web sh -c 'echo err >&2'
 d exec web nosuch | sed 's/^OCI runtime exec failed: //; s/\r//'
 d exec nosuch true
-d top web -o pid,args | sed 's/^[0-9]* *//' | grep -v -e wget -e runc
+d top web -o pid,args | sed 's/^[0-9]* *//' | grep -v -e wget -e runc -e crun
 d inspect web --format '{{.Name}} {{.Path}} {{json .Args}} {{.HostConfig.Memory}} {{.HostConfig.NanoCpus}} {{json .HostConfig.RestartPolicy}} {{json .HostConfig.PortBindings}} {{json .NetworkSettings.Ports}} {{json .HostConfig.Binds}} {{.Config.Hostname}} {{json .Config.Labels}}'
 d inspect web --format '{{range .Mounts}}{{.Type}} {{.Name}} {{.Destination}} {{.Driver}} {{.RW}} {{.Mode}}{{end}}'
 d inspect web --format '{{json .State.Running}} {{.State.Status}} {{.State.ExitCode}} {{.State.OOMKilled}} {{.RestartCount}} {{.Platform}}'
