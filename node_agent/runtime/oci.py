@@ -16,7 +16,7 @@ import logging
 import os
 import shutil
 import socket
-from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -403,12 +403,10 @@ class Conmon:
         Processes can be left because, with `pid: host`, they do not die with the container's init process.
         """
         cgroups.kill(self.layout, container.record.cgroup)
-        pause = 0.001
-        while pause < 1 and container.processes():
-            await asyncio.sleep(pause)
-            pause *= 2
+        await _eventually(lambda: not container.processes())
         code, output = await self._runtimes.run_exclusive(container, "delete", "--force")
-        left = not cgroups.remove(self.layout, container.record.cgroup)
+        # An exiting process keeps its cgroup busy for a moment after it is no longer listed.
+        left = not await _eventually(lambda: cgroups.remove(self.layout, container.record.cgroup))
         if (code and "does not exist" not in output) or left:
             raise Unavailable(
                 f"the container of task {container.task_id} cannot be removed: "
@@ -583,6 +581,17 @@ class Conmon:
 
 
 # ------------------------------------------------------------------------------------ helper functions
+
+
+async def _eventually(condition: Callable[[], bool]) -> bool:
+    """Return whether the condition holds within about a second."""
+    pause = 0.001
+    while not condition():
+        if pause >= 1:
+            return False
+        await asyncio.sleep(pause)
+        pause *= 2
+    return True
 
 
 def _logless(launch: Launch) -> bool:

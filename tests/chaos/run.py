@@ -334,7 +334,9 @@ def container_resources(machine: Machine) -> set[str]:
         found |= {f"link {line.split(': ')[1]} in {namespace.name}" for line in result.stdout.splitlines()}
     found |= {f"cgroup {path.name}" for path in machine.cgroups()}
     for directory in ("state/agent/volumes", "state/agent/tasks", "run/agent/runc", "run/agent/bundles"):
-        found |= {f"file {path}" for path in (machine.directory / directory).glob("*")}
+        found |= {
+            f"file {path}" for path in (machine.directory / directory).glob("*") if path.name != ".cache"
+        }
     return found
 
 

@@ -94,7 +94,8 @@ async def test_killed_at_any_moment(runtime: Conmon, paths: Paths, rootfs: Path,
             assert (await ended(runtime, launch.task.id)).code in (number, 137)
     await asyncio.gather(*(runtime.delete(launch.task.id) for launch in launches(paths, rootfs)))
     assert await runtime.known() == ()
-    assert [p.name for name in ("runc", "exits", "attach") for p in (paths.run / name).iterdir()] == []
+    files = {p.name for name in ("runc", "exits", "attach") for p in (paths.run / name).iterdir()}
+    assert files <= {".cache"}  # crun's compiled seccomp filters
     assert left_behind(str(paths.run)) == []
 
 
