@@ -230,7 +230,8 @@ def _usage_v2(layout: CgroupLayout, path: str) -> Usage | None:
         memory=max(0, (_number(f"{base}/memory.current") or 0) - parts.get("inactive_file", 0)),
         memory_cache=parts.get("file", 0),
         memory_rss=parts.get("anon", 0),
-        memory_limit=_number(f"{base}/memory.max") or 0,
+        # crun uses a child of the systemd scope, and Debian 12's may set the limit only there.
+        memory_limit=_number(f"{base}/container/memory.max") or _number(f"{base}/memory.max") or 0,
         pids=_number(f"{base}/pids.current") or 0,
         block_read=read,
         block_write=written,

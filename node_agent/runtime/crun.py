@@ -1,4 +1,4 @@
-"""Decides where crun replaces runc as the default OCI runtime, and words its errors as Docker does."""
+"""Decides where crun replaces runc as the default OCI runtime, and evens out their differences."""
 
 from __future__ import annotations
 
@@ -7,15 +7,19 @@ import logging
 import re
 import subprocess
 import tempfile
+from dataclasses import replace
 from pathlib import Path
 
-from node_agent.runtime import cgroups, host
+from node_agent.interfaces import BindMount, Launch
+from node_agent.runtime import cgroups, host, tmpfs_modes
 from node_agent.runtime.oci_spec.context import Json
 from pyswarm.specs import ContainerSpec
 
 log = logging.getLogger(__name__)
 
 _PROBE_TIMEOUT = 20.0
+_PID_MAX_LIMIT = 1 << 22
+"""The most processes that a 64-bit kernel allows."""
 _NOT_FOUND = re.compile(r"executable file `.*` not found")
 _NOT_EXECUTABLE = re.compile(
     r"open executable|the path `.*` (exists but it is not executable|is not a regular file)"
@@ -82,6 +86,24 @@ def suits(spec: ContainerSpec, *, apparmor: bool) -> bool:
     """
     stacks_profiles = apparmor and spec.no_new_privileges
     return not stacks_profiles and not any(name.startswith("run.oci.") for name in spec.annotations)
+
+
+def adapt_mounts(launch: Launch) -> Launch:
+    """Return the launch with mount options that have the same effect under crun as the given ones under runc."""
+    return replace(launch, mounts=tuple(_adapt_mount(mount, launch.rootfs) for mount in launch.mounts))
+
+
+def _adapt_mount(mount: BindMount, rootfs: Path) -> BindMount:
+    # Debian 12's crun fails on `rro` for a file, which has no mounts below it anyway.
+    if "rro" in mount.options and not Path(mount.source).is_dir():
+        return replace(mount, options=tuple("ro" if option == "rro" else option for option in mount.options))
+    return tmpfs_modes.with_image_mode(mount, rootfs)
+
+
+def adapt_limits(resources: Json, layout: cgroups.CgroupLayout) -> None:
+    """Replace the unlimited values in OCI `resources` that Debian 12's crun cannot write to cgroup v1."""
+    if layout.version != "v2" and resources.get("pids") == {"limit": -1}:
+        resources["pids"] = {"limit": _PID_MAX_LIMIT}
 
 
 def docker_error(message: str, command: str) -> str:

@@ -135,9 +135,9 @@ class Conmon:
             await self.delete(task_id)
             self._paths.log(task_id).unlink(missing_ok=True)
         runtime = self._runtime_for(launch.task)
-        if Path(runtime).name == "crun":
-            mounts = tuple(tmpfs_modes.with_image_mode(mount, launch.rootfs) for mount in launch.mounts)
-            launch = replace(launch, mounts=mounts)
+        is_crun = Path(runtime).name == "crun"
+        if is_crun:
+            launch = crun.adapt_mounts(launch)
         deep = any("rro" in mount.options for mount in launch.mounts) and host.recursive_read_only(runtime)
         bundle = build(
             launch,
@@ -146,6 +146,8 @@ class Conmon:
             host=replace(self._host, recursive_read_only=deep),
             devices=host.devices(device_paths(launch)),
         )
+        if is_crun:
+            crun.adapt_limits(bundle.config["linux"]["resources"], self.layout)
         if cdi.wants_devices(launch.task):
             cdi.inject(bundle.config, cdi.chosen(launch.task, cdi.read()), host.device)
         for warning in bundle.warnings:
@@ -284,7 +286,10 @@ class Conmon:
         """Apply the limits of the task's spec to its running container. Raises Invalid with the runtime's message."""
         container = self._require_running(task.id)
         path = container.bundle / "resources.json"
-        path.write_text(json.dumps(limits(task, self.layout, host.devices(disk_paths(task)))))
+        resources = limits(task, self.layout, host.devices(disk_paths(task)))
+        if Path(container.record.runtime).name == "crun":
+            crun.adapt_limits(resources, self.layout)
+        path.write_text(json.dumps(resources))
         try:
             code, output = await self._runtimes.run(
                 container.record.runtime, "update", "--resources", str(path), task.id

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import struct
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -83,6 +84,21 @@ async def test_tmpfs_has_the_requested_mode_or_else_the_images(runtime: Conmon, 
     )
     modes = await shell(runtime, make, "stat -c %a /asked /kept /new", launch={"mounts": mounts})
     assert modes.split() == ["1777", "750", "1777"]
+
+
+async def test_a_file_can_be_bound_recursively_read_only(runtime: Conmon, make: Make, tmp_path: Path) -> None:
+    (tmp_path / "file").write_text("kept\n")
+    bind = BindMount(source=str(tmp_path / "file"), target="/file", options=("rbind", "rro"))
+    script = "(echo changed > /file) 2> /dev/null; cat /file"
+    assert await shell(runtime, make, script, launch={"mounts": (bind,)}) == "kept\n"
+
+
+async def test_limits_change_without_a_process_limit(runtime: Conmon, make: Make) -> None:
+    launch = make(resources=ResourceRequirements(limits=Resources(pids=-1)))
+    task_id = await run(runtime, launch)
+    spec = replace(launch.task.spec, resources=ResourceRequirements(limits=Resources(memory=64 << 20)))
+    await runtime.limit(replace(launch.task, spec=spec))
+    assert (await runtime.stats(task_id)).memory_limit == 64 << 20
 
 
 async def test_file_capabilities_work_for_a_user_under_no_new_privileges(runtime: Conmon, make: Make) -> None:
