@@ -20,6 +20,7 @@ log = logging.getLogger(__name__)
 _PROBE_TIMEOUT = 20.0
 _PID_MAX_LIMIT = 1 << 22
 """The most processes that a 64-bit kernel allows."""
+_CLEARED_BY = {"nodev": "dev", "noexec": "exec", "nosuid": "suid", "ro": "rw"}
 _NOT_FOUND = re.compile(r"executable file `.*` not found")
 _NOT_EXECUTABLE = re.compile(
     r"open executable|the path `.*` (exists but it is not executable|is not a regular file)"
@@ -94,7 +95,14 @@ def adapt_mounts(launch: Launch) -> Launch:
 
 
 def _adapt_mount(mount: BindMount, rootfs: Path) -> BindMount:
-    # Debian 12's crun fails on `rro` for a file, which has no mounts below it anyway.
+    # Debian 12's crun keeps a flag that a later option clears.
+    effective = (
+        option
+        for index, option in enumerate(mount.options)
+        if _CLEARED_BY.get(option) not in mount.options[index:]
+    )
+    mount = replace(mount, options=tuple(effective))
+    # It also fails on `rro` for a file, which has no mounts below it anyway.
     if "rro" in mount.options and not Path(mount.source).is_dir():
         return replace(mount, options=tuple("ro" if option == "rro" else option for option in mount.options))
     return tmpfs_modes.with_image_mode(mount, rootfs)

@@ -110,3 +110,13 @@ async def test_file_capabilities_work_for_a_user_under_no_new_privileges(runtime
         user = {"user": (1000, 1000, ())}
         launch = make(grep, "CapEff", "/proc/self/status", no_new_privileges=True, launch=user)
         assert int((await output(runtime, make.paths, launch)).split()[1], 16) == expected
+
+
+async def test_a_tmpfs_in_a_read_only_root_is_usable_by_its_owner(runtime: Conmon, make: Make) -> None:
+    options = ("noexec", "nosuid", "nodev", "exec", "mode=0700", "uid=12", "gid=34")
+    tmpfs = BindMount(source="tmpfs", target="/own", type="tmpfs", options=options)
+    script = (
+        "exec 2>&1; cp /bin/busybox /own && /own/busybox stat -c '%a %u:%g' /own || grep own /proc/mounts"
+    )
+    launch = {"mounts": (tmpfs,), "user": (12, 34, ())}
+    assert await shell(runtime, make, script, read_only=True, launch=launch) == "700 12:34\n"
