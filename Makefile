@@ -58,7 +58,7 @@ BY_MODULE := --dist loadfile --no-loadscope-reorder
 test: deps-test .venv/installed-test ## Run the fast tests and, as root, real containers on one node and on three
 	$(BIN)/python -m pytest -q -n $(WORKERS) $(BY_MODULE) -m "fast or core" $(ARGS)
 
-test-all: deps-dev test test-long test-gitops test-ssh test-migrate ## Run `test` and the long, git, SSH fault and migration tests (as root)
+test-all: deps-dev test test-long test-gitops test-ssh test-project test-migrate ## Run `test` and the long, git, SSH fault, WordPress and migration tests (as root)
 
 # Run the other cluster and browser tests, the simulation and the comparisons with Docker (as root)
 test-long: deps-dev .venv/installed-dev test-runtimes
@@ -97,6 +97,10 @@ test-machines-short: deps-machines .venv/installed-dev
 # Test installation over SSH with a connection cut at each step, and failover (as root)
 test-ssh: deps-dev .venv/installed-dev
 	$(BIN)/python -m pytest tests/e2e/ssh_faults.py $(ARGS)
+
+# Deploy the WordPress example over SSH to three servers, then drain, deploy again and roll back (as root)
+test-project: deps-dev .venv/installed-dev
+	$(BIN)/python -m pytest tests/e2e/real_project.py $(ARGS)
 
 # Run the image, build and runtime tests with Debian 12's packages and Python (as root)
 test-debian12: deps-machines .venv/installed-dev

@@ -121,7 +121,15 @@ class Site:
 
     # ------------------------------------------------------------------------------ the laptop
 
-    def popen(self, *command: str | Path) -> subprocess.Popen[str]:
+    def copy_to_laptop(self, source: Path, name: str) -> Path:
+        """Copy a directory to a file system that only the laptop has, and return the copy's path there."""
+        disk = Path(tempfile.mkdtemp(dir=self.directory))
+        _call(*self._enter(), "mount", "-t", "tmpfs", "tmpfs", disk)
+        _call(*self._enter(), "cp", "--archive", source, disk / name)
+        _call(*self._enter(), "chown", "-R", str(NOBODY), disk)
+        return disk / name
+
+    def popen(self, *command: str | Path, cwd: Path | None = None) -> subprocess.Popen[str]:
         """Start a program on the laptop. `pyswarm` stands for the checkout's command line."""
         environment = (
             *(f"HOME={self.home}", f"XDG_RUNTIME_DIR={self.home}", f"PATH={self.home}:/usr/bin:/bin"),
@@ -133,7 +141,7 @@ class Site:
             command = ("/usr/bin/python3", "-S", "-m", "cli.main", *command[1:])
         user = ("setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups")
         return subprocess.Popen(
-            [*self._enter(), *user, "env", "-i", "-C", self.home, *environment, *command],
+            [*self._enter(), *user, "env", "-i", "-C", cwd or self.home, *environment, *command],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
@@ -141,9 +149,11 @@ class Site:
             start_new_session=True,  # so that ssh has no terminal to prompt on
         )
 
-    def run(self, *command: str | Path, input: str = "", code: int | None = 0) -> str:
+    def run(
+        self, *command: str | Path, input: str = "", code: int | None = 0, cwd: Path | None = None
+    ) -> str:
         """Return a program's standard output and error, once it has exited with `code` (None for any)."""
-        with self.popen(*command) as process:
+        with self.popen(*command, cwd=cwd) as process:
             try:
                 output, errors = process.communicate(input, timeout=600)
             finally:

@@ -26,6 +26,8 @@ ROOT = Path(__file__).parents[2]
 STACKS = ROOT / "examples" / "stacks"
 CACHE = ROOT / "build" / "examples" / "base"
 PORT = re.compile(r"\$\{([A-Z_]*PORT):-\d+\}")
+EXAMPLES = sorted({path.parent.name for path in STACKS.glob("*/compose.yml")} - {"wordpress"})
+"""`make test-project` tests WordPress."""
 KINDS = ("service", "network", "secret", "config")
 
 
@@ -60,7 +62,7 @@ def names(cluster: Cluster) -> dict[str, list[str]]:
     return {kind: sorted(cluster.cli(kind, "ls", "-q").split()) for kind in KINDS}
 
 
-@pytest.mark.parametrize("name", sorted(path.parent.name for path in STACKS.glob("*/compose.yml")))
+@pytest.mark.parametrize("name", EXAMPLES)
 def test_example(stage: Cluster, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     compose = STACKS / name / "compose.yml"
     ports = dict.fromkeys(PORT.findall(compose.read_text()))

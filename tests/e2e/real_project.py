@@ -1,0 +1,139 @@
+"""Deploys examples/stacks/wordpress over SSH to three servers that share no files: `make test-project`."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.cluster import until
+from tests.e2e.ssh_site import Site, address_of
+from tests.e2e.test_examples import STACKS, base_context
+
+pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(1800)]
+
+EXAMPLE = STACKS / "wordpress"
+URL = f"http://{address_of(1)}:8080"
+_INSTALL = r"""
+set -e
+base=$1 packages=$2 root=$3
+tar -C "$root" --numeric-owner -xf "$base"
+printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
+mount -t proc proc "$root/proc"
+DEBIAN_FRONTEND=noninteractive xargs -a "$packages" chroot "$root" apt-get install -qy --no-install-recommends
+chroot "$root" apt-get clean
+umount "$root/proc"
+tar -C "$root" --numeric-owner -cf "$root.tar" .
+"""
+
+
+def preinstalled_context() -> Path:
+    """Return a cached build context of debian-base with the example's packages, which the servers cannot download."""
+    base = base_context()
+    context = base.with_name("wordpress")
+    archive = context / "rootfs.tar"
+    inputs = (base / "rootfs.tar", EXAMPLE / "image/packages.txt")
+    if not archive.exists() or any(path.stat().st_mtime > archive.stat().st_mtime for path in inputs):
+        context.mkdir(exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=base.parent) as root:
+            shell = ("unshare", "--mount", "--pid", "--kill-child", "sh", "-c")
+            subprocess.run([*shell, _INSTALL, "sh", *inputs, root], check=True)
+            Path(f"{root}.tar").rename(archive)
+    shutil.copy(base / "Dockerfile", context)
+    return context
+
+
+@pytest.fixture
+def site() -> Iterator[Site]:
+    context = preinstalled_context()
+    site = Site()
+    try:
+        site.start(servers=3)
+        site.pyswarm("init ssh://root@server1")
+        site.pyswarm("node add ssh://root@server2")
+        site.pyswarm("node add ssh://root@server3")
+        site.servers[0].pyswarm("image", "build", "--quiet", "--tag", "debian-base", str(context))
+        yield site
+        print(site.pyswarm("stack ps --no-trunc wordpress", code=None))
+    finally:
+        site.close()
+
+
+def check_out(site: Site, name: str) -> Path:
+    """Put the example on the laptop, with a port that the laptop's firewall allows."""
+    project = site.copy_to_laptop(EXAMPLE, name)
+    site.run("tee", "--append", project / ".env", input="WORDPRESS_PORT=8080\n")
+    return project
+
+
+def deploy(site: Site, project: Path) -> None:
+    print(site.run("pyswarm", "stack", "deploy", "compose.yml", cwd=project))
+
+
+def curl(site: Site, path: str, *options: str) -> str:
+    cookies = ("--cookie", "cookies", "--cookie-jar", "cookies")
+    return site.run("curl", "-sS", "--fail-with-body", "--max-time", "60", *cookies, *options, URL + path)
+
+
+def publish(site: Site, name: str) -> dict[str, str]:
+    """Create a page and upload a file as the administrator. Returns the text to expect at each URL."""
+    curl(site, "/wp-login.php", "--data", "log=admin&pwd=example-admin-password")
+    nonce = curl(site, "/wp-admin/admin-ajax.php?action=rest-nonce")
+
+    def create(kind: str, *options: str) -> dict[str, str]:
+        return json.loads(curl(site, f"/?rest_route=/wp/v2/{kind}&_wpnonce={nonce}", *options))
+
+    page = create("pages", "--form", "status=publish", "--form", f"content=The {name} page")
+    upload = create("media", "--form", f"file=The {name} upload;filename={name}.txt")
+    return {page["link"]: f"The {name} page", upload["source_url"]: f"The {name} upload"}
+
+
+def wait_until_served(site: Site, content: dict[str, str]) -> None:
+    for url, text in content.items():
+        until(lambda url=url, text=text: text in site.get(url), f"{url} shows {text!r}", 120)
+
+
+def nodes_of(site: Site, service: str) -> list[str]:
+    """Return the nodes on which the service is running."""
+    rows = site.pyswarm(f"service ps wordpress_{service} --format '{{{{.Node}}}} {{{{.CurrentState}}}}'")
+    return [node for node, state, *_ in map(str.split, rows.splitlines()) if state == "Running"]
+
+
+def drain_node_of(site: Site, service: str) -> None:
+    """Drain the service's node until the service runs elsewhere."""
+    (node,) = nodes_of(site, service)
+    print(site.pyswarm(f"node update --availability drain {node}"))
+    until(lambda: nodes_of(site, service) not in ([], [node]), f"{service} leaves {node}", 300)
+    site.pyswarm(f"node update --availability active {node}")
+
+
+def test_pages_and_uploads_survive_a_drain_a_deploy_from_another_directory_and_a_rollback(site: Site) -> None:
+    project = check_out(site, "blog")
+    deploy(site, project)
+    for server in site.servers:
+        server.run("test", "!", "-e", str(project))
+    site.servers[0].run("env", "WORDPRESS_PORT=8080", str(EXAMPLE / "check.sh"))
+    assert "<title>Field notes" in curl(site, "/")
+    content = publish(site, "first")
+    wait_until_served(site, content)
+
+    for service in ("db", "php"):
+        drain_node_of(site, service)
+        wait_until_served(site, content)
+
+    site.run("rm", "-r", project)
+    project = check_out(site, "colleague")
+    site.run("tee", "--append", project / "nginx.conf", input="add_header X-Edition second;\n")
+    deploy(site, project)
+    wait_until_served(site, content)
+    assert "X-Edition: second" in curl(site, "/", "--head")
+    content |= publish(site, "second")
+
+    print(site.pyswarm("stack rollback wordpress"))
+    wait_until_served(site, content)
+    assert "X-Edition" not in curl(site, "/", "--head")
