@@ -10,6 +10,7 @@ allocated stays NEW, with the reason in `status.err`. The reconciler has three k
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
@@ -74,6 +75,7 @@ class _Round:
     reasons: dict[str, str] = field(default_factory=dict[str, str])
     """For each network that could not get a subnet, the reason why."""
     ingress_id: str | None = None
+    requested: dict[str, set[int]] = field(default_factory=dict[str, set[int]])
 
     def network(self, target: str) -> Network | None:
         """Return the network whose id or name is `target`, or None.
@@ -93,6 +95,17 @@ class _Round:
         if known is None:
             known = self.ranges[network.id] = ranges_of(network)
         return known
+
+    def requested_on(self, network: Network) -> set[int]:
+        """Return the static addresses that services request on the network, whether or not their tasks exist yet."""
+        if network.id not in self.requested:
+            numbers = self.requested[network.id] = set[int]()
+            for service in self.view.services_on_network(network.id):
+                for request in service.spec.task.networks:
+                    if request.addresses and request.target == network.id:
+                        with suppress(ValueError):  # reported when the task is allocated
+                            numbers.update(map(to_int, request.addresses))
+        return self.requested[network.id]
 
     def ingress(self) -> Network | None:
         """Return the ingress network, or the oldest one if there are two by mistake."""
@@ -515,7 +528,7 @@ class Allocator:
         return [pool.cidr(address) for pool, address in zip(ranges, taken, strict=True)], taken[0]
 
     def _choose_address(self, work: _Round, network: Network, pool: Range) -> int:
-        address = self.ledger.free_address(network.id, pool)
+        address = self.ledger.free_address(network.id, pool, work.requested_on(network))
         if address is None:
             work.full[network.id] = (
                 f"network {network.spec.name or network.id} is full: no free address in {pool.subnet}; "

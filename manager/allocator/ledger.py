@@ -6,7 +6,7 @@ correct even if a transaction was rolled back, or changes were reported twice or
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 
 from manager.allocator.addresses import Range, ipam_of, range_of, to_int
@@ -216,7 +216,7 @@ class Ledger:
                 return candidate
         return None
 
-    def free_address(self, network_id: str, pool: Range) -> int | None:
+    def free_address(self, network_id: str, pool: Range, exclude: Container[int]) -> int | None:
         """Return the pool's next free address in round-robin order, or None if all of its addresses are in use."""
         used = self._addresses.setdefault(network_id, {})
         first, last = pool.dynamic_first, pool.dynamic_last
@@ -224,7 +224,7 @@ class Ledger:
         for low, high in ((cursor, last), (first, cursor - 1)):
             number = max(low, first)
             while number <= high:
-                if number not in used and number not in pool.reserved:
+                if number not in used and number not in pool.reserved and number not in exclude:
                     self._cursors[network_id, pool.subnet] = number + 1
                     return number
                 number += 1

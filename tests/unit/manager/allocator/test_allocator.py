@@ -336,14 +336,25 @@ def test_requested_addresses_are_allocated() -> None:
             "choose an address in one of them",
         ),
         ("ten", "invalid IP address 'ten' requested on network net"),
-        ("10.0.0.2", "address 10.0.0.2 of network net is in use by service db"),
+        ("10.0.0.2", "address 10.0.0.2 of network net is in use by service web"),
     ],
 )
 def test_an_unavailable_requested_address_is_reported(asked: str, expected: str) -> None:
     rounds = start(network("net"))
+    rounds.put(service("web", networks=[NetworkAttachmentSpec(target="net")]))
     db = service("db", networks=[NetworkAttachmentSpec(target="net", addresses=(asked,))])
     rounds.put(db, *new(db, 1))
     assert reasons(rounds, db) == [expected]
+
+
+@pytest.mark.parametrize("asked", ["10.0.0.2", "10.0.0.3", "10.0.0.4"])
+def test_no_virtual_ip_or_task_takes_an_address_that_a_service_requests(asked: str) -> None:
+    rounds = start(network("net"))
+    web = service("web", networks=[NetworkAttachmentSpec(target="net")])
+    db = service("db", networks=[NetworkAttachmentSpec(target="net", addresses=(asked,))])
+    rounds.put(web, db, *new(web, 2))
+    rounds.put(*new(db, 1))
+    assert addresses(rounds, db) == [f"{asked}/24"]
 
 
 def test_ranges_and_reserved_addresses() -> None:
