@@ -130,6 +130,9 @@ class Manager:
         raise NotFound("none")
         yield
 
+    async def fetch_bundle(self, request: Any, peer: Peer) -> Any:
+        raise NotFound("none")
+
     async def docker_socket(self, messages: Any, peer: Peer) -> AsyncIterator[Any]:
         raise NotFound("none")
         yield

@@ -31,6 +31,9 @@ class Images:
         self.built.append((request, files))
         return "id"
 
+    def digests_of(self, image, names):
+        return {}
+
     async def inspect(self, name: str) -> Mapping[str, Any]:
         raise NotFound(f"no such image: {name}")
 
