@@ -425,6 +425,10 @@ def _comparable(spec: ServiceSpec, names: Mapping[str, str]) -> ServiceSpec:
     """
     container = spec.task.container
     spec = with_container(spec, secrets=_by_name(container.secrets), configs=_by_name(container.configs))
+    mounts = (
+        replace(m, bundle=f"{m.project_path}@{m.bundle[:12]}") if m.bundle else m for m in container.mounts
+    )
+    spec = with_container(spec, mounts=tuple(mounts))
     named = (replace(each, target=names.get(each.target, each.target)) for each in spec.task.networks)
     networks = tuple(sorted(named, key=lambda attachment: attachment.target))
     placement = replace(spec.task.placement, image_platforms=())

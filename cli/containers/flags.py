@@ -9,6 +9,7 @@ from typing import Any
 
 import click
 
+from cli.app import current_app, show_warning
 from cli.lazy import option_set
 from cli.parsing import values
 from cli.parsing.parameters import DURATION, Parsed
@@ -157,7 +158,12 @@ def _bindings(texts: Sequence[str]) -> Json:
 
 def _absolute_bind(text: str) -> str:
     source, colon, rest = text.partition(":")
-    return f"{os.path.normpath(Path.cwd() / source)}:{rest}" if colon and source.startswith(".") else text
+    if not colon or not source.startswith("."):
+        return text
+    path = os.path.normpath(Path.cwd() / source)
+    if not current_app().is_local:
+        show_warning(f"{source} is not sent to the cluster: the container mounts {path} of its node")
+    return f"{path}:{rest}"
 
 
 def _restart_policy(text: str) -> Json:

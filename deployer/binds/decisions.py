@@ -182,10 +182,9 @@ def _choice_needed(bind: Bind, content: Content) -> Invalid:
 
 
 def _looks_like_file(bind: Bind) -> bool:
-    name = PurePosixPath(bind.path).name
-    targets = [PurePosixPath(mount.target).name for _, mount in bind.uses]
+    path = PurePosixPath(bind.path)
     suffixes = (*FILE_SUFFIXES, *_STATIC_SUFFIXES, ".db", ".sqlite", ".sqlite3")
-    return name.endswith(suffixes) and any(target.endswith(suffixes) for target in targets)
+    return path.suffix.lower() in suffixes or path.name in (".env", ".htpasswd", "Caddyfile")
 
 
 def _is_per_node(bind: Bind, content: Content) -> bool:

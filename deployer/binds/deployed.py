@@ -39,7 +39,7 @@ class Deployed:
 
     def volume_name(self, path: str) -> str:
         """Return `shop_bind-data` for `./data`. A path that a name cannot spell out gets a digest, to stay unique."""
-        slug = re.sub(r"[^A-Za-z0-9_.-]+", "-", path).strip(".-")[-40:] or "project"
+        slug = re.sub(r"[^A-Za-z0-9_.-]+", "-", path)[-40:].strip(".-") or "project"
         digest = hashlib.sha256(path.encode(errors="surrogateescape")).hexdigest()[:8]
         return f"{self._stack}_bind-{slug}" + ("" if path == f"./{slug}" else f"-{digest}")
 

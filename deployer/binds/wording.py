@@ -24,6 +24,8 @@ def describe(bind: Bind, decision: Decision, facts: Facts, sent: str) -> str:
                 return f"{volume}, with a copy of {copy_from}"
             if sends == "nothing":
                 return f"data in {volume}"
+            if root != bind.path:
+                return f"shipped into {volume}"
             where = " on each node" if (existing.per_node if existing else per_node) else ""
             return f"shipped into {volume}{where} ({sent})"
 
@@ -34,6 +36,12 @@ def left_out(bind: Bind, decision: Decision, facts: Facts) -> str:
     if isinstance(decision, Shipped) and (root := facts.deployed.volume_holding(bind.path)) == bind.path:
         volume = facts.deployed.volume_name(root)
         return f"{bind.path} is read-only now: whatever containers wrote there stays in the unused volume {volume}"
+    if (
+        isinstance(decision, Shipped)
+        and content.kind == "missing"
+        and not facts.deployed.is_converted(bind.path)
+    ):
+        return f"{bind.path} does not exist, so its services get an empty directory"
     if not isinstance(decision, InVolume) or bind.mode:
         return ""
     if volume := facts.deployed.replaced_volume(bind, decision.root):

@@ -85,10 +85,11 @@ async def test_relative_bind_mounts_use_only_the_uploaded_files(tmp_path: Path) 
         )
         body["files"]["site/page"] = "text"
         assert (await ui("POST", "/api/compose/check", body))["binds"] == ["site", "../etc", "data"]
-        assert (await ui("POST", "/api/compose/plan", body))["notes"][:3] == [
+        assert (await ui("POST", "/api/compose/plan", body))["notes"][:4] == [
             "./data: data in new volume shop_bind-data",
             "./site: shipped read-only (1 file, 4B)",
             "../etc: shipped read-only (empty)",
+            "../etc does not exist, so its services get an empty directory",
         ]
         body["files"]["data/PG_VERSION"] = "15"
         assert "holds a database" in (await ui("POST", "/api/compose/deploy", body, status=400))["error"]

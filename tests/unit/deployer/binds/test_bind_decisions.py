@@ -53,6 +53,7 @@ def git(project, script):
         ("./data:/x", [], "./data: data in new volume shop_bind-data\n"),
         ("${PWD}/data/:/x", [], "./data: data in new volume shop_bind-data\n"),
         ("./data:/x", ["data/.gitkeep"], "./data: data in new volume shop_bind-data\n"),
+        ("./.db:/x", [], "./.db: data in new volume"),
         ("~/media:/x", [], "~/media: data in new volume shop_bind-media-"),
         ("$HOME/media:/x", [], "~/media: data in new volume shop_bind-media-"),
         ("../shared:/x:ro", ["../shared/a"], "../shared: shipped read-only (1 file, 4B)"),
@@ -89,6 +90,7 @@ def test_an_edit_updates_only_the_services_that_see_it_and_rolls_back(swarm, pro
     web, db = mounts(swarm), mounts(swarm, "db")
     assert (db["/db"].source, db["/db"].volume_subpath) == (web["/app"].source, "content/db")
     create(project, "app/code", text="edited")
+    assert f'"./app@{web["/app"].bundle[:12]}" ->' in swarm("stack", "plan", "-p", "shop").stdout
     deploy(swarm)
     assert mounts(swarm) != web and mounts(swarm, "db") == db
     swarm("stack", "rollback", "shop")
@@ -111,6 +113,7 @@ def test_another_directory_deploys_the_same_mounts_even_without_the_files(swarm,
         ("./data:/x:ro", ["data/ibdata1"], "./data holds a database"),
         ("./app.DB:/x", ["app.DB"], "./app.DB holds a database"),
         ("./nginx.conf:/etc/nginx.conf", [], "does not exist, and seems to be a file"),
+        ("./Caddyfile:/x", [], "does not exist, and seems to be a file"),
         ("./link:/x:ro", ["../outside/key"], "outside the project"),
         ("./many:/x:ro", [f"many/{n}" for n in range(9)], "more than the 8 files"),
         (
