@@ -21,7 +21,7 @@ services:
     image: busybox
     command: sleep 1000000
     stop_signal: SIGKILL
-    volumes: [data:/data, more:/more]
+    volumes: [data:/data, more:/more, ./settings:/settings:ro]
 volumes:
   data: {{}}
   more: {{x-pyswarm: {{backup: {{to: {backups}, secret: restic}}}}}}
@@ -53,7 +53,9 @@ def test_a_backup_is_restored_on_another_machine(swarm: LabCluster, tmp_path: Pa
     swarm.cli("service", "create", "-d", "--name", "web", "--secret", "password", "busybox", *SLEEPER)
     swarm.run_cli("secret", "create", "restic", "-", input="RESTIC_PASSWORD=12345")
     (tmp_path / "compose.yml").write_text(STORE.format(backups=tmp_path / "restic"))
-    swarm.cli("stack", "deploy", "-d", "-c", str(tmp_path / "compose.yml"), "shop")
+    (tmp_path / "settings").write_text("shipped")
+    swarm.cli("stack", "deploy", "-d", "-p", "shop", str(tmp_path / "compose.yml"))
+    (tmp_path / "settings").unlink()
     swarm.wait_running("shop_db", 1)
     swarm.cli("exec", "shop_db.1", "sh", "-c", "echo ten > /data/rows; echo twenty > /more/rows")
     saved = swarm.cli("backup", str(file), "--images", "--volumes", "--passphrase-file", str(passphrase))
@@ -83,6 +85,7 @@ def test_a_backup_is_restored_on_another_machine(swarm: LabCluster, tmp_path: Pa
     swarm.wait_running("web", 1)
     swarm.wait_running("shop_db", 1)
     assert swarm.cli("exec", "shop_db.1", "cat", "/data/rows", "/more/rows") == "ten\ntwenty\n"
+    assert swarm.cli("exec", "shop_db.1", "cat", "/settings") == "shipped"
     swarm.cli("exec", "shop_db.1", "sh", "-c", "echo thirty >> /more/rows")
     snapshot = swarm.cli("volume", "backup", "shop_more").split()[1]
     swarm.cli("exec", "shop_db.1", "rm", "/more/rows")

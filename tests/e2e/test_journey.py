@@ -18,11 +18,13 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 HOST, PORT = "shop.internal", 18080
 COMPOSE = f"""
+name: shop
 services:
   web:
     build: .
     command: httpd -f -p 80 -h /www
     init: true
+    volumes: [./settings:/settings:ro]
     environment:
       NODE: "{{{{.Node.Hostname}}}}"
     ports: ["{PORT}:80"]
@@ -80,9 +82,12 @@ def test_a_stack_is_served_by_three_nodes_and_survives_the_loss_of_one(
 
     compose = web_context(swarm.directory) / "compose.yml"
     compose.write_text(COMPOSE)
-    swarm.cli("stack", "deploy", "-c", str(compose), "shop")
+    compose.with_name("settings").write_text("shipped")
+    swarm.cli("stack", "deploy", "compose.yml", cwd=compose.parent)
+    compose.with_name("settings").unlink()
     swarm.cli("service", "scale", "shop_web=3")
     assert sorted(swarm.where(swarm.wait_running("shop_web", 3))) == ["m1", "w1", "w2"]
+    assert swarm.cli("exec", swarm.on("shop_web", "w1")[0].id, "cat", "/settings") == "shipped"
     ca = tmp_path / "ca.pem"
     ca.write_text(swarm.cli("domain", "ca"))
     check_routes(swarm, {"m1", "w1", "w2"}, ca)
