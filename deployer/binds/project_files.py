@@ -61,7 +61,9 @@ async def convert(
         decision, bundle = decisions[bind.path], packed.get(layout.root(bind))
         sent = _size(bundle) if bundle is not None else "not here, so the deployed files are kept"
         on_event(BindDecided(bind.path, wording.describe(bind, decision, facts, sent)))
-        if warning := wording.left_out(bind, decision, facts):
+        for warning in filter(
+            None, (wording.left_out(bind, decision, facts), wording.stops_first(bind, decision))
+        ):
             on_event(Notice(warning))
         if isinstance(decision, InVolume) and decision.copy_from:
             volume, subpath = deployed.volume_name(decision.root), content_path(bind.path, decision.root)

@@ -55,3 +55,14 @@ def left_out(bind: Bind, decision: Decision, facts: Facts) -> str:
             f"the local content of {bind.path} is not sent, because it was first deployed as data: {remedy}"
         )
     return ""
+
+
+def stops_first(bind: Bind, decision: Decision) -> str:
+    """Return a warning if the bind's volume keeps a service from updating in the order that it asks for, or ""."""
+    if not isinstance(decision, InVolume) or decision.per_node or decision.sends == "nothing":
+        return ""
+    for service, mount in bind.uses:
+        starts_first = service.update is not None and service.update.order == "start-first"
+        if starts_first and service.mode.replicas == 1 and not mount.read_only:
+            return f"{service.name} updates stop-first, because it may write to {bind.path}: add `:ro` if it does not"
+    return ""

@@ -215,3 +215,13 @@ def test_content_on_a_node_is_never_left_behind(swarm, project, on_nodes, files,
     bind(project, web=["./data:/x"])
     deploy(swarm)
     assert mounts(swarm)["/x"].type == kind
+
+
+@pytest.mark.parametrize("access", ["rw", "ro"])
+def test_a_writable_directory_that_prevents_start_first_gets_a_warning(swarm, project, access):
+    create(project, "site/a")
+    write(
+        project,
+        {"web": service(volumes=[f"./site:/x:{access}"], deploy={"update_config": {"order": "start-first"}})},
+    )
+    assert ("shop_web updates stop-first" in deploy(swarm)) == (access == "rw")
