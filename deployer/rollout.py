@@ -78,6 +78,7 @@ class Rollout:
                 await self._converge(revision.stack, revision.services)
             except NotConverged as error:
                 raise NotConverged(f"{error}{await self._rollback_hint(revision.stack)}") from None
+            await self._raise_if_replaced(revision)
             return
         ended = await self._outcome(revision)
         if ended.state == "succeeded":
@@ -90,6 +91,17 @@ class Rollout:
             text += f"\nThe stack was rolled back to revision {rollback.restores}"
             text += "" if rollback.state == "succeeded" else f", but {releases.explained(rollback)}"
         raise NotConverged(text)
+
+    async def _raise_if_replaced(self, revision: StackRevision) -> None:
+        """Raise NotConverged if the services have converged on a later revision, without this one having worked."""
+        revisions = await self.client.revisions(revision.stack)
+        state = next((known.state for known in revisions if known.number == revision.number), "")
+        later = [known.number for known in revisions if known.number > revision.number and known.applied_at]
+        if later and state != "succeeded":
+            raise NotConverged(
+                f"revision {revision.number} of stack {revision.stack} was replaced by revision {later[0]} before it "
+                f"had converged: see `pyswarm stack history {revision.stack}`"
+            )
 
     async def _outcome(self, revision: StackRevision) -> StackRevision:
         """Report progress until the leader has recorded the revision's outcome. Services that seem to have failed do

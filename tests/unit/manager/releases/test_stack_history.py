@@ -10,7 +10,7 @@ from dataclasses import replace
 import pytest
 
 from deployer import events
-from deployer.deployment import Options, deploy
+from deployer.deployment import Deployment, Options, deploy
 from deployer.loading import load
 from manager.releases import content
 from pyswarm.api import Release
@@ -19,6 +19,7 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import StackRevision
 from pyswarm.remote import releases
 from pyswarm.specs import STACK_LABEL
+from pyswarm.status.convergence.wait import NotConverged
 from tests.unit.stack_releases import (
     history,
     pinned,
@@ -118,6 +119,17 @@ async def test_a_program_deploys_a_directory(swarm, project):
         with pytest.raises(Invalid, match=r"compose\.yml"):
             await deploy(client, load(project, project_name="shop"), options, seen.append)
         assert [each.number for each in await client.revisions()] == [1]
+
+
+async def test_a_deploy_that_is_replaced_before_it_converges_fails(swarm, project):
+    async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
+        write(project, {"web": service(1, environment=["HANG=1"])})
+        first = await Deployment.prepare(client, load(project))
+        response = await first.submit()
+        write(project, {"web": service(2)})
+        await deploy(client, load(project))
+        with pytest.raises(NotConverged, match="replaced by revision 2"):
+            await first.wait(response)
 
 
 def test_diff_shows_files_and_specs_but_no_secret(swarm, project):
