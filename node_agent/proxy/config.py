@@ -26,6 +26,21 @@ _NO_TASK = "127.0.0.1:+1"
 """The address of a server that has no task. Nothing listens there."""
 _HTTP2_HEADER = "X-Pyswarm-Http2"
 """Marks a relayed request whose client uses HTTP/2. Tasks never see it."""
+_SMALL_BODY = 16384
+"""The size in bytes up to which a request's body fits into the buffers on its way, even if the task never reads it."""
+_SCRIPT = "too_large.lua"
+_SCRIPT_TEXT = r"""-- Answers 413, then discards the body for up to 30 seconds. Before HAProxy 3.0, `deny` closes the
+-- connection with the body unread, and the resulting TCP reset can destroy the response.
+core.register_service("too_large", "http", function(applet)
+  local text, deadline = "The request body is too large.\n", core.now().sec + 30
+  applet:set_status(413)
+  applet:add_header("content-type", "text/plain")
+  applet:add_header("content-length", #text)
+  applet:start_response()
+  applet:send(text)
+  while core.now().sec < deadline and #applet:receive(16384) > 0 do end
+end)
+"""
 _LOG_FORMAT = (
     '{"time":%Ts.%ms,"client":"%ci","route":"%[var(txn.route),json(utf8s)]","host":"%[var(txn.host),json(utf8s)]",'
     '"method":"%[capture.req.method,json(utf8s)]","path":"%[var(txn.uri),json(utf8s)]",'
@@ -52,6 +67,7 @@ def files(layout: Layout, process: Process) -> dict[str, str]:
     certificates = sorted(layout.certificates.items())
     return {
         CONFIG: "\n".join(_sections(layout, process)),
+        _SCRIPT: _SCRIPT_TEXT,
         CERTIFICATES: "".join(f"{name} {' '.join(each.names)}\n" for name, each in certificates),
         **{name: each.pem for name, each in certificates},
         **{
@@ -62,6 +78,8 @@ def files(layout: Layout, process: Process) -> dict[str, str]:
 
 
 def _sections(layout: Layout, process: Process) -> Iterator[str]:
+    if any(rules.REFUSE_BODY in backend.options.lines for backend in layout.backends):
+        yield _section("global", f"lua-load {_SCRIPT}")
     yield _global(process)
     yield _frontend(process, max(backend.options.timeout for backend in layout.backends))
     yield from _handover()
@@ -170,7 +188,7 @@ def _relay() -> Iterator[str]:
     yield "acl http2 fc_http_major 2"
     yield f"acl marked req.hdr({_HTTP2_HEADER}) -m found"
     yield "acl handover var(txn.backend) -m found"
-    yield "http-request set-var-fmt(txn.backend) handover_%[so_name]_1 if !direct !relayed || !direct http2"
+    yield "http-request set-var-fmt(txn.backend) handover_%[so_name]_1 if !direct !{ http_first_req } || !direct http2"
     yield f"http-request del-header {_HTTP2_HEADER} if !relayed"
     yield f"http-request set-header {_HTTP2_HEADER} 1 if handover http2"
     yield "http-request set-log-level silent if handover"
@@ -178,8 +196,11 @@ def _relay() -> Iterator[str]:
     yield "http-request set-var(txn.protocol) capture.req.ver"
     yield "http-request set-var(txn.protocol) str(HTTP/2.0) if http2 || relayed marked"
     yield f"http-request del-header {_HTTP2_HEADER} if relayed"
-    # Otherwise each of these requests would leave an idle connection open at its task.
-    yield "http-request set-header Connection close if !direct !{ req.hdr(upgrade) -m found }"
+    # Otherwise each of these requests would leave an idle connection open at its task. Uploads are exempt: a task
+    # that answers early would close with the body unread, and the resulting TCP reset can destroy the response.
+    yield f"acl upload req.hdr_val(content-length) gt {_SMALL_BODY}"
+    yield "acl upload req.hdr(transfer-encoding) -m found"
+    yield "http-request set-header Connection close if !direct !upload !{ req.hdr(upgrade) -m found }"
 
 
 def _handover() -> Iterator[str]:

@@ -21,6 +21,8 @@ STICKY_MAP = "sticky.map"
 """The HAProxy map file for sticky sessions. It maps `COOKIE@BACKEND` to a server's name, and `SERVER@BACKEND` to
 that server's cookie value.
 """
+REFUSE_BODY = "http-request use-service lua.too_large if too_large"
+"""The only rule that needs HAProxy's Lua support."""
 _HTTPS = "{ so_name https }"
 
 
@@ -79,7 +81,10 @@ def _access(route: Route, users: tuple[tuple[str, str], ...]) -> Iterator[str]:
         known = f" if !{{ http_auth({userlist_name(users)}) }}" if users else ""
         yield f"http-request auth realm {quoted(route.address)}{known}"
     if route.max_body_size:
-        yield f"http-request deny deny_status 413 if {{ req.hdr_val(content-length) gt {route.max_body_size} }}"
+        yield f"acl too_large req.hdr_val(content-length) gt {route.max_body_size}"
+        # The Lua service would first answer `100 Continue`.
+        yield "http-request deny deny_status 413 if too_large { req.hdr(expect) -m found }"
+        yield REFUSE_BODY
         unsized = (
             'http-request return status 411 content-type text/plain string "The request needs a Content-Length.\\n" '
             "if !{ req.hdr(content-length) -m found }"

@@ -12,7 +12,9 @@ import ssl
 import string
 import subprocess
 from collections import Counter
+from contextlib import closing
 from dataclasses import replace
+from http.client import HTTPConnection
 from pathlib import Path
 
 import aiohttp
@@ -228,12 +230,45 @@ async def test_size_and_time_limits(rig):
     await rig.serve(service("web", [route, slow], app), certificates=(certificate("shop.test"),))
     assert (await rig.seen("shop.test", method="POST", data=bytes(1000)))["size"] == 1000
     assert (await rig.fetch("shop.test", "POST", data=bytes(1001))).status == 413
+    assert (await rig.fetch("shop.test", "PUT", data=bytes(1001))).status == 413
     assert (
         await curl(rig, "shop.test", "--http1.1", "-d", "a", "-H", "Transfer-Encoding: chunked") == "1.1 411"
     )
     assert await curl(rig, "shop.test", "-X", "POST") == "2 200"
     assert await curl(rig, "shop.test", "-d", "a", "-H", "Content-Length:") == "2 411"
     assert (await rig.fetch("slow.test/silent")).status == 504
+
+
+@pytest.mark.parametrize("reused", [False, True])
+@pytest.mark.parametrize(("host", "status"), [("limited.test", 413), ("shop.test", 401)])
+async def test_an_upload_can_finish_after_an_early_response(rig, host, status, reused):
+    """The body is sent only after the response and exceeds the socket buffers, so a closed connection always shows."""
+
+    def upload():
+        body = bytes(16 << 20)
+        with closing(HTTPConnection("127.0.0.1", PORTS[0], timeout=60)) as connection:
+            if reused:
+                connection.request("GET", "/", headers={"Host": host})
+                connection.getresponse().read()
+            connection.request("POST", "/", headers={"Host": host, "Content-Length": len(body)})
+            with connection.sock.dup() as sender, connection.getresponse() as response:
+                response.read()
+                sender.sendall(body)
+                return response.status
+
+    async def refuse(reader, writer):
+        with closing(writer):
+            head = await reader.readuntil(b"\r\n\r\n")
+            writer.write(b"HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n\r\n")
+            while (
+                head.startswith(b"POST") and b"connection: close" not in head and await reader.read(1 << 20)
+            ):
+                pass
+
+    with closing(await asyncio.start_server(refuse, "127.0.0.1", 0)) as server:
+        task = ProxyTarget(task_id="web", address="127.0.0.1", port=server.sockets[0].getsockname()[1])
+        await rig.serve(service("web", [plain("shop.test"), plain("limited.test", max_body_size=1000)], task))
+        assert await asyncio.to_thread(upload) == status
 
 
 async def test_a_cookie_keeps_its_task_on_a_proxy_with_other_slots(rig):
