@@ -18,6 +18,7 @@ from node_agent.images.auth import auths_file
 from node_agent.images.build import build_flags, default_ulimits
 from node_agent.images.build_inputs import BuildInputs
 from node_agent.images.context_files import ContextFiles
+from node_agent.images.dockerfile import mount_targets
 from node_agent.images.library import Library
 from node_agent.images.platforms import normal_platform
 from node_agent.images.program import Progress
@@ -309,6 +310,10 @@ def _files(translation: dockerfile.Translation, work: Path) -> Iterator[str]:
     documents = work / "heredocs"
     (documents / dockerfile.EMPTY).mkdir(parents=True)
     (documents / dockerfile.EMPTY).chmod(0o755)
+    link = documents / mount_targets.LINK
+    link.parent.mkdir(parents=True)
+    link.parent.chmod(0o755)
+    link.symlink_to(mount_targets.LINK_TARGET)
     for name, content in translation.files.items():
         path = documents / name
         path.parent.mkdir(parents=True, exist_ok=True)

@@ -11,10 +11,11 @@ import shutil
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
+from itertools import pairwise
 from pathlib import Path
 
 from node_agent.images.context_files import ContextFiles
-from node_agent.images.dockerfile import Step, Translation, cache_locks, resume
+from node_agent.images.dockerfile import Step, Translation, cache_locks, mount_targets, resume
 from node_agent.images.dockerfile.output import STAGE, count_user_steps
 from node_agent.images.library import Library
 from node_agent.images.program import Progress
@@ -99,12 +100,35 @@ class StageBuilder:
             self._report(resume.heading(translation, number), steps, images[: done + 1])
             if complete:
                 return images[-1]
-            stages = {name: self._built[name] for each in reads[done:] for name in each.stages}
-            rest = resume.resumed(translation, number, done, images[done], stages)
-            request = self._request if final else replace(self._request, tags=())
-            image_id = await self._run(request, rest)
-            self._record(images[done], image_id, len(rest.stages[-1]) - 1, inputs[done:])
+            image_id = images[done]
+            mounting = await self._steps_that_lose_targets(steps)
+            # Stop before each of these steps, to see which of its targets exist.
+            stops = [n for n in mounting if done < n <= resume.last_resumable(steps)]
+            for start, end in pairwise((done, *stops, len(inputs))):
+                stages = {name: self._built[name] for each in reads[start:end] for name in each.stages}
+                rest = resume.resumed(translation, number, start, end, image_id, stages)
+                if mounting:
+                    rest = await self._preserve_targets(rest)
+                request = self._request if final and end == len(inputs) else replace(self._request, tags=())
+                parent, image_id = image_id, await self._run(request, rest)
+                self._record(parent, image_id, len(rest.stages[-1]) - 1, inputs[start:end])
             return image_id
+
+    async def _steps_that_lose_targets(self, steps: Sequence[Step]) -> Sequence[int]:
+        """Return the indexes, counted after FROM, of the steps whose mount targets this buildah would delete."""
+        mounting = [n for n, step in enumerate(steps[1:]) if mount_targets.targets(step)]
+        return mounting if mounting and await self._library.buildah.version() < mount_targets.FIXED_IN else ()
+
+    async def _preserve_targets(self, rest: Translation) -> Translation:
+        """Protect the mount targets that exist. Once a step may have changed the base image's files, protect all."""
+        steps, unchanged = list(rest.stages[-1]), True
+        for number, step in enumerate(steps):
+            targets = mount_targets.targets(step)
+            if targets and unchanged:
+                targets = await self.sources.existing(resume.base_of(steps), targets)
+            steps[number] = mount_targets.preserve(step, targets)
+            unchanged = unchanged and not step.text.startswith(("RUN ", "COPY ", "ADD ", "WORKDIR "))
+        return replace(rest, stages=[*rest.stages[:-1], steps])
 
     async def _inputs(self, translation: Translation, steps: Sequence[Step], reads: resume.Reads) -> str:
         """Describe the inputs of the last step in `steps` as a string, for use in that step's build cache key.

@@ -10,7 +10,7 @@ import asyncio
 import posixpath
 import re
 import subprocess
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
@@ -59,6 +59,14 @@ class StepSources:
             except (Invalid, OSError) as error:
                 raise Invalid(f"RUN --mount: {error}") from error
             await unbroken(asyncio.to_thread(copy_tree, source, target / SELECTED))
+
+    async def existing(self, origin: str, paths: Sequence[str]) -> list[str]:
+        """Return those of the paths that exist in an origin."""
+        async with self._open(origin) as tree:
+            try:
+                return [path for path in paths if tree.find(path)]
+            except OSError as error:
+                raise Invalid(f"RUN --mount: {error}") from error
 
     async def _matches(self, selection: Selection) -> bool:
         key = short_digest(ascii(selection))

@@ -408,7 +408,6 @@ excluded-files:
     - files: {d/keep.md: changed}
 
 mount-options:
-  differs: [/a, /b, /file]
   files: {d/file: original}
   dockerfile: |
     FROM base AS first

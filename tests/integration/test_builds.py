@@ -81,6 +81,32 @@ async def test_an_unchanged_build_gives_the_same_image_after_a_restart(
     ]
 
 
+async def test_a_mount_keeps_what_the_image_had_at_its_target(
+    lab: Lab, images: Images, base_archive: Path
+) -> None:
+    await _provide_base(lab, images, base_archive)
+    (lab.context / "input").write_text("mounted\n")
+    text = """FROM base
+        ARG WORD=kept
+        RUN mkdir /apt && echo $WORD > /apt/list && echo $WORD > /file
+        RUN --mount=type=cache,target=/apt,sharing=locked --mount=type=tmpfs,target=/tmp \\
+            --mount=source=input,target=/file --mount=source=input,target=/tmp/inner --mount=target=/new \\
+            touch /apt/cached /tmp/gone && ! touch /file && echo $WORD $(cat /file /tmp/inner) > /seen
+        VOLUME /data
+        RUN mkdir /late
+        RUN --mount=type=cache,id=/apt,target=/late ls /late >> /seen
+    """
+    request, lines = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("result",)), []
+    image_id = await images.build(request, lines.append)
+    files = (await _described(images, request))["files"]
+    assert files["/seen"] == r"0:0 644 'kept mounted mounted\ncached\n'"
+    assert files["/apt/list"] == files["/file"] == r"0:0 644 'kept\n'"
+    assert (files["/tmp"], files["/late"]) == ("0:0 1777 directory", "0:0 755 directory")
+    assert not files.keys() & {"/new", "/apt/cached", "/tmp/gone", "/tmp/inner", "/dev/.pyswarm"}
+    assert [line.split()[1] for line in lines if line.startswith("STEP ")] == [f"{n}/7:" for n in range(1, 8)]
+    assert await images.build(request, print) == image_id
+
+
 async def test_an_images_triggers_do_not_run_when_it_is_mounted(lab: Lab, images: Images) -> None:
     text = "FROM scratch\nCOPY Dockerfile /\nONBUILD COPY /etc/os-release /copied\nONBUILD RUN false\n"
     image_id = await images.build(

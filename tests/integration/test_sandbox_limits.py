@@ -103,7 +103,7 @@ async def test_a_build_selects_files_of_a_pinned_image_whose_name_has_moved(lab:
     await build("base", "FROM scratch\nCOPY Dockerfile /etc/staging")
     text = """FROM scratch
         COPY --exclude=Dockerfile . /
-        RUN --mount=from=base,target=/base,rw ["/busybox", "rm", "/base/etc/live"]
+        RUN --mount=from=base,target=/base,rw --mount=src=busybox,dst=/busybox ["/busybox", "rm", "/base/etc/live"]
         COPY --from=base --parents --chmod=a=r /etc/* /out/"""
     await build("app", text, base=live)
     (file,) = (await images.mount(await images.ensure("app", "never", "")) / "out/etc").iterdir()

@@ -47,6 +47,8 @@ class Translation:
     """
     skipped: int = 0
     """If this Dockerfile builds only the rest of a stage, the number of the user's steps that come before that rest."""
+    postponed: int = 0
+    """The number of the user's steps in the stage that are left for a later run of buildah."""
 
     @property
     def text(self) -> str:
@@ -69,7 +71,11 @@ class Translation:
             return None
         done, total = (self.skipped + count_user_steps(part) for part in (steps[:number], steps))
         original = steps[number - 1].original
-        return f"{self.heading or found[1] or ''}STEP {done}/{total}: {original}" if original else ""
+        return (
+            f"{self.heading or found[1] or ''}STEP {done}/{total + self.postponed}: {original}"
+            if original
+            else ""
+        )
 
     def restore_error(self, text: str) -> str:
         """Rewrite a buildah error so that it quotes the failed Dockerfile instruction as the user wrote it.

@@ -98,16 +98,16 @@ def heading(translation: Translation, number: int) -> str:
 
 
 def resumed(
-    translation: Translation, number: int, done: int, image: str, stages: Mapping[str, str]
+    translation: Translation, number: int, done: int, end: int, image: str, stages: Mapping[str, str]
 ) -> Translation:
-    """Return a Dockerfile that builds the remaining steps of a partly built stage.
+    """Return a Dockerfile that continues a partly built stage, up to and including step `end`.
 
     `number` is the stage's index. Its first `done` steps after FROM are already built, and `image` is their result.
     `stages` has the image id of each other stage that the remaining steps read from, by stage name. ARGs are declared
     again, because an image does not store them.
     """
     steps = translation.stages[number]
-    before, rest = steps[: done + 1], steps[done + 1 :]
+    before, rest = steps[: done + 1], steps[done + 1 : end + 1]
     needs_arguments = any(step.text.startswith("RUN ") or "$" in step.text for step in rest)
     arguments = [Step(step.text) for step in before if needs_arguments and step.text.startswith("ARG ")]
     return replace(
@@ -118,4 +118,5 @@ def resumed(
         ],
         heading=heading(translation, number),
         skipped=count_user_steps(before),
+        postponed=count_user_steps(steps[end + 1 :]),
     )

@@ -24,6 +24,10 @@ Source = Callable[[Mapping[str, str]], tuple[Mapping[str, str], str]]
 """Resolves a `RUN --mount=type=bind`. It takes the mount's fields, and returns those that must change for buildah and a
 digest of the mounted files.
 """
+SECRET_VARIABLE = "/.secret-"
+"""The prefix of the files from which secrets are read into variables."""
+READ_ONLY = ",ro,nosuid,nodev"
+"""In a sandbox, the kernel refuses a read-only bind mount that lacks the flags of its source's file system."""
 _TRUE = ("", "1", "t", "true")
 
 
@@ -54,7 +58,7 @@ def translate_run(instruction: Instruction, stage: Stage, source: Source, files:
         first = instruction.documents[0]
         if HEREDOC.match(command) and first.text.startswith("#!"):
             path, command = add_file(first.name, first.text, files), f"/run/heredoc/{first.name}"
-            flags.append(f"--mount=type=bind,from={CONTEXT},source={path},target={command}")
+            flags.append(f"--mount=type=bind,from={CONTEXT},source={path},target={command}{READ_ONLY}")
         else:
             command = one_line_script(instruction)
     return " ".join(("RUN", *flags, _with_prelude(prelude, command)))
@@ -131,13 +135,13 @@ def _mount(fields: dict[str, str], source: Source) -> list[str]:
     for a secret that does not exist, so it mounts nothing.
     """
     if fields["type"] != "bind":
-        return [_flag(fields)]
+        return [mount_flag(fields)]
     changes, digest = source(fields)
     marker = {"type": "secret", "id": f"contents-{short_digest(digest)}"}
-    return [_flag({**fields, **changes}), _flag(marker)]
+    return [mount_flag({**fields, **changes}) + ("" if "rw" in fields else READ_ONLY), mount_flag(marker)]
 
 
-def _flag(fields: dict[str, str]) -> str:
+def mount_flag(fields: dict[str, str]) -> str:
     return "--mount=" + ",".join(f"{name}={value}" if value else name for name, value in fields.items())
 
 
@@ -149,8 +153,8 @@ def _secret_variable(name: str, fields: dict[str, str]) -> tuple[str, str]:
     """
     if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*", name):
         raise Invalid(f"RUN --mount=type=secret: env={name} is not a valid variable name")
-    file = f"/.secret-{name}"
+    file = SECRET_VARIABLE + name
     id = fields.get("id") or fields.get("target", "").rpartition("/")[2]
     read = f'{name}="$(cat {file}; echo .)"; export {name}="${{{name}%.}}"'
-    mount = _flag({**fields, "id": id, "target": file, "mode": "0444"})
+    mount = mount_flag({**fields, "id": id, "target": file, "mode": "0444"})
     return mount, f"if [ -e {file} ]; then {read}; fi 2>/dev/null; "

@@ -126,7 +126,8 @@ def test_a_script_with_an_interpreter_is_a_file() -> None:
     ((path, text),) = result.files.items()
     assert text == "#!/usr/bin/python3\nprint(1)\n"
     assert result.text.endswith(
-        f"RUN --mount=type=bind,from={CONTEXT},source={path},target=/run/heredoc/py /run/heredoc/py\n"
+        f"RUN --mount=type=bind,from={CONTEXT},source={path},target=/run/heredoc/py,ro,nosuid,nodev "
+        "/run/heredoc/py\n"
     )
     assert result.restore_step("STEP 2/2: ...") == "STEP 2/2: RUN <<py (#!/usr/bin/python3 print(1))"
 
