@@ -15,7 +15,7 @@ if [ "$*" != "system dial-stdio" ]; then
 fi
 exec /opt/pyswarm/bin/python -I -c '
 import sys
-from cli.ssh import relay
+from pyswarm.contexts.ssh import relay
 try:
     relay.relay(relay.connect(sys.argv[1]))
 except OSError as error:

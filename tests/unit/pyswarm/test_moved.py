@@ -35,3 +35,9 @@ def test_a_program_is_started_by_its_old_name():
         [sys.executable, "-m", "pyswarm.cli.main", "--version"], capture_output=True, text=True
     )
     assert done.stdout.startswith("pyswarm version"), done.stderr
+
+
+@pytest.mark.parametrize("old", {name.partition(".")[0]: name for name in MOVED}.values())
+def test_an_old_name_can_be_a_programs_first_import(old):
+    """The `docker` script that 0.3.0 installed on servers is such a program."""
+    subprocess.run([sys.executable, "-c", f"import {old}"], check=True)
