@@ -34,7 +34,7 @@ _SERVER_FILES = frozenset(
     )
 )
 """Names in the data directories of PostgreSQL, MySQL, MariaDB, MongoDB, Redis, Elasticsearch, MinIO and RabbitMQ."""
-_DATABASE_SUFFIXES = (
+DATABASE_SUFFIXES = (
     *(".db", ".db3", ".sqlite", ".sqlite3", ".duckdb", ".bolt", ".ldb", ".sst"),
     *(".rdb", ".aof", ".ibd", ".mdb", ".mdf", ".couch"),
 )
@@ -161,13 +161,13 @@ def _walk(top: str, without: Collection[str], closed: Collection[str]) -> Iterat
 
 def _is_database(name: str, may_be_data: bool) -> bool:
     """A single database file that services only read, such as a lookup table, is an ordinary file."""
-    is_file = name.lower().endswith(_DATABASE_SUFFIXES) and name not in _PLACEHOLDERS
+    is_file = name.lower().endswith(DATABASE_SUFFIXES) and name not in _PLACEHOLDERS
     return name in _SERVER_FILES or (may_be_data and is_file)
 
 
 def _is_empty_file(path: str) -> bool:
     """Projects ask their users to create an empty database file, so that it can be bound."""
-    return path.lower().endswith(_DATABASE_SUFFIXES) and os.lstat(path).st_size == 0
+    return path.lower().endswith(DATABASE_SUFFIXES) and os.lstat(path).st_size == 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
-from deployer.binds.content import Content
+from deployer.binds.content import DATABASE_SUFFIXES, Content
 from deployer.binds.declared import Bind, below
 from deployer.binds.deployed import Deployed, Sends
 from deployer.binds.nodes import Presence
@@ -190,5 +190,7 @@ def _looks_like_file(bind: Bind) -> bool:
 
 def _is_per_node(bind: Bind, content: Content) -> bool:
     """Return whether each node keeps its own copy of a writable file, so that its services can run anywhere."""
+    if bind.path.lower().endswith(DATABASE_SUFFIXES):
+        return False
     spread = any(service.mode.kind == "global" or service.mode.replicas > 1 for service, _ in bind.uses)
     return content.kind == "file" and (spread or bind.path.endswith(_STATIC_SUFFIXES))

@@ -225,3 +225,10 @@ def test_a_writable_directory_that_prevents_start_first_gets_a_warning(swarm, pr
         {"web": service(volumes=[f"./site:/x:{access}"], deploy={"update_config": {"order": "start-first"}})},
     )
     assert ("shop_web updates stop-first" in deploy(swarm)) == (access == "rw")
+
+
+def test_replicas_share_one_database_file(swarm, project):
+    create(project, "app.db", text="")
+    write(project, {"web": service(volumes=["./app.db:/app.db"], deploy={"replicas": 2})})
+    plan = swarm("stack", "plan", "-p", "shop").output
+    assert "new volume shop_bind-app.db" in plan and "on each node" not in plan
