@@ -27,7 +27,10 @@ LONGEST_FIRST = (
     "e2e/test_volumes.py",
     "e2e/test_gitops.py",
     "e2e/test_ssh.py",
+    "e2e/test_examples.py",
     "e2e/test_demo.py",
+    "e2e/test_upgrade_from_previous_release.py",
+    "e2e/test_volume_postgres.py",
     *CORE,
 )
 """These start first, so that no worker begins a long module while the others are finishing. The rest follow by path."""
