@@ -10,6 +10,13 @@ port=${SHOP_PORT:-8080}
 cache=${DEMO_CACHE:-build/examples}
 shop=examples/stacks/shop
 host=shop.localhost
+node=${PYSWARM_STATE_DIR:-/var/lib/pyswarm}/node.json
+# Identifies the cluster that the demo created. `down` purges no other.
+created=$cache/cluster-id
+
+cluster_id() {
+    .venv/bin/python -c 'import json, sys; print(json.load(sys.stdin)["cluster_id"])' < "$node"
+}
 
 up() {
     cli/machine/check-privileges.sh
@@ -19,6 +26,8 @@ up() {
         address=$(ip -4 route get 1.1.1.1 2> /dev/null | sed -n 's/.* src \([0-9.]*\).*/\1/p')
         # shellcheck disable=SC2086  # several flags
         $pyswarm init --advertise-addr "${address:-127.0.0.1}" ${PYSWARM_INIT_FLAGS:-}
+        mkdir -p $cache
+        cluster_id > $created
     fi
     if ! $pyswarm image inspect debian-base > /dev/null 2>&1; then
         echo "== building the base image (a minimal Debian, once; a minute or two)"
@@ -61,8 +70,14 @@ TEXT
 }
 
 down() {
-    if [ -x $pyswarm ]; then
+    if [ ! -e "$node" ] && [ ! -e $created ]; then
+        echo "There is no demo cluster to remove."
+    elif [ ! -e "$node" ] || grep -qsxF "$(cluster_id)" $created; then
         $pyswarm leave --force --purge
+    else
+        echo "This checkout's demo did not create this machine's cluster, so it stays."
+        echo "  $pyswarm stack rm shop           removes the shop"
+        echo "  $pyswarm leave --force --purge   removes the node with all its data"
     fi
     rm -rf $cache
 }

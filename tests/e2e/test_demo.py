@@ -69,10 +69,10 @@ def test_up_again_and_down(tmp_path: Path) -> None:
         "PYSWARM_INIT_FLAGS": init_flags(cluster),
     }
 
-    def demo(verb: str) -> str:
+    def demo(verb: str, **variables: str) -> str:
         result = subprocess.run(
             [ROOT / "scripts" / "demo.sh", verb],
-            env=environment,
+            env=environment | variables,
             capture_output=True,
             text=True,
             check=False,
@@ -102,6 +102,8 @@ def test_up_again_and_down(tmp_path: Path) -> None:
         assert "Stack shop is up to date" in again and '"name": "Iron pot"' in again
         assert cluster.containers() == containers, "nothing is restarted"
         print(f"the second run took {took:.0f} s")
+        assert "so it stays" in demo("down", DEMO_CACHE=str(tmp_path / "another-checkout"))
+        assert cluster.containers() == containers
     finally:
         demo("down")
     assert own_part(cluster, Traces.snapshot(str(cluster.directory)).difference(before)) == {}
