@@ -21,15 +21,18 @@ deps:
 deps-test deps-dev deps-migrate deps-machines:
 	@scripts/install-deps.sh --$(@:deps-%=%)
 
+# An interrupted run can leave a .venv without pip.
+CREATE_VENV = $(BIN)/python -m pip --version > /dev/null 2>&1 || $(PYTHON) -m venv --clear .venv
+
 .venv/installed: pyproject.toml constraints.txt
 	@echo "installing pyswarm into .venv"
-	@[ -x $(BIN)/python ] || $(PYTHON) -m venv .venv
+	@$(CREATE_VENV)
 	@$(BIN)/python -m pip install -q --disable-pip-version-check -c constraints.txt -e .
 	@touch $@
 
 .venv/installed-test .venv/installed-dev: pyproject.toml constraints.txt
 	@echo "installing pyswarm and its tools into .venv"
-	@[ -x $(BIN)/python ] || $(PYTHON) -m venv .venv
+	@$(CREATE_VENV)
 	@$(BIN)/python -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[$(@:.venv/installed-%=%)]'
 	@touch $@ .venv/installed .venv/installed-test
 
@@ -165,13 +168,13 @@ chaos-data: deps-dev .venv/installed-dev
 chaos-postgres: deps-dev .venv/installed-dev
 	$(BIN)/python -m tests.chaos.postgres --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),20)
 
-BENCHMARKS = $(basename $(notdir $(wildcard benchmarks/*.py)))
+BENCHMARKS = $(filter-out simulated_agents network_traffic,$(basename $(notdir $(wildcard benchmarks/*.py))))
 # Only the command line overrides this: some systems export NAME as the host's name.
 NAME := task
 ARGS_scale = --nodes $(or $(NODES),1000) --tasks $(or $(TASKS),30000)
 ARGS_load = --for $(or $(LOAD),1h)
 
-bench: ## Run benchmarks/NAME.py: make bench NAME=recovery ARGS=--peer (default: task; as root)
+bench: ## Run benchmarks/NAME.py: make bench NAME=recovery ARGS=--peer (default: task; as root, with the packages of test-all)
 	$(if $(filter $(NAME),$(BENCHMARKS)),,$(error no such benchmark: $(NAME). Use one of: $(BENCHMARKS)))
 	@$(MAKE) -s $(if $(filter web_ui,$(NAME)),,deps-dev) .venv/installed-dev
 	$(BIN)/python -m benchmarks.$(NAME) $(ARGS_$(NAME)) $(ARGS)

@@ -27,7 +27,7 @@ from tests.pebble import Pebble, pebble
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 PAGE = '#!/bin/sh\nprintf "Status: ${STATUS:-200} X\\r\\nContent-Length: 2\\r\\n\\r\\n$VERSION"\n'
-GATED_DNS_COMMAND = f"""#!{sys.executable} -I
+GATED_DNS_COMMAND = f"""#!/usr/bin/env -S '{sys.executable}' -I
 import json, os, sys, time, urllib.request
 open(sys.argv[0] + ".called", "w").close()
 while not os.path.exists(sys.argv[0] + ".open"):

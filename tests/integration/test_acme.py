@@ -185,7 +185,7 @@ async def test_a_ca_that_is_down_untrusted_or_refusing(tmp_path: Path) -> None:
     assert away.failures == 0
 
 
-_DNS_COMMAND = f"""#!{sys.executable} -I
+_DNS_COMMAND = f"""#!/usr/bin/env -S '{sys.executable}' -I
 import json, sys, urllib.request
 action, name, value = sys.argv[1:]
 print(action, name, file=open(sys.argv[0] + ".log", "a"))
