@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Self, TypeVar, cast
 from pyswarm.api import (
     AddChannelRequest,
     ChangeGitRequest,
+    ChangeVariablesRequest,
     ChannelRequest,
     ConnectGitRequest,
     CreateRequest,
@@ -70,6 +71,7 @@ from pyswarm.api import (
     UpdateRequest,
     UploadBundleRequest,
     UploadBundleResponse,
+    VariablesRequest,
 )
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
 from pyswarm.objects import (
@@ -457,6 +459,21 @@ class Client:
     async def upload_bundle(self, request: UploadBundleRequest) -> UploadBundleResponse:
         """Store chunks of a stack's project files, and report which ones the cluster has."""
         return await self._stub.unary("Control.UploadBundle", request, timeout=300)
+
+    async def variables(self, stack: str, *, reveal: bool = False) -> Mapping[str, str]:
+        """Return the variables that are stored with a stack. Without `reveal`, their values are empty."""
+        request = VariablesRequest(stack=stack, reveal=reveal)
+        return (await self._stub.unary("Control.Variables", request)).values
+
+    async def change_variables(
+        self, stack: str, values: Mapping[str, str] | None = None, *, unset: Sequence[str] = ()
+    ) -> None:
+        """Set and remove variables for the stack's next deploys. Raises NotFound if one in `unset` is not stored."""
+        for name, value in (*(values or {}).items(), *((name, "") for name in unset)):
+            if (name + value).encode(errors="replace").decode() != name + value:
+                raise Invalid(f"variable {name!r} is not UTF-8 text: use a secret for binary data")
+        request = ChangeVariablesRequest(stack=stack, values=values or {}, unset=tuple(unset))
+        await self._stub.unary("Control.ChangeVariables", request)
 
     async def git_sources(self) -> tuple[GitSource, ...]:
         """Return the stacks' connections to git repositories."""

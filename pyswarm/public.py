@@ -51,6 +51,8 @@ CLIENT_METHODS: Mapping[str, str] = {
     "remove": "Remove an object",
     "deploy": "Create or update a stack in one transaction",
     "remove_stack": "Remove a stack",
+    "variables": "Get a stack's stored variables",
+    "change_variables": "Set or remove them",
     "stats": "Get the resource usage of containers",
     "events": "Stream changes to objects",
     "logs": "Stream log lines",

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import hmac
-import re
 import secrets
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+from manager.control import variables
 from manager.control.auth.rbac import access_of
 from manager.control.stacks import Builder
 from manager.controller import Controller
@@ -21,6 +21,7 @@ from pyswarm.api import (
     ConnectGitRequest,
     DeployRequest,
     Empty,
+    GitInputs,
     GitSourcesResponse,
     GitWebhookKeyRequest,
     GitWebhookKeyResponse,
@@ -36,7 +37,6 @@ from pyswarm.transport.wire import to_bytes
 from pyswarm.validation.git import check_settings
 
 MAX_INPUTS = 256 * 1024
-STACK_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,10 +62,16 @@ class GitService:
         try:
             async with self.follower.opened(source) as repository:
                 await repository.head()
-                source = replace(source, host_keys=repository.host_keys)
+                host_keys = repository.host_keys
         except GitFailed as error:
             raise Invalid(str(error)) from None
-        await self.controller.submit(lambda tx: tx.put(source))
+
+        def write(tx: Transaction) -> None:
+            # The stored inputs may have changed while the repository was read.
+            latest = self._new_source(tx.view, request, peer)
+            variables.attach(tx, self.builder, replace(latest, host_keys=host_keys))
+
+        await self.controller.submit(write)
         self.follower.check_soon(request.stack)
         return Empty()
 
@@ -99,16 +105,23 @@ class GitService:
         access.authorize_stack(view, DeployRequest(stack=request.stack))
         if request.settings.privileged:
             access.need("admin", "give a repository access to the nodes")
+        previous = view.get(GitSource, request.stack)
+        stored = variables.inputs_of(view, self.builder, request.stack)
+        if previous and previous.settings.url != request.settings.url:
+            # An operator must not gain another user's logins for a repository of their own.
+            trusted = access.everything or access.user_id == previous.author_id
+            stored = stored if trusted else replace(stored, logins={})
+        inputs = _merged(stored, request.inputs)
+        _check_size(inputs)
         source = GitSource(
             id=request.stack,
             settings=request.settings,
             author=access.name,
             author_id=access.user_id,
-            inputs=self.builder.seal(to_bytes(request.inputs)),
+            inputs=self.builder.seal(to_bytes(inputs)),
             webhook_key=self._new_key(),
             requested=True,
         )
-        previous = view.get(GitSource, request.stack)
         if previous is None or previous.settings.url != request.settings.url:
             return source
         return replace(
@@ -131,6 +144,7 @@ class GitService:
         def write(tx: Transaction) -> None:
             source = self._own_source(tx, request.stack, peer)
             if request.action == "disconnect":
+                variables.detach(tx, self.builder, request.stack)
                 tx.delete(source)
             elif request.action == "deploy":
                 tx.put(replace(source, requested=True, trouble=""))
@@ -172,14 +186,32 @@ class GitService:
 
 
 def _check(request: ConnectGitRequest) -> None:
-    if not STACK_NAME.fullmatch(request.stack):
-        raise Invalid(f"invalid stack name: {request.stack!r}: use at most 63 letters, digits, - and _")
+    variables.check_stack_name(request.stack)
     check_settings(request.settings)
-    if len(to_bytes(replace(request.inputs, env_files=()))) > MAX_INPUTS:
+
+
+def _merged(stored: GitInputs, given: GitInputs) -> GitInputs:
+    """Return the stored inputs, with each given variable, login and file in place of the one of that name."""
+    files = {file.name: file for file in (*stored.env_files, *given.env_files)}
+    kept_files = set(stored.variable_files) - {file.name for file in given.env_files}
+    return GitInputs(
+        variables={**stored.variables, **given.variables},
+        logins={**stored.logins, **given.logins},
+        env_files=tuple(files.values()),
+        variable_files=tuple(sorted({*kept_files, *given.variable_files})),
+        edited=stored.edited if kept_files else (),
+    )
+
+
+def _check_size(inputs: GitInputs) -> None:
+    if (
+        sum(len("".join(entry).encode()) for entry in (*inputs.variables.items(), *inputs.logins.items()))
+        > MAX_INPUTS
+    ):
         raise Invalid(
             f"the variables and registry logins exceed {MAX_INPUTS >> 10} KiB: use secrets for large values"
         )
-    if sum(len(to_bytes(file)) for file in request.inputs.env_files) > MAX_INPUTS:
+    if sum(len(to_bytes(file)) for file in inputs.env_files) > MAX_INPUTS:
         raise Invalid(f"the environment files exceed {MAX_INPUTS >> 10} KiB: use secrets for large values")
 
 

@@ -31,6 +31,7 @@ from pyswarm.objects import (
     Secret,
     Service,
     StackRevision,
+    StackVariables,
     StoredBundle,
     StoredChunk,
     Task,
@@ -122,7 +123,7 @@ def _prefer_live(matches: list[Object]) -> list[Object]:
 def labels_of(obj: Object) -> Mapping[str, str]:
     if isinstance(obj, (StackRevision, StoredBundle)):
         return {STACK_LABEL: obj.stack}
-    if isinstance(obj, GitSource):
+    if isinstance(obj, (GitSource, StackVariables)):
         return {STACK_LABEL: obj.id}
     if isinstance(obj, (Certificate, Issuer, ImageWatch, Channel, Incident, StoredChunk)):
         return {}

@@ -17,7 +17,7 @@ from typing import TypeVar, cast
 
 from manager.bundles.references import claim_bundles
 from manager.bundles.storage import BundleStorage
-from manager.control import desired, nodes, query, removal, stacks, volumes
+from manager.control import desired, nodes, query, removal, stacks, variables, volumes
 from manager.control.auth import command_permissions
 from manager.control.auth.rbac import Access, access_of, stack_of
 from manager.control.auth.redaction import box, redacted
@@ -197,6 +197,8 @@ class Control:
         self.follower = GitFollower(controller, builder, clock, workspace)
         git = GitService(controller, builder, clock, self.follower)
         self.git_sources, self.connect_git, self.change_git = git.sources, git.connect, git.change
+        variable_service = variables.VariableService(controller, builder, clock, self.follower.check_soon)
+        self.variables, self.change_variables = variable_service.variables, variable_service.change
         self.plan_git = git.plan
         self.git_webhook_key, self.git_webhook = git.webhook_key, git.webhook
         self.updater = ImageUpdater(controller, builder, clock, self._images)
@@ -519,9 +521,11 @@ class Control:
         )
 
     async def remove_stack(self, request: RemoveStackRequest, peer: Peer) -> DeployResponse:
-        return await self._controller.submit(
-            self._authorized(peer, lambda tx: stacks.remove_stack(tx, request.stack))
-        )
+        def remove(tx: Transaction) -> DeployResponse:
+            variables.detach(tx, self._builder, request.stack)
+            return stacks.remove_stack(tx, request.stack)
+
+        return await self._controller.submit(self._authorized(peer, remove))
 
     async def join_tokens(self, request: RotateRequest, peer: Peer) -> JoinTokensResponse:
         if request.worker_token or request.manager_token:

@@ -28,7 +28,7 @@ MAX_BYTES = 10 * 1024 * 1024 - 65_536
 ObjectKey = tuple[Kind, str]
 _FIRST_KINDS = frozenset({"cluster", "node", "service", "task", "network", "volume", "secret", "config"})
 """The kinds of object that release 0.2.0 knows."""
-_DIRECTORIES: Mapping[Kind, str] = {"bundle": "obj3", "chunk": "data"}
+_DIRECTORIES: Mapping[Kind, str] = {"bundle": "obj3", "variables": "obj3", "chunk": "data"}
 
 
 class CommitTooLarge(Invalid):

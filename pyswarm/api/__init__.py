@@ -18,3 +18,4 @@ from pyswarm.api.releases import *
 from pyswarm.api.streams import *
 from pyswarm.api.usage import *
 from pyswarm.api.users import *
+from pyswarm.api.variables import *

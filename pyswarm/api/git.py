@@ -25,11 +25,16 @@ class GitInputs(Message):
     """The X-Registry-Auth value for each registry."""
     env_files: tuple[SourceFile, ...] = ()
     """Files that stand in for those that a commit lacks, named by their paths in the repository."""
+    variable_files: tuple[str, ...] = ()
+    """The names of the `env_files` from which `variables` were read."""
+    edited: tuple[str, ...] = ()
+    """The variables that were set or removed since, so that their lines in those files are out of date."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConnectGitRequest(Message):
-    """Connects a stack to a git repository, replacing any earlier connection, and deploys its latest commit."""
+    """Connects a stack to a git repository, and deploys its latest commit. The settings replace those of an earlier
+    connection, and the inputs are added to the stored ones."""
 
     stack: str
     settings: GitSettings = field(default_factory=GitSettings)

@@ -97,6 +97,7 @@ from pyswarm.api.users import (
     SignInResponse,
     UsersResponse,
 )
+from pyswarm.api.variables import ChangeVariablesRequest, VariablesRequest, VariableValues
 from pyswarm.objects import (
     Assignments,
     User,
@@ -156,6 +157,8 @@ METHODS: tuple[Method, ...] = (
     Method("Control", "ChangeGit", ChangeGitRequest, Empty, roles=_CONTROL),
     Method("Control", "GitWebhookKey", GitWebhookKeyRequest, GitWebhookKeyResponse, roles=_CONTROL),
     Method("Control", "GitWebhook", GitWebhookRequest, Empty, roles=_CONTROL),
+    Method("Control", "Variables", VariablesRequest, VariableValues, roles=_CONTROL),
+    Method("Control", "ChangeVariables", ChangeVariablesRequest, Empty, roles=_CONTROL),
     Method("Control", "Channels", Empty, ChannelsResponse, roles=_CONTROL),
     Method("Control", "AddChannel", AddChannelRequest, Empty, roles=_CONTROL),
     Method("Control", "RemoveChannel", ChannelRequest, Empty, roles=_CONTROL),

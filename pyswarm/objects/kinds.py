@@ -11,7 +11,7 @@ from pyswarm.objects.cluster import Cluster
 from pyswarm.objects.networks import Network
 from pyswarm.objects.nodes import Node
 from pyswarm.objects.notifications import Channel, Incident
-from pyswarm.objects.releases import GitSource, ImageWatch, StackRevision
+from pyswarm.objects.releases import GitSource, ImageWatch, StackRevision, StackVariables
 from pyswarm.objects.secrets import Config, Secret
 from pyswarm.objects.services import Service
 from pyswarm.objects.tasks import Task
@@ -30,6 +30,7 @@ Object = (
     | Issuer
     | StackRevision
     | GitSource
+    | StackVariables
     | ImageWatch
     | Channel
     | Incident
@@ -49,6 +50,7 @@ Kind = Literal[
     "issuer",
     "revision",
     "git",
+    "variables",
     "imagewatch",
     "channel",
     "incident",
@@ -69,6 +71,7 @@ KINDS: Mapping[Kind, type[Object]] = {
     "issuer": Issuer,
     "revision": StackRevision,
     "git": GitSource,
+    "variables": StackVariables,
     "imagewatch": ImageWatch,
     "channel": Channel,
     "incident": Incident,
@@ -76,7 +79,18 @@ KINDS: Mapping[Kind, type[Object]] = {
     "chunk": StoredChunk,
 }
 INTERNAL_KINDS: frozenset[Kind] = frozenset(
-    {"certificate", "issuer", "revision", "git", "imagewatch", "channel", "incident", "bundle", "chunk"}
+    {
+        "certificate",
+        "issuer",
+        "revision",
+        "git",
+        "variables",
+        "imagewatch",
+        "channel",
+        "incident",
+        "bundle",
+        "chunk",
+    }
 )
 """The kinds of object that List, Get and Events do not serve. Clients see them only through dedicated API methods."""
 _KIND_OF: Mapping[type, Kind] = {cls: kind for kind, cls in KINDS.items()}

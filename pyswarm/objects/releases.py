@@ -161,6 +161,16 @@ class GitSource(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class StackVariables(Message):
+    """The variables of a stack that has no git connection. Its id is the stack's name."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    values: bytes = b""
+    """The `VariableValues`, encrypted."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ImageWatch(Message):
     """The state of automatic image updates (`auto_update`) for one service. It has the same id as the service."""
 

@@ -74,6 +74,8 @@ REQUIRED_ROLES: Mapping[str, PersonRole] = {
     "RemoveStack": "operator",
     "RollbackStack": "operator",
     "Builds": "viewer",
+    "Variables": "viewer",  # their values need the operator role
+    "ChangeVariables": "operator",
     "GitSources": "viewer",
     "ConnectGit": "operator",
     "PlanGit": "operator",

@@ -1,0 +1,132 @@
+"""Stores a stack's variables, and serves them through the Control service.
+
+While a stack is connected to a repository, its variables are in the connection's inputs, where a leader of release
+0.3.0 finds them too. Otherwise they are in a `StackVariables` record."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+
+from manager.control.auth.rbac import Access, access_of
+from manager.control.stacks import Builder
+from manager.controller import Controller
+from manager.planner import Transaction
+from manager.state import View
+from pyswarm.api import ChangeVariablesRequest, Empty, GitInputs, VariablesRequest, VariableValues
+from pyswarm.clock import Clock
+from pyswarm.errors import Invalid, NotFound, PermissionDenied
+from pyswarm.objects import GitSource, PersonRole, StackVariables
+from pyswarm.transport.rpc import Peer
+from pyswarm.transport.wire import from_bytes, to_bytes
+
+MAX_BYTES = 256 * 1024
+"""The maximum total size of a stack's variables, with their names."""
+_NAME = re.compile(r"[^\W\d][\w.\[\]-]{0,254}")
+_STACK_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
+
+
+@dataclass(frozen=True, slots=True)
+class VariableService:
+    controller: Controller
+    builder: Builder
+    clock: Clock
+    check_repository: Callable[[str], None]
+
+    async def variables(self, request: VariablesRequest, peer: Peer) -> VariableValues:
+        def read(view: View) -> VariableValues:
+            access = access_of(view, peer, self.clock.now())
+            _require(access, "operator" if request.reveal else "viewer", "read", request.stack)
+            values = inputs_of(view, self.builder, request.stack).variables
+            return VariableValues(values=values if request.reveal else dict.fromkeys(values, ""))
+
+        return await self.controller.read_latest(read)
+
+    async def change(self, request: ChangeVariablesRequest, peer: Peer) -> Empty:
+        stack = request.stack
+
+        def write(tx: Transaction) -> None:
+            _require(access_of(tx.view, peer, tx.now), "operator", "change", stack)
+            inputs = _changed(inputs_of(tx.view, self.builder, stack), request)
+            source = tx.view.get(GitSource, stack)
+            if source is None:
+                _put_record(tx, self.builder, stack, inputs.variables)
+                return
+            sealed = self.builder.seal(to_bytes(inputs))
+            attach(tx, self.builder, replace(source, inputs=sealed, attempt="", preparing=""))
+
+        await self.controller.submit(write)
+        self.check_repository(stack)  # a commit that was being built with the old values starts over
+        return Empty()
+
+
+def inputs_of(view: View, builder: Builder, stack: str) -> GitInputs:
+    """Return the stack's variables, with the other inputs of its git connection if it has one."""
+    source, record = view.get(GitSource, stack), view.get(StackVariables, stack)
+    inputs = from_bytes(GitInputs, builder.unseal(source.inputs)) if source else GitInputs()
+    if record is None:
+        return inputs
+    values = from_bytes(VariableValues, builder.unseal(record.values)).values
+    return replace(inputs, variables={**values, **inputs.variables})
+
+
+def attach(tx: Transaction, builder: Builder, source: GitSource) -> None:
+    """Store a git connection whose inputs hold all the stack's variables."""
+    tx.put(source)
+    _put_record(tx, builder, source.id, {})
+
+
+def detach(tx: Transaction, builder: Builder, stack: str) -> None:
+    """Save the variables of a git connection that this transaction is about to delete."""
+    if tx.view.get(GitSource, stack) is not None:
+        _put_record(tx, builder, stack, inputs_of(tx.view, builder, stack).variables)
+
+
+def _put_record(tx: Transaction, builder: Builder, stack: str, values: Mapping[str, str]) -> None:
+    record = tx.view.get(StackVariables, stack)
+    if values:
+        sealed = builder.seal(to_bytes(VariableValues(values=values)))
+        tx.put(replace(record or StackVariables(id=stack), values=sealed))
+    elif record is not None:
+        tx.delete(record)
+
+
+def _changed(inputs: GitInputs, request: ChangeVariablesRequest) -> GitInputs:
+    check_stack_name(request.stack)
+    for name, value in request.values.items():
+        if not _NAME.fullmatch(name):
+            raise Invalid(
+                f"invalid variable name {name[:40]!r}: use at most 255 letters, digits and _, and no digit first"
+            )
+        if "\0" in value:
+            raise Invalid(f"the value of {name} contains a NUL character: use a secret for binary data")
+    unset = set(request.unset)
+    if unknown := sorted(unset - inputs.variables.keys()):
+        raise NotFound(
+            f"stack {request.stack} has no variable {', '.join(unknown)}: see `pyswarm stack env ls {request.stack}`"
+        )
+    values = {name: value for name, value in inputs.variables.items() if name not in unset}
+    values.update(request.values)
+    if sum(len((name + value).encode()) for name, value in values.items()) > MAX_BYTES:
+        raise Invalid(
+            f"the variables of stack {request.stack} would exceed {MAX_BYTES >> 10} KiB: use secrets for large values"
+        )
+    edited = (
+        name
+        for name in {*inputs.edited, *unset, *request.values}
+        if any(name.encode() in file.data for file in inputs.env_files)
+    )
+    return replace(inputs, variables=values, edited=tuple(sorted(edited)))
+
+
+def check_stack_name(stack: str) -> None:
+    if not _STACK_NAME.fullmatch(stack):
+        raise Invalid(f"invalid stack name: {stack!r}: use at most 63 letters, digits, - and _")
+
+
+def _require(access: Access, role: PersonRole, verb: str, stack: str) -> None:
+    if not access.may(role, stack):
+        raise PermissionDenied(
+            f"{access.name} may not {verb} the variables of stack {stack}: this requires the {role} role for it"
+        )

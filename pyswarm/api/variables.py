@@ -1,0 +1,29 @@
+"""Messages of the Control service about the variables that are stored with a stack."""
+
+from __future__ import annotations
+
+from dataclasses import field
+
+from pyswarm.specs import StrMap
+from pyswarm.transport.message import Message, dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VariablesRequest(Message):
+    stack: str
+    reveal: bool = False
+    """Include the values, which needs the operator role. Otherwise they are empty."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VariableValues(Message):
+    values: StrMap = field(default_factory=dict[str, str])
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ChangeVariablesRequest(Message):
+    """Sets and removes variables in one transaction, and keeps the others. The stack need not exist."""
+
+    stack: str
+    values: StrMap = field(default_factory=dict[str, str])
+    unset: tuple[str, ...] = ()
