@@ -49,6 +49,7 @@ FILES = {
         api.control,
         api.releases,
         api.git,
+        api.variables,
         api.builds,
         api.notifications,
         api.users,

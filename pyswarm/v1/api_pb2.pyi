@@ -366,7 +366,7 @@ class SourceFile(_message.Message):
     def __init__(self, name: _Optional[str] = ..., kind: _Optional[str] = ..., data: _Optional[bytes] = ..., source: _Optional[str] = ...) -> None: ...
 
 class StackSources(_message.Message):
-    __slots__ = ("root", "directory", "compose_files", "env_files", "profiles", "variables", "files", "secret_variables")
+    __slots__ = ("root", "directory", "compose_files", "env_files", "profiles", "variables", "files", "secret_variables", "stored_variables")
     class VariablesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -389,6 +389,7 @@ class StackSources(_message.Message):
     VARIABLES_FIELD_NUMBER: _ClassVar[int]
     FILES_FIELD_NUMBER: _ClassVar[int]
     SECRET_VARIABLES_FIELD_NUMBER: _ClassVar[int]
+    STORED_VARIABLES_FIELD_NUMBER: _ClassVar[int]
     root: str
     directory: str
     compose_files: _containers.RepeatedScalarFieldContainer[str]
@@ -397,7 +398,8 @@ class StackSources(_message.Message):
     variables: _containers.ScalarMap[str, str]
     files: _containers.RepeatedCompositeFieldContainer[SourceFile]
     secret_variables: _containers.ScalarMap[str, str]
-    def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., secret_variables: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    stored_variables: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., secret_variables: _Optional[_Mapping[str, str]] = ..., stored_variables: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Release(_message.Message):
     __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes")
@@ -476,7 +478,7 @@ class RollbackStackRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., dry_run: _Optional[bool] = ...) -> None: ...
 
 class GitInputs(_message.Message):
-    __slots__ = ("variables", "logins", "env_files")
+    __slots__ = ("variables", "logins", "env_files", "variable_files", "edited")
     class VariablesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -494,10 +496,14 @@ class GitInputs(_message.Message):
     VARIABLES_FIELD_NUMBER: _ClassVar[int]
     LOGINS_FIELD_NUMBER: _ClassVar[int]
     ENV_FILES_FIELD_NUMBER: _ClassVar[int]
+    VARIABLE_FILES_FIELD_NUMBER: _ClassVar[int]
+    EDITED_FIELD_NUMBER: _ClassVar[int]
     variables: _containers.ScalarMap[str, str]
     logins: _containers.ScalarMap[str, str]
     env_files: _containers.RepeatedCompositeFieldContainer[SourceFile]
-    def __init__(self, variables: _Optional[_Mapping[str, str]] = ..., logins: _Optional[_Mapping[str, str]] = ..., env_files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ...) -> None: ...
+    variable_files: _containers.RepeatedScalarFieldContainer[str]
+    edited: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, variables: _Optional[_Mapping[str, str]] = ..., logins: _Optional[_Mapping[str, str]] = ..., env_files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., variable_files: _Optional[_Iterable[str]] = ..., edited: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ConnectGitRequest(_message.Message):
     __slots__ = ("stack", "settings", "inputs")
@@ -602,6 +608,44 @@ class GitJobResult(_message.Message):
     warnings: _containers.RepeatedScalarFieldContainer[str]
     plan: PlanReport
     def __init__(self, outcome: _Optional[str] = ..., error: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., plan: _Optional[_Union[PlanReport, _Mapping]] = ...) -> None: ...
+
+class VariablesRequest(_message.Message):
+    __slots__ = ("stack", "reveal")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    REVEAL_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    reveal: bool
+    def __init__(self, stack: _Optional[str] = ..., reveal: _Optional[bool] = ...) -> None: ...
+
+class VariableValues(_message.Message):
+    __slots__ = ("values",)
+    class ValuesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    VALUES_FIELD_NUMBER: _ClassVar[int]
+    values: _containers.ScalarMap[str, str]
+    def __init__(self, values: _Optional[_Mapping[str, str]] = ...) -> None: ...
+
+class ChangeVariablesRequest(_message.Message):
+    __slots__ = ("stack", "values", "unset")
+    class ValuesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    VALUES_FIELD_NUMBER: _ClassVar[int]
+    UNSET_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    values: _containers.ScalarMap[str, str]
+    unset: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, stack: _Optional[str] = ..., values: _Optional[_Mapping[str, str]] = ..., unset: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RunningBuild(_message.Message):
     __slots__ = ("id", "image", "stack", "node_id", "started_at", "step", "last_line")

@@ -1843,6 +1843,16 @@ class GitSource(_message.Message):
     notes: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[GitSettings, _Mapping]] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., inputs: _Optional[bytes] = ..., webhook_key: _Optional[bytes] = ..., host_keys: _Optional[str] = ..., paused: _Optional[bool] = ..., requested: _Optional[bool] = ..., attempt: _Optional[str] = ..., preparing: _Optional[str] = ..., commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., broken: _Optional[_Iterable[_Union[BrokenCommit, _Mapping]]] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class StackVariables(_message.Message):
+    __slots__ = ("id", "meta", "values")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    VALUES_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    meta: Meta
+    values: bytes
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., values: _Optional[bytes] = ...) -> None: ...
+
 class ImageWatch(_message.Message):
     __slots__ = ("id", "meta", "rejected", "trouble")
     ID_FIELD_NUMBER: _ClassVar[int]
