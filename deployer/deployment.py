@@ -13,16 +13,21 @@ from compose.plan import plan_stack
 from deployer import credentials, defaults, ownership
 from deployer.binds import bundles, nodes, project_files
 from deployer.binds.copying import copied
-from deployer.builds.images import build_images, with_built_images
-from deployer.events import Accepted, Listener, Notice, ignore
+from deployer.builds.images import build_images, log_line, with_built_images
+from deployer.events import Accepted, Event, Listener, Notice, ignore
 from deployer.loading import Stack
 from deployer.rollout import Rollout
 from pyswarm.api import DeployRequest, DeployResponse, Release
+from pyswarm.errors import PyswarmError
+from pyswarm.logs.bounded import BoundedLog
 from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
+
+BUILD_TIMEOUT = 3600.0
+"""Seconds that a deploy's builds may take, unless its timeout is longer."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,7 +46,7 @@ class Options:
     release: Release = field(default_factory=Release)
     wait: bool = True
     timeout: float | None = None
-    """Seconds to wait for the rollout. By default, the wait lasts while the services make progress."""
+    """Seconds to wait for `pre_deploy` and the rollout. By default, the wait lasts while they make progress."""
 
 
 async def deploy(
@@ -66,6 +71,7 @@ class Deployment:
     options: Options
     on_event: Listener
     files: project_files.ProjectFiles
+    build_log: BoundedLog = field(default_factory=BoundedLog, kw_only=True)
 
     @classmethod
     async def prepare(
@@ -102,9 +108,22 @@ class Deployment:
         """Build the images, and pin the services to exactly these builds."""
         specs, options = self.stack.specs, self.options
         owner = self.stack.name if options.release.git_attempt else ""
-        digests = await build_images(
-            self.client, specs.builds, self.on_event, logins=options.logins, git_stack=owner
-        )
+        limit = max(BUILD_TIMEOUT, options.timeout or 0.0)
+
+        def on_event(event: Event) -> None:
+            self.build_log.write(log_line(event))
+            self.on_event(event)
+
+        try:
+            async with asyncio.timeout(limit):
+                digests = await build_images(
+                    self.client, specs.builds, on_event, logins=options.logins, git_stack=owner
+                )
+        except TimeoutError:
+            raise PyswarmError(
+                f"the builds of stack {self.stack.name} were stopped after {limit:g} s, and nothing was deployed: "
+                "allow more time with --timeout"
+            ) from None
         self.stack = replace(self.stack, specs=with_built_images(specs, digests))
 
     async def submit(self) -> DeployResponse:
@@ -125,9 +144,11 @@ class Deployment:
     @property
     def request(self) -> DeployRequest:
         options = self.options
-        release = replace(options.release, sources=self.stack.sources)
+        release = replace(options.release, sources=self.stack.sources, build_log=self.build_log.text)
         if release.atomic and options.timeout:
             release = replace(release, timeout=options.timeout)
+        elif options.timeout:
+            release = replace(release, min_wait=options.timeout)
         request = requests.request_of(
             self.stack.specs, prune=options.prune, resolve_image=options.resolve_image
         )

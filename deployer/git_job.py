@@ -1,7 +1,7 @@
 """Plans or deploys one git commit. The leader runs this as a child process (`manager.git.follower`).
 
-It reads a `GitJob` from standard input and writes a `GitJobResult` to standard output. All its API calls are made on
-behalf of the user who connected the repository.
+It reads a `GitJob` from standard input and writes a `GitJobResult` to standard output, and its builds' output to
+standard error. All its API calls are made on behalf of the user who connected the repository.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from pathlib import Path
 from compose.errors import ComposeErrors
 from compose.start import shown_path
 from deployer.binds.content import DiskReader
+from deployer.builds.images import log_line
 from deployer.checkout import Checkout
 from deployer.deployment import Deployment, Options
 from deployer.events import BindDecided, Event, Notice
@@ -101,7 +102,10 @@ class _Messages:
         ]
 
     def collect(self, event: Event) -> None:
-        if isinstance(event, BindDecided):
+        if line := log_line(event):
+            sys.stderr.buffer.write(line)
+            sys.stderr.flush()
+        elif isinstance(event, BindDecided):
             self.notes.append(_with_relative_paths(f"{event.path}: {event.text}", self._job))
         elif isinstance(event, Notice) and event.level == "warning":
             self.warnings.append(_with_relative_paths(event.text, self._job))
@@ -115,7 +119,9 @@ def _options(job: GitJob, attempt: str, notes: tuple[str, ...] = ()) -> Options:
         trigger="git",
         commit=source.preparing,
         message=job.subject,
+        commit_author=job.commit_author,
         atomic=True,
+        timeout=source.settings.timeout,
         git_attempt=attempt,
         git_notes=notes,
     )

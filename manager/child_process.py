@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from pyswarm.concurrency import both
@@ -31,6 +31,7 @@ async def run(
     input: bytes = b"",
     environment: Mapping[str, str] | None = None,
     max_bytes: int = 1 << 20,
+    on_stderr: Callable[[bytes], None] = lambda _: None,
 ) -> Finished:
     """Run the command and wait for it to exit. Raises TimeoutError after `timeout`, or TooMuchOutput if it writes more
     than `max_bytes` bytes. In both cases, and when the caller is cancelled, the process and its children are killed.
@@ -43,7 +44,9 @@ async def run(
         assert process.stdin is not None and process.stdout is not None and process.stderr is not None
         process.stdin.write(input)
         process.stdin.close()
-        output, errors = await both(_read_all(process.stdout, max_bytes), _read_tail(process.stderr))
+        output, errors = await both(
+            _read_all(process.stdout, max_bytes), _read_tail(process.stderr, on_stderr)
+        )
         return Finished(await process.wait(), output, errors.decode(errors="replace").strip())
 
 
@@ -56,8 +59,9 @@ async def _read_all(stream: asyncio.StreamReader, max_bytes: int) -> bytes:
     return bytes(data)
 
 
-async def _read_tail(stream: asyncio.StreamReader) -> bytes:
+async def _read_tail(stream: asyncio.StreamReader, on_chunk: Callable[[bytes], None]) -> bytes:
     data = b""
     while chunk := await stream.read(1 << 16):
+        on_chunk(chunk)
         data = (data + chunk)[-STDERR_TAIL_BYTES:]
     return data

@@ -46,7 +46,18 @@ FORWARDED_SERVICES = frozenset({"CA", "Raft"})
 """The gRPC services whose calls from nodes are forwarded to the leader, with the caller's identity, instead of being
 redirected."""
 READS = frozenset(
-    {"Info", "List", "Get", "Revisions", "GetRevision", "Stats", "Users", "GetRootCA", "UploadBundle"}
+    {
+        "Info",
+        "List",
+        "Get",
+        "Revisions",
+        "GetRevision",
+        "GetReleaseLog",
+        "Stats",
+        "Users",
+        "GetRootCA",
+        "UploadBundle",
+    }
 )
 """Read-only or idempotent methods, which are retried on the next leader if the current one is lost."""
 READ_ONLY_REQUESTS = (RotateRequest(), UnlockKeyRequest())

@@ -51,6 +51,8 @@ from pyswarm.api import (
     ObjectBox,
     PlanGitRequest,
     PlanReport,
+    ReleaseLog,
+    ReleaseLogRequest,
     RemoveRequest,
     RemoveStackRequest,
     RemoveUserRequest,
@@ -445,6 +447,11 @@ class Client:
         GetRevisionRequest."""
         request = GetRevisionRequest(stack=stack, number=number, secrets=secrets)
         return await self._stub.unary("Control.GetRevision", request)
+
+    async def release_log(self, stack: str, number: int = 0, *, commit: str = "") -> ReleaseLog:
+        """Return the build and `pre_deploy` output of a revision or git commit, by default of the newest deploy."""
+        request = ReleaseLogRequest(stack=stack, number=number, commit=commit)
+        return await self._stub.unary("Control.GetReleaseLog", request)
 
     async def rollback_stack(self, stack: str, number: int = 0, *, dry_run: bool = False) -> DeployResponse:
         """Roll a stack back to a revision, by default the last successful one. The rollback is recorded as a new

@@ -12,7 +12,7 @@ from compose.convert import StackSpecs
 from deployer import credentials
 from deployer.builds.parallel import run_builds
 from deployer.builds.submit import build_on, request_for
-from deployer.events import BuildFinished, BuildOutput, BuildStarted, Listener, Notice
+from deployer.events import BuildFinished, BuildOutput, BuildStarted, Event, Listener, Notice
 from pyswarm.errors import PyswarmError, reworded
 from pyswarm.images.references import tagged
 from pyswarm.specs import ServiceSpec, with_container
@@ -68,6 +68,13 @@ async def build_images(
 
     await run_builds(builds, run)
     return digests
+
+
+def log_line(event: Event) -> bytes:
+    """Return the event's line in a build log, if it has one. It names the image, because builds run concurrently."""
+    return (
+        f"{event.image} | {event.line}\n".encode(errors="replace") if isinstance(event, BuildOutput) else b""
+    )
 
 
 def with_built_images(specs: StackSpecs, digests: Mapping[str, str]) -> StackSpecs:

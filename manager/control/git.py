@@ -50,7 +50,7 @@ class GitService:
         def read(view: View) -> GitSourcesResponse:
             access = access_of(view, peer, self.clock.now())
             seen = sorted(filter(access.sees, view.all(GitSource)), key=lambda each: each.id)
-            hidden = (replace(each, inputs=b"", webhook_key=b"", attempt="") for each in seen)
+            hidden = (replace(sources.without_content(source), attempt="") for source in seen)
             return GitSourcesResponse(sources=tuple(hidden))
 
         return await self.controller.read_latest(read)

@@ -31,6 +31,7 @@ from manager.control.git import GitService
 from manager.control.images import Images, marked_as_built
 from manager.control.logs import stream_logs
 from manager.control.notifications import ChannelService
+from manager.control.release_logs import ReleaseLogService
 from manager.control.stacks import Builder
 from manager.control.ui_certificate import with_ui_key
 from manager.controller import Controller
@@ -199,6 +200,9 @@ class Control:
         self.git_sources, self.connect_git, self.change_git = git.sources, git.connect, git.change
         variable_service = variables.VariableService(controller, builder, clock, self.follower.check_soon)
         self.variables, self.change_variables = variable_service.variables, variable_service.change
+        self.get_release_log = ReleaseLogService(
+            controller, builder, clock, self.supervisor, self.follower
+        ).read
         self.plan_git = git.plan
         self.git_webhook_key, self.git_webhook = git.webhook_key, git.webhook
         self.updater = ImageUpdater(controller, builder, clock, self._images)

@@ -16,7 +16,7 @@ import shutil
 import sys
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
@@ -28,12 +28,13 @@ from manager.git.remote import GitFailed, Remote
 from manager.notifications import outbox
 from manager.notifications.deploys import broken_commit
 from manager.planner import Transaction
-from manager.releases import deploys
+from manager.releases import deploys, logs
 from manager.state import Changed, View
 from pyswarm.api import GitInputs, GitJob, GitJobResult, PlanGitRequest, PlanReport
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
+from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import BrokenCommit, GitSource, StackRevision
 from pyswarm.transport.wire import from_bytes, to_bytes
 
@@ -60,6 +61,16 @@ class Workspace:
     """The socket on which a child process calls the control API."""
 
 
+@dataclass(slots=True)
+class Preparation:
+    """A commit that is being fetched or built."""
+
+    commit: str
+    subject: str = ""
+    author: str = ""
+    log: BoundedLog = field(default_factory=BoundedLog)
+
+
 class GitFollower:
     def __init__(self, controller: Controller, builder: Builder, clock: Clock, workspace: Workspace) -> None:
         self._controller = controller
@@ -72,11 +83,28 @@ class GitFollower:
         self._failures: dict[str, int] = {}
         self._checks, self._deploys = asyncio.Semaphore(MAX_CHECKS), asyncio.Semaphore(MAX_DEPLOYS)
         self._plans, self._plan_numbers = asyncio.Semaphore(MAX_DEPLOYS), itertools.count()
+        self.preparations: dict[str, Preparation] = {}
+        """The commit that each stack is about to deploy."""
 
     def check_soon(self, stack: str) -> None:
         """Check the stack's repository as soon as no other check of it is running."""
         self._due.pop(stack, None)
         self._changed.set()
+
+    def cancel(self, tx: Transaction, stack: str, user: str) -> bool:
+        """Stop the stack's fetch or build, and return whether there was one. Its commit is not tried again."""
+        source, pending = tx.view.get(GitSource, stack), self.preparations.get(stack)
+        if source is None:
+            return False
+        commit = source.preparing or (pending.commit if pending else "")
+        if not (source.requested or source.preparing or commit not in ("", source.commit)):
+            return False
+        source = replace(source, preparing=commit, cancellations=source.cancellations + 1)
+        if commit:
+            result = GitJobResult(outcome="broken", error=f"it was cancelled by {user or 'an administrator'}")
+            source = self._recorder(source.attempt, pending or Preparation(commit), result)(source, tx)
+        tx.put(sources.idle(source))
+        return True
 
     async def run(self) -> None:
         """Follow all repositories until cancelled."""
@@ -131,7 +159,7 @@ class GitFollower:
                 commit, subject = await repository.fetch(await repository.head(), directory / "git")
                 await repository.check_out(commit, directory / "git", directory / "files")
             result = await self._run_job(
-                replace(source, preparing=commit), subject, directory / "files", request
+                replace(source, preparing=commit), Preparation(commit, subject), directory / "files", request
             )
         if result.plan is None:
             kind = Invalid if result.outcome == "broken" else Unavailable
@@ -194,13 +222,24 @@ class GitFollower:
             async with self._checks:
                 head = await repository.head()
             if source.requested or head.commit != source.commit:
-                async with self._deploys, self._directory(source.id) as directory:
-                    commit, subject = await repository.fetch(head, directory / "git")
-                    if source.requested or commit != source.commit:
-                        await self._deploy(source, repository, commit, subject, directory)
+                async with self._preparing(source.id, head.commit) as (pending, directory):
+                    pending.commit, pending.subject = await repository.fetch(head, directory / "git")
+                    pending.author = await repository.author(pending.commit, directory / "git")
+                    if source.requested or pending.commit != source.commit:
+                        await self._deploy(source, repository, pending, directory)
                         return
         if source.trouble or source.attempt:
             await self._change(source, lambda now, _: replace(now, trouble="", attempt="", preparing=""))
+
+    @asynccontextmanager
+    async def _preparing(self, stack: str, commit: str) -> AsyncGenerator[tuple[Preparation, Path]]:
+        """List the commit in `preparations`, wait for its turn, and yield it with a directory for its files."""
+        self.preparations[stack] = Preparation(commit)
+        try:
+            async with self._deploys, self._directory(stack) as directory:
+                yield self.preparations[stack], directory
+        finally:
+            del self.preparations[stack]
 
     @asynccontextmanager
     async def _directory(self, stack: str) -> AsyncGenerator[Path]:
@@ -216,8 +255,9 @@ class GitFollower:
             await asyncio.to_thread(shutil.rmtree, directory, ignore_errors=True)
 
     async def _deploy(
-        self, source: GitSource, repository: Remote, commit: str, subject: str, directory: Path
+        self, source: GitSource, repository: Remote, pending: Preparation, directory: Path
     ) -> None:
+        commit = pending.commit
         log.info("deploying commit %s of stack %s", commit[:7], source.id)
         source = await self._change(source, partial(_start_attempt, commit))
         if not source.attempt:
@@ -227,18 +267,25 @@ class GitFollower:
         except Invalid as error:
             result = GitJobResult(outcome="broken", error=str(error))
         else:
-            result = await self._run_job(source, subject, directory / "files")
+            result = await self._run_job(source, pending, directory / "files")
         if result.outcome == "interrupted":
             raise GitFailed(f"the deployment of commit {commit[:7]} was interrupted: {result.error}")
-        await self._change(source, partial(_with_result, source.attempt, subject, result))
+        await self._change(source, self._recorder(source.attempt, pending, result))
+
+    def _recorder(
+        self, attempt: str, pending: Preparation, result: GitJobResult
+    ) -> Callable[[GitSource, Transaction], GitSource]:
+        output = logs.pack_build(self._builder, pending.log.text) if result.outcome == "broken" else b""
+        return partial(_with_result, attempt, pending.subject, result, author=pending.author, output=output)
 
     async def _run_job(
-        self, source: GitSource, subject: str, checkout: Path, plan: PlanGitRequest | None = None
+        self, source: GitSource, pending: Preparation, checkout: Path, plan: PlanGitRequest | None = None
     ) -> GitJobResult:
         job = GitJob(
-            source=replace(source, inputs=b"", webhook_key=b""),
+            source=sources.without_content(source),
             inputs=from_bytes(GitInputs, self._builder.unseal(source.inputs)),
-            subject=subject,
+            subject=pending.subject,
+            commit_author=pending.author,
             checkout=str(checkout),
             control=f"unix:{self._workspace.control}",
             plan=plan,
@@ -247,21 +294,27 @@ class GitFollower:
         command = (sys.executable, "-m", "deployer.git_job")
         try:
             done = await child_process.run(
-                command, input=to_bytes(job), environment=environment, timeout=JOB_TIMEOUT
+                command,
+                input=to_bytes(job),
+                environment=environment,
+                timeout=JOB_TIMEOUT,
+                on_stderr=pending.log.write,
             )
         except TimeoutError:
             return GitJobResult(
                 outcome="broken", error=f"its builds took longer than {JOB_TIMEOUT / 60:g} minutes"
             )
         if done.code:
-            return GitJobResult(error=done.errors or f"its process ended with code {done.code}")
+            return GitJobResult(
+                error=done.errors[-MAX_ERROR // 2 :] or f"its process ended with code {done.code}"
+            )
         return from_bytes(GitJobResult, done.output)
 
 
 def _connection(source: GitSource) -> object:
     """Return the settings that a poll of the git repository depends on. A running poll is cancelled if these settings
     change."""
-    return source.settings, source.author_id, source.inputs, source.paused
+    return source.settings, source.author_id, source.inputs, source.paused, source.cancellations
 
 
 def _wanted(view: View) -> tuple[dict[str, object], set[str]]:
@@ -296,7 +349,14 @@ def _with_error(error: str, source: GitSource, tx: Transaction) -> GitSource:
 
 
 def _with_result(
-    attempt: str, subject: str, result: GitJobResult, source: GitSource, tx: Transaction
+    attempt: str,
+    subject: str,
+    result: GitJobResult,
+    source: GitSource,
+    tx: Transaction,
+    *,
+    author: str = "",
+    output: bytes = b"",
 ) -> GitSource:
     """Return the stack's `GitSource` record, updated with the result of deploying a commit.
 
@@ -314,7 +374,14 @@ def _with_result(
         source.id,
         failure,
     )
-    entry = BrokenCommit(commit=source.preparing, subject=deploys.one_line(subject), error=failure, at=tx.now)
+    entry = BrokenCommit(
+        commit=source.preparing,
+        subject=deploys.one_line(subject),
+        error=failure,
+        at=tx.now,
+        author=deploys.one_line(author),
+        log=output,
+    )
     earlier = (each for each in source.broken if each.commit != entry.commit)
     broken = replace(
         sources.idle(source),

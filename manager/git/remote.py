@@ -153,6 +153,12 @@ class Remote:
         commit, _, subject = shown.strip().partition(" ")
         return commit, subject
 
+    async def author(self, commit: str, repository: Path) -> str:
+        """Return the name of a fetched commit's author."""
+        return (
+            await self._git("log", "-1", "--format=%<(100,trunc)%an", commit, "--", inside=repository)
+        ).strip()
+
     async def check_out(self, commit: str, repository: Path, directory: Path) -> None:
         """Write the commit's files to a new directory. Raises Invalid if they exceed the size limits."""
         refusal = Invalid(f"the commit has more than {MAX_FILES} files or {MAX_BYTES >> 20} MiB")

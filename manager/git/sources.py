@@ -44,6 +44,12 @@ def idle(source: GitSource) -> GitSource:
     return replace(source, requested=False, attempt="", preparing="")
 
 
+def without_content(source: GitSource) -> GitSource:
+    """Return the record without its encrypted fields."""
+    broken = tuple(replace(commit, log=b"") for commit in source.broken)
+    return replace(source, inputs=b"", webhook_key=b"", broken=broken)
+
+
 def credentials(view: View, builder: Builder, source: GitSource, now: float) -> bytes:
     """Return the token or SSH key for a stack's git repository, read from the secret configured for that repository.
 

@@ -12,7 +12,7 @@ from manager.control.stacks import Builder, remove_unused_networks
 from manager.orchestrator.config_gc import versions
 from manager.planner import Transaction
 from manager.releases import content as contents
-from manager.releases import history, pre_deploy
+from manager.releases import history, logs, pre_deploy
 from manager.releases.outcome import Outcome
 from manager.state import View
 from pyswarm.api import KEPT_SECRET, DeployAction, DeployRequest, DeployResponse, RevisionContent
@@ -72,6 +72,9 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
         trigger=release.trigger,
         commit=one_line(release.commit),
         message=one_line(release.message),
+        commit_author=one_line(release.commit_author),
+        log=logs.pack_build(builder, release.build_log),
+        min_wait=max(0.0, release.min_wait),
         atomic=release.atomic,
         timeout=max(0.0, release.timeout),
         services=names,
@@ -189,7 +192,7 @@ def one_line(text: str) -> str:
 
 
 def _summary(revision: StackRevision) -> StackRevision:
-    return replace(revision, content=b"", output="")
+    return replace(revision, content=b"", log=b"", output="")
 
 
 # ---------------------------------------------------------------------------------------------- rollback

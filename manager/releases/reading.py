@@ -34,7 +34,9 @@ def revisions(view: View, stack: str, access: Access) -> tuple[StackRevision, ..
     stacks = [stack] if stack else sorted({each.stack for each in view.all(StackRevision)})
     histories = (view.revisions(name) for name in stacks if access.may("viewer", name))
     return tuple(
-        replace(each, content=b"") for found in histories for each in (found if stack else found[-1:])
+        replace(each, content=b"", log=b"")
+        for found in histories
+        for each in (found if stack else found[-1:])
     )
 
 
@@ -68,7 +70,7 @@ def revision(
         ),
         sources=sources,
     )
-    return GetRevisionResponse(revision=found and replace(found, content=b""), content=content)
+    return GetRevisionResponse(revision=found and replace(found, content=b"", log=b""), content=content)
 
 
 def _with_payloads(view: View, builder: Builder, sources: StackSources, secrets: bool) -> StackSources:

@@ -11,7 +11,7 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 
 from manager.control.auth.rbac import access_of
@@ -20,13 +20,16 @@ from manager.control.stacks import Builder
 from manager.controller import Controller
 from manager.planner import Transaction
 from manager.releases import content, deploys, history
+from manager.releases import logs as release_logs
 from manager.releases.outcome import Outcome, decide, size
 from manager.state import Changed, View
 from manager.store import Deposed
-from pyswarm.api import LogMessage, LogsRequest
+from pyswarm.api import LogMessage, LogSection, LogsRequest
 from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError
-from pyswarm.objects import StackRevision
+from pyswarm.logs.batches import unpacked
+from pyswarm.logs.bounded import BoundedLog
+from pyswarm.objects import StackRevision, Task
 from pyswarm.status.convergence.deadline import ProgressDeadline
 from pyswarm.status.revisions import in_progress, recorded_stack
 from pyswarm.transport.rpc import Peer
@@ -38,7 +41,7 @@ PERIOD = 1.0
 TASKS_PER_SECOND = 2_000
 """A stack with more tasks than this is checked less often, so that it cannot occupy the leader."""
 LOG_LINES, LOG_BYTES, LOG_TIMEOUT = 30, 4096, 5.0
-"""The most lines and bytes of a task's log that a revision keeps, and the timeout in seconds for fetching them."""
+"""The most lines and bytes kept of a failed task's log, and the timeout in seconds for fetching a log."""
 
 Logs = Callable[[LogsRequest, Peer], AsyncIterator[LogMessage]]
 
@@ -112,7 +115,7 @@ class RevisionSupervisor:
         found = await self._controller.read(partial(self._decide, stack))
         if found is not None:
             revision, outcome = found
-            output = await self.last_lines(outcome.task) if outcome.task else ""
+            output = await self._step_log(revision, outcome)
             with suppress(RemovalPending):  # the next check tries again
                 await self._controller.submit(partial(self._conclude, revision, outcome, output))
 
@@ -129,13 +132,43 @@ class RevisionSupervisor:
         outcome = decide(view, revision, now, watch.deadline)
         return outcome and (revision, outcome)
 
-    def _conclude(self, decided: StackRevision, outcome: Outcome, output: str, tx: Transaction) -> None:
+    def _conclude(
+        self, decided: StackRevision, outcome: Outcome, output: Sequence[LogSection], tx: Transaction
+    ) -> None:
         revision = tx.view.get(StackRevision, decided.id)
         if revision is None or _step(revision) != _step(decided):
             return
         author = Peer("user", revision.author_id) if revision.author_id else Peer("admin", by=revision.author)
-        revision = replace(revision, output=(revision.output + output)[-LOG_BYTES:])
+        for section in output:
+            revision = release_logs.with_section(self._builder, revision, section)
         deploys.conclude(tx, self._builder, revision, outcome, lambda: access_of(tx.view, author, tx.now))
+
+    async def _step_log(self, revision: StackRevision, outcome: Outcome) -> list[LogSection]:
+        """Return the output of the step that has ended. The section that explains a failure comes last."""
+        sections = [await self.command_log(revision)] if revision.state == "pre_deploy" else []
+        task = await self._controller.read(lambda view: view.get(Task, outcome.task))
+        if task is not None and task.service_id != revision.job:
+            text = await self.last_lines(task.id)
+            sections.append(LogSection(phase="task", service=task.service_name, text=text))
+        elif outcome.failure is not None and not sections:
+            sections.append(LogSection(phase="task"))  # an earlier command's output does not explain it
+        return sections
+
+    async def command_log(self, revision: StackRevision) -> LogSection:
+        """Return what the revision's current `pre_deploy` command has printed."""
+        output = BoundedLog()
+        try:
+            async with asyncio.timeout(LOG_TIMEOUT):
+                request = LogsRequest(services=(revision.job,), batches=True)
+                async for message in unpacked(self._logs(request, Peer("admin"))):
+                    output.write(f"[{message.warning}]\n".encode() if message.warning else message.data)
+        except TimeoutError:
+            tasks = await self._controller.read(lambda view: list(view.tasks_of_service(revision.job)))
+            output.write(b"\n[part of the log did not arrive in time]\n")
+            output.write((await self.last_lines(tasks[0].id)).encode() if tasks else b"")
+        except PyswarmError as error:
+            output.write(f"[the log cannot be read: {error}]\n".encode())
+        return LogSection(phase="pre_deploy", service=revision.pre_deploy[0], text=output.text)
 
     async def last_lines(self, task: str) -> str:
         """Return the end of a task's log; "" if its node does not answer."""

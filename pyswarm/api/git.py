@@ -111,6 +111,7 @@ class GitJob(Message):
     """The gRPC address of the control API."""
     plan: PlanGitRequest | None = None
     """If set, the commit is only planned."""
+    commit_author: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -74,6 +74,8 @@ from pyswarm.api.notifications import AddChannelRequest, ChannelRequest, Channel
 from pyswarm.api.releases import (
     GetRevisionRequest,
     GetRevisionResponse,
+    ReleaseLog,
+    ReleaseLogRequest,
     RevisionsRequest,
     RevisionsResponse,
     RollbackStackRequest,
@@ -149,6 +151,7 @@ METHODS: tuple[Method, ...] = (
     Method("Control", "RemoveStack", RemoveStackRequest, DeployResponse, roles=_CONTROL),
     Method("Control", "RollbackStack", RollbackStackRequest, DeployResponse, roles=_CONTROL),
     Method("Control", "Revisions", RevisionsRequest, RevisionsResponse, roles=_CONTROL),
+    Method("Control", "GetReleaseLog", ReleaseLogRequest, ReleaseLog, roles=_CONTROL),
     Method("Control", "GetRevision", GetRevisionRequest, GetRevisionResponse, roles=_CONTROL),
     Method("Control", "Builds", Empty, BuildsResponse, roles=_CONTROL),
     Method("Control", "GitSources", Empty, GitSourcesResponse, roles=_CONTROL),

@@ -75,6 +75,10 @@ class Release(Message):
     (`GitSource.attempt`)."""
     git_notes: tuple[str, ...] = ()
     """The lines for `GitSource.notes`."""
+    build_log: str = ""
+    commit_author: str = ""
+    min_wait: float = 0.0
+    """Seconds for which the caller waits. Until then, the revision does not fail merely for being slow."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -130,3 +134,31 @@ class RollbackStackRequest(Message):
     number: int = 0
     """The number of the revision to restore; 0 selects the last successful revision before the current one."""
     dry_run: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReleaseLogRequest(Message):
+    """Selects a release by its revision's number or the start of its commit id; by default, the newest deploy."""
+
+    stack: str
+    number: int = 0
+    commit: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LogSection(Message):
+    """The output of a release's builds, of one `pre_deploy` command, or of the task that made it fail."""
+
+    phase: Literal["build", "pre_deploy", "task"] = "build"
+    service: str = ""
+    text: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReleaseLog(Message):
+    number: int = 0
+    """The revision's number; 0 for a commit that has not become a revision."""
+    commit: str = ""
+    sections: tuple[LogSection, ...] = ()
+    running: bool = False
+    """Whether the log can still grow."""

@@ -45,8 +45,7 @@ class StackRevision(Message):
     reason: Reason | None = None
     """Why the revision failed."""
     output: str = ""
-    """The last log lines of the revision's `pre_deploy` commands and, if the revision failed, of the task that caused
-    the failure."""
+    """The last log lines of the task that made the revision fail, or else of its last `pre_deploy` command."""
     rolled_back_by: int = 0
     """For a failed atomic revision: the number of the revision that rolls it back."""
     rollback_refusal: Reason | None = None
@@ -79,6 +78,12 @@ class StackRevision(Message):
     """Whether the revision's content includes the Compose files that it was deployed from."""
     content: bytes = b""
     """The revision's `RevisionContent`, compressed and encrypted. Empty in every API response."""
+    log: bytes = b""
+    """The revision's `ReleaseLog`, compressed and encrypted. Empty in every API response."""
+    commit_author: str = ""
+    """For a deploy from git: the author's name as the commit states it."""
+    min_wait: float = 0.0
+    """See `pyswarm.api.Release`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -105,6 +110,8 @@ class GitSettings(Message):
     it."""
     compose_defaults: bool = False
     """Whether the stack gets Compose's defaults instead of Swarm's, if a commit creates it."""
+    timeout: float = 0.0
+    """The `Release.timeout` of each commit."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -116,6 +123,9 @@ class BrokenCommit(Message):
     subject: str = ""
     error: str = ""
     at: float = 0.0
+    author: str = ""
+    log: bytes = b""
+    """The output of its builds, in the form of `StackRevision.log`. Empty in every API response."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -158,6 +168,8 @@ class GitSource(Message):
     """The most recent commits that could not be deployed, oldest first. The stack's history lists them."""
     notes: tuple[str, ...] = ()
     """What the last deploy reported before its rollout: its Compose files, notices and relative binds."""
+    cancellations: int = 0
+    """How often a user has cancelled a fetch or build. The leader stops the running one when this changes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

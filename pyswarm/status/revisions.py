@@ -74,6 +74,8 @@ def with_broken_commits(
             state="failed",
             reason=reason(Code.ERROR, detail=each.error),
             started_at=each.at,
+            commit_author=each.author,
+            log=each.log,
         )
         for source in sources
         if source.id == stack
@@ -104,3 +106,10 @@ def short_commit(revision: StackRevision) -> str:
     """Return the revision's commit as git abbreviates it."""
     commit, dash, dirty = revision.commit.partition("-")
     return commit[:7] + dash + dirty
+
+
+def author_of(revision: StackRevision) -> str:
+    """Return the author to show. A commit can state any name, so the user whose permissions applied is named too."""
+    if revision.commit_author and revision.author:
+        return f"{revision.commit_author} (via {revision.author})"
+    return revision.commit_author or revision.author

@@ -402,7 +402,7 @@ class StackSources(_message.Message):
     def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., secret_variables: _Optional[_Mapping[str, str]] = ..., stored_variables: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Release(_message.Message):
-    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes")
+    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes", "build_log", "commit_author", "min_wait")
     TRIGGER_FIELD_NUMBER: _ClassVar[int]
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -411,6 +411,9 @@ class Release(_message.Message):
     TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     GIT_ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     GIT_NOTES_FIELD_NUMBER: _ClassVar[int]
+    BUILD_LOG_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_AUTHOR_FIELD_NUMBER: _ClassVar[int]
+    MIN_WAIT_FIELD_NUMBER: _ClassVar[int]
     trigger: str
     commit: str
     message: str
@@ -419,7 +422,10 @@ class Release(_message.Message):
     timeout: float
     git_attempt: str
     git_notes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ...) -> None: ...
+    build_log: str
+    commit_author: str
+    min_wait: float
+    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ..., build_log: _Optional[str] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ...) -> None: ...
 
 class RevisionContent(_message.Message):
     __slots__ = ("services", "networks", "volumes", "secrets", "configs", "sources")
@@ -476,6 +482,38 @@ class RollbackStackRequest(_message.Message):
     number: int
     dry_run: bool
     def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., dry_run: _Optional[bool] = ...) -> None: ...
+
+class ReleaseLogRequest(_message.Message):
+    __slots__ = ("stack", "number", "commit")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    number: int
+    commit: str
+    def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., commit: _Optional[str] = ...) -> None: ...
+
+class LogSection(_message.Message):
+    __slots__ = ("phase", "service", "text")
+    PHASE_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    phase: str
+    service: str
+    text: str
+    def __init__(self, phase: _Optional[str] = ..., service: _Optional[str] = ..., text: _Optional[str] = ...) -> None: ...
+
+class ReleaseLog(_message.Message):
+    __slots__ = ("number", "commit", "sections", "running")
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_FIELD_NUMBER: _ClassVar[int]
+    SECTIONS_FIELD_NUMBER: _ClassVar[int]
+    RUNNING_FIELD_NUMBER: _ClassVar[int]
+    number: int
+    commit: str
+    sections: _containers.RepeatedCompositeFieldContainer[LogSection]
+    running: bool
+    def __init__(self, number: _Optional[int] = ..., commit: _Optional[str] = ..., sections: _Optional[_Iterable[_Union[LogSection, _Mapping]]] = ..., running: _Optional[bool] = ...) -> None: ...
 
 class GitInputs(_message.Message):
     __slots__ = ("variables", "logins", "env_files", "variable_files", "edited")
@@ -582,20 +620,22 @@ class GitWebhookRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., body: _Optional[bytes] = ..., signature: _Optional[str] = ..., token: _Optional[str] = ...) -> None: ...
 
 class GitJob(_message.Message):
-    __slots__ = ("source", "inputs", "subject", "checkout", "control", "plan")
+    __slots__ = ("source", "inputs", "subject", "checkout", "control", "plan", "commit_author")
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     INPUTS_FIELD_NUMBER: _ClassVar[int]
     SUBJECT_FIELD_NUMBER: _ClassVar[int]
     CHECKOUT_FIELD_NUMBER: _ClassVar[int]
     CONTROL_FIELD_NUMBER: _ClassVar[int]
     PLAN_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_AUTHOR_FIELD_NUMBER: _ClassVar[int]
     source: _objects_pb2.GitSource
     inputs: GitInputs
     subject: str
     checkout: str
     control: str
     plan: PlanGitRequest
-    def __init__(self, source: _Optional[_Union[_objects_pb2.GitSource, _Mapping]] = ..., inputs: _Optional[_Union[GitInputs, _Mapping]] = ..., subject: _Optional[str] = ..., checkout: _Optional[str] = ..., control: _Optional[str] = ..., plan: _Optional[_Union[PlanGitRequest, _Mapping]] = ...) -> None: ...
+    commit_author: str
+    def __init__(self, source: _Optional[_Union[_objects_pb2.GitSource, _Mapping]] = ..., inputs: _Optional[_Union[GitInputs, _Mapping]] = ..., subject: _Optional[str] = ..., checkout: _Optional[str] = ..., control: _Optional[str] = ..., plan: _Optional[_Union[PlanGitRequest, _Mapping]] = ..., commit_author: _Optional[str] = ...) -> None: ...
 
 class GitJobResult(_message.Message):
     __slots__ = ("outcome", "error", "warnings", "plan")

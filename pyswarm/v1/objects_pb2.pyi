@@ -1698,7 +1698,7 @@ class Config(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ConfigSpec, _Mapping]] = ...) -> None: ...
 
 class StackRevision(_message.Message):
-    __slots__ = ("id", "meta", "stack", "number", "author", "author_id", "trigger", "commit", "message", "restores", "atomic", "timeout", "state", "reason", "output", "rolled_back_by", "rollback_refusal", "started_at", "applied_at", "finished_at", "services", "changed", "pre_deploy", "job", "started_early", "images", "files", "bundles", "reported", "has_sources", "content")
+    __slots__ = ("id", "meta", "stack", "number", "author", "author_id", "trigger", "commit", "message", "restores", "atomic", "timeout", "state", "reason", "output", "rolled_back_by", "rollback_refusal", "started_at", "applied_at", "finished_at", "services", "changed", "pre_deploy", "job", "started_early", "images", "files", "bundles", "reported", "has_sources", "content", "log", "commit_author", "min_wait")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
@@ -1730,6 +1730,9 @@ class StackRevision(_message.Message):
     REPORTED_FIELD_NUMBER: _ClassVar[int]
     HAS_SOURCES_FIELD_NUMBER: _ClassVar[int]
     CONTENT_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_AUTHOR_FIELD_NUMBER: _ClassVar[int]
+    MIN_WAIT_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     stack: str
@@ -1761,10 +1764,13 @@ class StackRevision(_message.Message):
     reported: bool
     has_sources: bool
     content: bytes
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., restores: _Optional[int] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., output: _Optional[str] = ..., rolled_back_by: _Optional[int] = ..., rollback_refusal: _Optional[_Union[Reason, _Mapping]] = ..., started_at: _Optional[float] = ..., applied_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., services: _Optional[_Iterable[str]] = ..., changed: _Optional[_Iterable[str]] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., job: _Optional[str] = ..., started_early: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., files: _Optional[_Iterable[str]] = ..., bundles: _Optional[_Iterable[str]] = ..., reported: _Optional[bool] = ..., has_sources: _Optional[bool] = ..., content: _Optional[bytes] = ...) -> None: ...
+    log: bytes
+    commit_author: str
+    min_wait: float
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., restores: _Optional[int] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., output: _Optional[str] = ..., rolled_back_by: _Optional[int] = ..., rollback_refusal: _Optional[_Union[Reason, _Mapping]] = ..., started_at: _Optional[float] = ..., applied_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., services: _Optional[_Iterable[str]] = ..., changed: _Optional[_Iterable[str]] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., job: _Optional[str] = ..., started_early: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., files: _Optional[_Iterable[str]] = ..., bundles: _Optional[_Iterable[str]] = ..., reported: _Optional[bool] = ..., has_sources: _Optional[bool] = ..., content: _Optional[bytes] = ..., log: _Optional[bytes] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ...) -> None: ...
 
 class GitSettings(_message.Message):
-    __slots__ = ("url", "ref", "path", "files", "profiles", "secret", "follow", "poll", "prune", "privileged", "compose_defaults")
+    __slots__ = ("url", "ref", "path", "files", "profiles", "secret", "follow", "poll", "prune", "privileged", "compose_defaults", "timeout")
     URL_FIELD_NUMBER: _ClassVar[int]
     REF_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
@@ -1776,6 +1782,7 @@ class GitSettings(_message.Message):
     PRUNE_FIELD_NUMBER: _ClassVar[int]
     PRIVILEGED_FIELD_NUMBER: _ClassVar[int]
     COMPOSE_DEFAULTS_FIELD_NUMBER: _ClassVar[int]
+    TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     url: str
     ref: str
     path: str
@@ -1787,22 +1794,27 @@ class GitSettings(_message.Message):
     prune: bool
     privileged: bool
     compose_defaults: bool
-    def __init__(self, url: _Optional[str] = ..., ref: _Optional[str] = ..., path: _Optional[str] = ..., files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., secret: _Optional[str] = ..., follow: _Optional[bool] = ..., poll: _Optional[float] = ..., prune: _Optional[bool] = ..., privileged: _Optional[bool] = ..., compose_defaults: _Optional[bool] = ...) -> None: ...
+    timeout: float
+    def __init__(self, url: _Optional[str] = ..., ref: _Optional[str] = ..., path: _Optional[str] = ..., files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., secret: _Optional[str] = ..., follow: _Optional[bool] = ..., poll: _Optional[float] = ..., prune: _Optional[bool] = ..., privileged: _Optional[bool] = ..., compose_defaults: _Optional[bool] = ..., timeout: _Optional[float] = ...) -> None: ...
 
 class BrokenCommit(_message.Message):
-    __slots__ = ("commit", "subject", "error", "at")
+    __slots__ = ("commit", "subject", "error", "at", "author", "log")
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     SUBJECT_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     AT_FIELD_NUMBER: _ClassVar[int]
+    AUTHOR_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
     commit: str
     subject: str
     error: str
     at: float
-    def __init__(self, commit: _Optional[str] = ..., subject: _Optional[str] = ..., error: _Optional[str] = ..., at: _Optional[float] = ...) -> None: ...
+    author: str
+    log: bytes
+    def __init__(self, commit: _Optional[str] = ..., subject: _Optional[str] = ..., error: _Optional[str] = ..., at: _Optional[float] = ..., author: _Optional[str] = ..., log: _Optional[bytes] = ...) -> None: ...
 
 class GitSource(_message.Message):
-    __slots__ = ("id", "meta", "settings", "author", "author_id", "inputs", "webhook_key", "host_keys", "paused", "requested", "attempt", "preparing", "commit", "revision", "failure", "warnings", "trouble", "broken", "notes")
+    __slots__ = ("id", "meta", "settings", "author", "author_id", "inputs", "webhook_key", "host_keys", "paused", "requested", "attempt", "preparing", "commit", "revision", "failure", "warnings", "trouble", "broken", "notes", "cancellations")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -1822,6 +1834,7 @@ class GitSource(_message.Message):
     TROUBLE_FIELD_NUMBER: _ClassVar[int]
     BROKEN_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
+    CANCELLATIONS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     settings: GitSettings
@@ -1841,7 +1854,8 @@ class GitSource(_message.Message):
     trouble: str
     broken: _containers.RepeatedCompositeFieldContainer[BrokenCommit]
     notes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[GitSettings, _Mapping]] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., inputs: _Optional[bytes] = ..., webhook_key: _Optional[bytes] = ..., host_keys: _Optional[str] = ..., paused: _Optional[bool] = ..., requested: _Optional[bool] = ..., attempt: _Optional[str] = ..., preparing: _Optional[str] = ..., commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., broken: _Optional[_Iterable[_Union[BrokenCommit, _Mapping]]] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
+    cancellations: int
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[GitSettings, _Mapping]] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., inputs: _Optional[bytes] = ..., webhook_key: _Optional[bytes] = ..., host_keys: _Optional[str] = ..., paused: _Optional[bool] = ..., requested: _Optional[bool] = ..., attempt: _Optional[str] = ..., preparing: _Optional[str] = ..., commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., broken: _Optional[_Iterable[_Union[BrokenCommit, _Mapping]]] = ..., notes: _Optional[_Iterable[str]] = ..., cancellations: _Optional[int] = ...) -> None: ...
 
 class StackVariables(_message.Message):
     __slots__ = ("id", "meta", "values")

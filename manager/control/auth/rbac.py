@@ -58,6 +58,7 @@ REQUIRED_ROLES: Mapping[str, PersonRole] = {
     "Figures": "viewer",
     "Revisions": "viewer",
     "GetRevision": "viewer",  # its files need the operator role
+    "GetReleaseLog": "operator",
     "Command": "viewer",  # plus the role that the verb needs
     "IssueClient": "viewer",  # only for the caller
     "SetPassword": "viewer",  # only the caller's own password
