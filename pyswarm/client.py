@@ -16,7 +16,9 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Self, TypeVar, cast
 
 from pyswarm.api import (
+    AbandonDeployRequest,
     AddChannelRequest,
+    CancelReleaseRequest,
     ChangeGitRequest,
     ChangeVariablesRequest,
     ChannelRequest,
@@ -81,6 +83,7 @@ from pyswarm.objects import (
     Cluster,
     Config,
     ContainerStats,
+    DeployStart,
     GitSource,
     Kind,
     Network,
@@ -453,10 +456,24 @@ class Client:
         request = ReleaseLogRequest(stack=stack, number=number, commit=commit)
         return await self._stub.unary("Control.GetReleaseLog", request)
 
-    async def rollback_stack(self, stack: str, number: int = 0, *, dry_run: bool = False) -> DeployResponse:
+    async def deploy_start(self, stack: str) -> DeployStart | None:
+        """Return the `Release.start` of a deploy that begins now."""
+        return (await self._stub.unary("Control.Revisions", RevisionsRequest(stack=stack))).start
+
+    async def abandon_deploy(self, stack: str) -> None:
+        """Report that a deploy failed without a revision, so that a rollback does not undo the release before it."""
+        await self._stub.unary("Control.AbandonDeploy", AbandonDeployRequest(stack=stack))
+
+    async def cancel_release(self, stack: str) -> DeployResponse:
+        """Fail the stack's revision in progress, and undo its changes. Raises NotFound if there is none."""
+        return await self._stub.unary("Control.CancelRelease", CancelReleaseRequest(stack=stack), timeout=300)
+
+    async def rollback_stack(
+        self, stack: str, number: int = 0, *, dry_run: bool = False, keep_secrets: bool = False
+    ) -> DeployResponse:
         """Roll a stack back to a revision, by default the last successful one. The rollback is recorded as a new
         revision."""
-        request = RollbackStackRequest(stack=stack, number=number, dry_run=dry_run)
+        request = RollbackStackRequest(stack=stack, number=number, dry_run=dry_run, keep_secrets=keep_secrets)
         return await self._stub.unary("Control.RollbackStack", request, timeout=300)
 
     async def builds(self) -> tuple[RunningBuild, ...]:

@@ -30,6 +30,7 @@ from pyswarm.objects import (
     Object,
     Secret,
     Service,
+    StackOrder,
     StackRevision,
     StackVariables,
     StoredBundle,
@@ -125,7 +126,7 @@ def labels_of(obj: Object) -> Mapping[str, str]:
         return {STACK_LABEL: obj.stack}
     if isinstance(obj, (GitSource, StackVariables)):
         return {STACK_LABEL: obj.id}
-    if isinstance(obj, (Certificate, Issuer, ImageWatch, Channel, Incident, StoredChunk)):
+    if isinstance(obj, (Certificate, Issuer, ImageWatch, StackOrder, Channel, Incident, StoredChunk)):
         return {}
     return obj.service_labels if isinstance(obj, Task) else obj.spec.labels
 

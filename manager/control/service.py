@@ -41,13 +41,15 @@ from manager.git import builds as git_builds
 from manager.git import sources as git_sources
 from manager.git.follower import GitFollower, Workspace
 from manager.planner import Transaction
-from manager.releases import deploys, history, reading
+from manager.releases import deploys, history, order, reading, steps
 from manager.releases.auto_update import ImageUpdater
 from manager.releases.supervisor import RevisionSupervisor
 from manager.state import View
 from manager.volumes.backups import REPOSITORY_VERBS, notes_on_existing_backups, with_repository
 from pyswarm.api import (
+    AbandonDeployRequest,
     AnswerInput,
+    CancelReleaseRequest,
     CreateRequest,
     Demand,
     DeployRequest,
@@ -509,13 +511,33 @@ class Control:
         mutation = self._authorized(peer, roll_back)
         return await self._when_free(partial(_dry_run, mutation) if request.dry_run else mutation)
 
+    async def cancel_release(self, request: CancelReleaseRequest, peer: Peer) -> DeployResponse:
+        def cancel(tx: Transaction) -> DeployResponse:
+            access = self._access(tx.view, peer)
+            access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
+            return steps.cancel(tx, self._builder, request.stack, access)
+
+        await self.supervisor.advance(request.stack)
+        return await self._when_free(self._authorized(peer, cancel))
+
+    async def abandon_deploy(self, request: AbandonDeployRequest, peer: Peer) -> Empty:
+        def abandon(tx: Transaction) -> None:
+            self._access(tx.view, peer).authorize_stack(tx.view, DeployRequest(stack=request.stack))
+            order.note_abandoned(tx, request.stack)
+
+        await self._controller.submit(abandon)
+        return Empty()
+
     async def revisions(self, request: RevisionsRequest, peer: Peer) -> RevisionsResponse:
         await self.supervisor.advance(
             request.stack
         )  # a client that saw the stack converge must also see the revision's outcome
         return await self._controller.read_latest(
             lambda view: RevisionsResponse(
-                revisions=reading.revisions(view, request.stack, self._access(view, peer))
+                revisions=reading.revisions(view, request.stack, self._access(view, peer)),
+                start=order.start(view, request.stack, self._clock.now())
+                if self._access(view, peer).may("viewer", request.stack)
+                else None,
             )
         )
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
-from pyswarm.api.releases import Release
+from pyswarm.api.releases import Release, RevisionContent
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -265,6 +265,8 @@ class DeployResponse(Message):
     keeps_revisions: bool = False
     """Whether the manager keeps a history of stack revisions. It is false for managers before 0.3.0, which ignore
     `DeployRequest.release` and `ServiceSpec.pre_deploy`."""
+    restored: RevisionContent | None = None
+    """For a dry run of a rollback: the stack as it would be afterwards. Managers before 0.4.0 send none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -72,6 +72,8 @@ from pyswarm.api.membership import (
 )
 from pyswarm.api.notifications import AddChannelRequest, ChannelRequest, ChannelsResponse
 from pyswarm.api.releases import (
+    AbandonDeployRequest,
+    CancelReleaseRequest,
     GetRevisionRequest,
     GetRevisionResponse,
     ReleaseLog,
@@ -149,6 +151,8 @@ METHODS: tuple[Method, ...] = (
     Method("Control", "Deploy", DeployRequest, DeployResponse, roles=_CONTROL),
     Method("Control", "UploadBundle", UploadBundleRequest, UploadBundleResponse, roles=_CONTROL),
     Method("Control", "RemoveStack", RemoveStackRequest, DeployResponse, roles=_CONTROL),
+    Method("Control", "CancelRelease", CancelReleaseRequest, DeployResponse, roles=_CONTROL),
+    Method("Control", "AbandonDeploy", AbandonDeployRequest, Empty, roles=_CONTROL),
     Method("Control", "RollbackStack", RollbackStackRequest, DeployResponse, roles=_CONTROL),
     Method("Control", "Revisions", RevisionsRequest, RevisionsResponse, roles=_CONTROL),
     Method("Control", "GetReleaseLog", ReleaseLogRequest, ReleaseLog, roles=_CONTROL),

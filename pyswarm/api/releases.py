@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
-from pyswarm.objects import Config, RevisionTrigger, Secret, StackRevision
+from pyswarm.objects import Config, DeployStart, RevisionTrigger, Secret, StackRevision
 from pyswarm.specs import NetworkSpec, ServiceSpec, StrMap, VolumeSpec
 from pyswarm.transport.message import Message, dataclass
 
@@ -69,7 +69,7 @@ class Release(Message):
     atomic: bool = False
     """Roll the whole stack back if the revision fails."""
     timeout: float = 0.0
-    """Seconds after which the revision has failed if it has not converged; 0 waits for as long as it makes progress."""
+    """Seconds after which the revision has failed if it has not converged; 0 selects the default limits."""
     git_attempt: str = ""
     """For a deploy that the managers started from a git repository: the one-time token that authorizes it
     (`GitSource.attempt`)."""
@@ -79,6 +79,8 @@ class Release(Message):
     commit_author: str = ""
     min_wait: float = 0.0
     """Seconds for which the caller waits. Until then, the revision does not fail merely for being slow."""
+    start: DeployStart | None = None
+    """`RevisionsResponse.start` from before the builds. Without it, the deploy starts when it is submitted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -109,6 +111,8 @@ class RevisionsRequest(Message):
 class RevisionsResponse(Message):
     revisions: tuple[StackRevision, ...] = ()
     """The revisions, oldest first, without their content."""
+    start: DeployStart | None = None
+    """The start of a deploy of this stack that begins now. Managers before 0.4.0 send none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -134,6 +138,18 @@ class RollbackStackRequest(Message):
     number: int = 0
     """The number of the revision to restore; 0 selects the last successful revision before the current one."""
     dry_run: bool = False
+    keep_secrets: bool = False
+    """Keep the current value of each secret that has changed since that revision."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CancelReleaseRequest(Message):
+    stack: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AbandonDeployRequest(Message):
+    stack: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

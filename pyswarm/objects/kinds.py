@@ -11,7 +11,7 @@ from pyswarm.objects.cluster import Cluster
 from pyswarm.objects.networks import Network
 from pyswarm.objects.nodes import Node
 from pyswarm.objects.notifications import Channel, Incident
-from pyswarm.objects.releases import GitSource, ImageWatch, StackRevision, StackVariables
+from pyswarm.objects.releases import GitSource, ImageWatch, StackOrder, StackRevision, StackVariables
 from pyswarm.objects.secrets import Config, Secret
 from pyswarm.objects.services import Service
 from pyswarm.objects.tasks import Task
@@ -32,6 +32,7 @@ Object = (
     | GitSource
     | StackVariables
     | ImageWatch
+    | StackOrder
     | Channel
     | Incident
     | StoredBundle
@@ -52,6 +53,7 @@ Kind = Literal[
     "git",
     "variables",
     "imagewatch",
+    "stackorder",
     "channel",
     "incident",
     "bundle",
@@ -73,6 +75,7 @@ KINDS: Mapping[Kind, type[Object]] = {
     "git": GitSource,
     "variables": StackVariables,
     "imagewatch": ImageWatch,
+    "stackorder": StackOrder,
     "channel": Channel,
     "incident": Incident,
     "bundle": StoredBundle,

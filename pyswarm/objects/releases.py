@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import field
 from typing import Literal
 
@@ -16,6 +17,57 @@ its state."""
 RevisionState = Literal["pre_deploy", "deploying", "succeeded", "failed", "superseded"]
 """The state of a stack revision. It is `superseded` if the next revision began before this one had succeeded or
 failed."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeployStart(Message):
+    """When a deploy started, relative to the other changes to its stack."""
+
+    changes: int = 0
+    """`StackOrder.changes` at that moment."""
+    time: float = 0.0
+    """The leader's time. It only orders deploys that started with the same `changes`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StackOrder(Message):
+    """The order of a stack's changes. Its id is the stack's name, and it outlives the stack."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    changes: int = 0
+    """The number of accepted changes, including scaling."""
+    latest: DeployStart = field(default_factory=DeployStart)
+    """The start of the latest change other than scaling. Deploys that started before it are refused."""
+    revision: int = 0
+    """That change's revision; 0 if it removed the stack."""
+    author: str = ""
+    trigger: RevisionTrigger = "deploy"
+    scaled: Mapping[str, int] = field(default_factory=dict[str, int])
+    """By service: the value of `changes` after it was last scaled."""
+    abandoned: bool = False
+    """Whether a deploy has failed without a revision since the latest change."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Guard(Message):
+    """The changes of atomic revisions that were superseded before they had an outcome."""
+
+    since: int = 0
+    """The number of the first of these revisions."""
+    services: tuple[str, ...] = ()
+    author: str = ""
+    author_id: str = ""
+    """The user with whose permissions the changes are rolled back."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Rescaling(Message):
+    """A revision's change to a service's replica count."""
+
+    service: str = ""
+    before: int = 0
+    after: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,6 +136,24 @@ class StackRevision(Message):
     """For a deploy from git: the author's name as the commit states it."""
     min_wait: float = 0.0
     """See `pyswarm.api.Release`."""
+    start: DeployStart | None = None
+    digest: str = ""
+    """Equal for revisions with the same services. Empty in a revision as 0.3.0 wrote it."""
+    live_commit: str = ""
+    """The commit that the revision stands for, if not `commit`: a later one that changed nothing, or the one that an
+    edit or image update started from."""
+    excused: tuple[str, ...] = ()
+    """The unchanged services that were already unhealthy, and so do not decide the outcome."""
+    worked: tuple[str, ...] = ()
+    """The services whose version in this revision is known to have worked, whatever the revision's outcome."""
+    created: tuple[str, ...] = ()
+    """The services in `changed` that did not exist before."""
+    rescaled: tuple[Rescaling, ...] = ()
+    declared_replicas: Mapping[str, int] = field(default_factory=dict[str, int])
+    """By service: the replica count in the stack's Compose files."""
+    guard: Guard | None = None
+    automatic: bool = False
+    """Whether this is the rollback of a failed or cancelled revision."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -111,6 +111,8 @@ class Service(Message):
     """Whether the service's update is in its canary phase, in which the new version gets only a share of the requests.
     The phase must survive a further change of the service's spec. Such a change resets the field `update_status`, so
     this flag is stored outside it."""
+    replaces: tuple[str, ...] = ()
+    """The ids of removed services that wrote to this service's volumes. Its tasks start after theirs have ended."""
 
     @property
     def replicas(self) -> int:

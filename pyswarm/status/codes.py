@@ -90,6 +90,7 @@ class Code(StrEnum):
     NOT_CONVERGED = auto()
     PRE_DEPLOY_FAILED = auto()
     PRE_DEPLOY_CANCELLED = auto()
+    RELEASE_CANCELLED = auto()
 
     # The state of an update, and its causes.
     UPDATING = auto()

@@ -40,6 +40,29 @@ def current(history: Sequence[StackRevision]) -> StackRevision | None:
     return next((each for each in reversed(history) if each.applied_at), None)
 
 
+def live_commit(history: Sequence[StackRevision]) -> str:
+    """Return the commit that the stack runs, or ""."""
+    revision = current(history)
+    return (revision.live_commit or revision.commit) if revision else ""
+
+
+def warnings(revision: StackRevision) -> tuple[str, ...]:
+    return tuple(
+        f"service {name} was already unhealthy, and does not count for this release: see `pyswarm why {name}`"
+        for name in revision.excused
+    )
+
+
+def good_services(revision: StackRevision) -> set[str]:
+    """Return the services whose version in this revision has worked."""
+    return {*revision.worked, *(revision.services if revision.state == "succeeded" else ())}
+
+
+def last_good(history: Sequence[StackRevision], service: str) -> StackRevision | None:
+    """Return the newest revision with a version of the service that has worked."""
+    return next((revision for revision in reversed(history) if service in good_services(revision)), None)
+
+
 def rollback_target(history: Sequence[StackRevision]) -> StackRevision | None:
     """Return the revision that a rollback restores by default: the last successful one before the current revision.
 

@@ -147,6 +147,7 @@ TEXT: dict[str, Template] = {
     Code.SERVICE_FAILED: "service {service}: {cause}",
     Code.NOT_CONVERGED: _not_converged,
     Code.PRE_DEPLOY_FAILED: "the pre_deploy command of {service} failed: {cause}",
+    Code.RELEASE_CANCELLED: _with("it was cancelled", "user", " by {user}"),
     Code.PRE_DEPLOY_CANCELLED: "the job that ran the command was removed",
     # Updates.
     Code.UPDATING: _with("update in progress", "cause", " ({cause})"),  # Docker, 0.2.0

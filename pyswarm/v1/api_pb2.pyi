@@ -262,18 +262,20 @@ class DeployAction(_message.Message):
     def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., id: _Optional[str] = ..., action: _Optional[str] = ..., image: _Optional[str] = ..., retry: _Optional[bool] = ...) -> None: ...
 
 class DeployResponse(_message.Message):
-    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions")
+    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions", "restored")
     ACTIONS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     STACK_REVISION_FIELD_NUMBER: _ClassVar[int]
     KEEPS_REVISIONS_FIELD_NUMBER: _ClassVar[int]
+    RESTORED_FIELD_NUMBER: _ClassVar[int]
     actions: _containers.RepeatedCompositeFieldContainer[DeployAction]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     revision: int
     stack_revision: _objects_pb2.StackRevision
     keeps_revisions: bool
-    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ...) -> None: ...
+    restored: RevisionContent
+    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ..., restored: _Optional[_Union[RevisionContent, _Mapping]] = ...) -> None: ...
 
 class RemoveStackRequest(_message.Message):
     __slots__ = ("stack",)
@@ -402,7 +404,7 @@ class StackSources(_message.Message):
     def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., secret_variables: _Optional[_Mapping[str, str]] = ..., stored_variables: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Release(_message.Message):
-    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes", "build_log", "commit_author", "min_wait")
+    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes", "build_log", "commit_author", "min_wait", "start")
     TRIGGER_FIELD_NUMBER: _ClassVar[int]
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -414,6 +416,7 @@ class Release(_message.Message):
     BUILD_LOG_FIELD_NUMBER: _ClassVar[int]
     COMMIT_AUTHOR_FIELD_NUMBER: _ClassVar[int]
     MIN_WAIT_FIELD_NUMBER: _ClassVar[int]
+    START_FIELD_NUMBER: _ClassVar[int]
     trigger: str
     commit: str
     message: str
@@ -425,7 +428,8 @@ class Release(_message.Message):
     build_log: str
     commit_author: str
     min_wait: float
-    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ..., build_log: _Optional[str] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ...) -> None: ...
+    start: _objects_pb2.DeployStart
+    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ..., build_log: _Optional[str] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ...) -> None: ...
 
 class RevisionContent(_message.Message):
     __slots__ = ("services", "networks", "volumes", "secrets", "configs", "sources")
@@ -450,10 +454,12 @@ class RevisionsRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ...) -> None: ...
 
 class RevisionsResponse(_message.Message):
-    __slots__ = ("revisions",)
+    __slots__ = ("revisions", "start")
     REVISIONS_FIELD_NUMBER: _ClassVar[int]
+    START_FIELD_NUMBER: _ClassVar[int]
     revisions: _containers.RepeatedCompositeFieldContainer[_objects_pb2.StackRevision]
-    def __init__(self, revisions: _Optional[_Iterable[_Union[_objects_pb2.StackRevision, _Mapping]]] = ...) -> None: ...
+    start: _objects_pb2.DeployStart
+    def __init__(self, revisions: _Optional[_Iterable[_Union[_objects_pb2.StackRevision, _Mapping]]] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ...) -> None: ...
 
 class GetRevisionRequest(_message.Message):
     __slots__ = ("stack", "number", "secrets")
@@ -474,14 +480,28 @@ class GetRevisionResponse(_message.Message):
     def __init__(self, revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., content: _Optional[_Union[RevisionContent, _Mapping]] = ...) -> None: ...
 
 class RollbackStackRequest(_message.Message):
-    __slots__ = ("stack", "number", "dry_run")
+    __slots__ = ("stack", "number", "dry_run", "keep_secrets")
     STACK_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    KEEP_SECRETS_FIELD_NUMBER: _ClassVar[int]
     stack: str
     number: int
     dry_run: bool
-    def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., dry_run: _Optional[bool] = ...) -> None: ...
+    keep_secrets: bool
+    def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., dry_run: _Optional[bool] = ..., keep_secrets: _Optional[bool] = ...) -> None: ...
+
+class CancelReleaseRequest(_message.Message):
+    __slots__ = ("stack",)
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    def __init__(self, stack: _Optional[str] = ...) -> None: ...
+
+class AbandonDeployRequest(_message.Message):
+    __slots__ = ("stack",)
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    def __init__(self, stack: _Optional[str] = ...) -> None: ...
 
 class ReleaseLogRequest(_message.Message):
     __slots__ = ("stack", "number", "commit")

@@ -74,6 +74,8 @@ REQUIRED_ROLES: Mapping[str, PersonRole] = {
     "UploadBundle": "operator",
     "RemoveStack": "operator",
     "RollbackStack": "operator",
+    "CancelRelease": "operator",
+    "AbandonDeploy": "operator",
     "Builds": "viewer",
     "Variables": "viewer",  # their values need the operator role
     "ChangeVariables": "operator",

@@ -1,0 +1,98 @@
+"""Keeps a stack's changes in the order in which they started. Does no I/O.
+
+A deploy reads its start before it builds, and submits it with the stack. Nothing is locked meanwhile, so a client that
+dies blocks nobody."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from manager.planner import Transaction
+from manager.state import View
+from pyswarm.api import Release
+from pyswarm.errors import Conflict, Invalid
+from pyswarm.objects import DeployStart, Service, StackOrder, StackRevision
+
+MAX_REMOVED = 1000
+"""The number of removed stacks that are remembered."""
+
+
+def of_stack(view: View, stack: str) -> StackOrder:
+    return view.get(StackOrder, stack) or StackOrder(id=stack)
+
+
+def start(view: View, stack: str, now: float) -> DeployStart:
+    return DeployStart(changes=of_stack(view, stack).changes, time=now)
+
+
+def effective_start(order: StackOrder, stated: DeployStart | None) -> DeployStart:
+    """Return a change's start. Without a plausible stated one, it follows every deploy that has started so far."""
+    return stated if stated and stated.changes <= order.changes else DeployStart(changes=order.changes + 1)
+
+
+def check(order: StackOrder, release: Release) -> None:
+    """Refuse a deploy that would replace a change which started after it."""
+    started = effective_start(order, release.start)
+    if (started.changes, started.time) >= (order.latest.changes, order.latest.time):
+        return
+    author = order.author or ("an image update" if order.trigger == "image" else "another user")
+    change = f"made revision {order.revision}" if order.revision else "removed the stack"
+    # After a Conflict, a git deploy starts again by itself. That must not replace a user's change.
+    error = Invalid if release.git_attempt and order.trigger != "image" else Conflict
+    raise error(
+        f"stack {order.id}: {author} {change} after this deploy started, so nothing was changed: "
+        "deploy again to replace the newer change"
+    )
+
+
+def refuse_during_pre_deploy(view: View, stack: str) -> None:
+    for revision in view.revisions(stack):
+        if revision.state == "pre_deploy" and view.get(Service, revision.job) is not None:
+            raise Conflict(
+                f"stack {stack}: the pre_deploy command of revision {revision.number} is still running: wait for it, "
+                f"or cancel that revision with `pyswarm stack cancel {stack}`"
+            )
+        if revision.state == "pre_deploy":
+            raise Conflict(f"stack {stack}: revision {revision.number} is being cancelled: try again")
+
+
+def scaled_since(order: StackOrder, started: DeployStart | None) -> set[str]:
+    return {name for name, change in order.scaled.items() if started and change > started.changes}
+
+
+def note_change(tx: Transaction, revision: StackRevision) -> None:
+    """Refuse from now on the deploys that started before this revision."""
+    order = of_stack(tx.view, revision.stack)
+    started = effective_start(order, revision.start)
+    tx.put(
+        replace(
+            order,
+            changes=order.changes + 1,
+            latest=started,
+            revision=revision.number,
+            author=revision.author,
+            trigger=revision.trigger,
+            scaled={name: order.scaled[name] for name in sorted(scaled_since(order, started))},
+            abandoned=False,
+        )
+    )
+
+
+def note_scaling(tx: Transaction, stack: str, service: str) -> None:
+    order = of_stack(tx.view, stack)
+    tx.put(replace(order, changes=order.changes + 1, scaled={**order.scaled, service: order.changes + 1}))
+
+
+def note_removal(tx: Transaction, stack: str) -> None:
+    note_change(tx, StackRevision(id="", stack=stack, author=tx.by))
+
+
+def note_abandoned(tx: Transaction, stack: str) -> None:
+    if tx.view.revisions(stack):
+        tx.put(replace(of_stack(tx.view, stack), abandoned=True))
+
+
+def forget_old_removals(tx: Transaction) -> None:
+    removed = [order for order in tx.view.all(StackOrder) if not tx.view.revisions(order.id)]
+    for order in sorted(removed, key=lambda order: (order.meta.updated_at, order.id))[:-MAX_REMOVED]:
+        tx.delete(order)
