@@ -89,6 +89,7 @@ INTERNAL_KINDS: frozenset[Kind] = frozenset(
         "git",
         "variables",
         "imagewatch",
+        "stackorder",
         "channel",
         "incident",
         "bundle",
