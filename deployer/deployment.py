@@ -14,7 +14,7 @@ from deployer import credentials, defaults, ownership
 from deployer.binds import bundles, nodes, project_files
 from deployer.binds.copying import copied
 from deployer.builds.images import build_images, log_line, with_built_images
-from deployer.events import Accepted, Event, Listener, Notice, ignore
+from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, ignore
 from deployer.loading import Stack
 from deployer.rollout import Rollout
 from pyswarm.api import DeployRequest, DeployResponse, Release
@@ -53,10 +53,12 @@ async def deploy(
     client: Client, stack: Stack, options: Options | None = None, on_event: Listener = ignore
 ) -> DeployResponse:
     """Deploy a stack and wait until it runs. Raises NotConverged if the rollout fails."""
-    deployment = await Deployment.prepare(client, stack, options, on_event)
-    await deployment.check()
-    await deployment.build()
-    response = await deployment.submit()
+    with if_interrupted(on_event, "Nothing was deployed."):
+        deployment = await Deployment.prepare(client, stack, options, on_event)
+        await deployment.check()
+        await deployment.build()
+    with if_interrupted(on_event, f"The deploy may have begun: see `pyswarm stack history {stack.name}`."):
+        response = await deployment.submit()
     if deployment.options.wait:
         await deployment.wait(response)
     return response

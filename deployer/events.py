@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from asyncio import CancelledError
+from collections.abc import Callable, Generator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 
@@ -91,6 +93,13 @@ class RollingBack:
     restores: int
 
 
+@dataclass(frozen=True, slots=True)
+class Interrupted:
+    """The caller has stopped waiting, as with Ctrl-C. `text` says whether the deploy continues."""
+
+    text: str
+
+
 Event = (
     Notice
     | BindDecided
@@ -104,6 +113,7 @@ Event = (
     | Converging
     | Converged
     | RollingBack
+    | Interrupted
 )
 Listener = Callable[[Event], object]
 """Receives each event, on the event loop. Later releases may add kinds of event."""
@@ -111,3 +121,13 @@ Listener = Callable[[Event], object]
 
 def ignore(event: Event) -> None:
     """The listener of a deploy that nobody watches."""
+
+
+@contextmanager
+def if_interrupted(on_event: Listener, text: str) -> Generator[None]:
+    """Report `Interrupted` if the block is cancelled."""
+    try:
+        yield
+    except CancelledError:
+        on_event(Interrupted(text))
+        raise

@@ -1,26 +1,41 @@
-"""Waits for a revision: its `pre_deploy` commands, its services, and an automatic rollback."""
+"""Waits for a revision: its `pre_deploy` commands, its services, and an automatic rollback.
+
+Only the leader decides the outcome, so a command cannot disagree with the stack's history."""
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from deployer import events
+from deployer.pre_deploy import follow_commands
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.clock import SystemClock
-from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.concurrency import run_concurrently, within
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import StackRevision
 from pyswarm.remote import releases
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.convergence.progress import Progress
-from pyswarm.status.convergence.wait import NotConverged, Wait, converged
-from pyswarm.status.revisions import rollback_target
+from pyswarm.status.convergence.wait import (
+    MOST_REASONS,
+    NotConverged,
+    Wait,
+    converged,
+    reason_of,
+    report_progress,
+)
+from pyswarm.status.failed_releases import advice_for, rollback_hint
+from pyswarm.status.revisions import in_progress
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
+
+CATCH_UP = 2.0
+"""Seconds for which the reported progress may trail the leader's outcome."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,100 +62,118 @@ class Rollout:
                     )
 
     async def wait(self, request: DeployRequest, response: DeployResponse) -> None:
-        revision = response.stack_revision
-        if revision is None:  # managers before 0.3.0 keep no revisions
-            await self._converge(request.stack, [spec.name for spec in request.services])
-            return
-        if revision.state == "pre_deploy":
-            revision = await self.pre_deploy(revision)
-            await self.announce(request.stack, replace(response, stack_revision=revision))
-        await self.follow(revision)
-
-    async def pre_deploy(self, revision: StackRevision) -> StackRevision:
-        """Wait for the revision's `pre_deploy` commands, and return the revision as it is then."""
-        reported = ""
-        while revision.state == "pre_deploy":
-            self.on_event(events.PreDeployStarted(revision.pre_deploy[0]))
-            revision = await releases.until(
-                self.client, revision.stack, revision.number, lambda now, job=revision.job: now.job != job
-            )
-            if revision.state == "failed" and not revision.applied_at:
-                raise NotConverged(releases.explained(revision))
-            for line in revision.output.removeprefix(reported).splitlines():
-                self.on_event(events.PreDeployOutput(line))
-            reported = revision.output
-        return revision
-
-    async def follow(self, revision: StackRevision) -> None:
-        """Wait for the revision's services. If an atomic revision fails, also wait for its rollback."""
-        if not revision.atomic:
-            try:
-                await self._converge(revision.stack, revision.services)
-            except NotConverged as error:
-                raise NotConverged(f"{error}{await self._rollback_hint(revision.stack)}") from None
-            await self._raise_if_replaced(revision)
-            return
-        ended = await self._outcome(revision)
-        if ended.state == "succeeded":
-            return
-        text = releases.explained(ended)
-        if ended.rolled_back_by:
-            rollback = await releases.until(self.client, ended.stack, ended.rolled_back_by, lambda _: True)
-            self.on_event(events.RollingBack(ended.stack, ended.number, rollback.restores))
-            rollback = await self._outcome(rollback)
-            text += f"\nThe stack was rolled back to revision {rollback.restores}"
-            text += "" if rollback.state == "succeeded" else f", but {releases.explained(rollback)}"
-        raise NotConverged(text)
-
-    async def _raise_if_replaced(self, revision: StackRevision) -> None:
-        """Raise NotConverged if the services have converged on a later revision, without this one having worked."""
-        revisions = await self.client.revisions(revision.stack)
-        state = next((known.state for known in revisions if known.number == revision.number), "")
-        later = [known.number for known in revisions if known.number > revision.number and known.applied_at]
-        if later and state != "succeeded":
-            raise NotConverged(
-                f"revision {revision.number} of stack {revision.stack} was replaced by revision {later[0]} before it "
-                f"had converged: see `pyswarm stack history {revision.stack}`"
-            )
-
-    async def _outcome(self, revision: StackRevision) -> StackRevision:
-        """Report progress until the leader has recorded the revision's outcome. Services that seem to have failed do
-        not end the wait, because only the leader decides whether to roll back."""
-
-        async def report() -> None:
-            with suppress(NotConverged):
-                await replace(self, timeout=None)._converge(revision.stack, revision.services)
-
-        outcome = releases.outcome(self.client, revision.stack, revision.number)
-        async with run_concurrently(outcome, report()) as (deciding, reporting):
-            ended = await deciding
-            assert ended is not None
-            if ended.state == "succeeded":
-                await until_first(reporting, timeout=1.0)  # for its last event
-            return ended
-
-    async def _converge(self, stack: str, names: Sequence[str]) -> None:
-        services = await self.client.services([("label", f"{STACK_LABEL}={stack}")])
-        if ids := [service.id for service in services if service.spec.name in names]:
-            wait = Wait(services=ids, timeout=self.timeout)
+        if response.stack_revision is not None:
+            await self.follow(response.stack_revision, response)
+        elif ids := await self._service_ids(request.stack, [spec.name for spec in request.services]):
+            wait = Wait(services=ids, timeout=self.timeout)  # managers before 0.3.0 keep no revisions
             await converged(self.client, wait, SystemClock(), _ProgressEvents(self.on_event))
 
-    async def _rollback_hint(self, stack: str) -> str:
-        """Return a line that names the revision to which the stack can be rolled back, if there is one."""
+    async def follow(self, revision: StackRevision, response: DeployResponse | None = None) -> None:
+        """Wait for the revision's outcome, and for its automatic rollback. If `pre_deploy` commands hold back the
+        changes in `response`, they are reported afterwards."""
+        progress = _ProgressEvents(self.on_event)
+        leader_keeps_time = revision.atomic and revision.timeout == self.timeout
+        timeout = self.timeout if in_progress(revision) and not leader_keeps_time else None
+        try:
+            with events.if_interrupted(self.on_event, continues(revision.stack)):
+                async with asyncio.timeout(timeout):
+                    revision = await self._outcome(await self._pre_deploy(revision, response), progress)
+        except TimeoutError:
+            headline = (
+                f"revision {revision.number} of stack {revision.stack} has not converged after {timeout:g} s"
+            )
+            raise NotConverged("\n".join((headline, *progress.lagging, continues(revision.stack)))) from None
+        if revision.state != "succeeded":
+            raise NotConverged(await self._failure(revision, progress.lagging))
+
+    async def _pre_deploy(self, revision: StackRevision, response: DeployResponse | None) -> StackRevision:
+        ended = await follow_commands(self.client, revision, self.on_event)
+        if response is not None and revision.state == "pre_deploy" and ended.applied_at:
+            await self.announce(ended.stack, replace(response, stack_revision=ended))
+        return ended
+
+    async def _outcome(self, revision: StackRevision, progress: _ProgressEvents) -> StackRevision:
+        """Report progress until the leader has recorded the revision's outcome."""
+        if not revision.applied_at:
+            return revision
+
+        async def report() -> None:
+            with suppress(PyswarmError):
+                ids = await self._service_ids(revision.stack, revision.services)
+                await report_progress(self.client, ids, SystemClock(), progress)
+
+        async with run_concurrently(report()):
+            ended = await releases.outcome(self.client, revision.stack, revision.number)
+            if ended.state == "succeeded":
+                await within(CATCH_UP, progress.stable.wait())
+                progress.finish(progress.latest)
+        return ended
+
+    async def _failure(self, revision: StackRevision, lagging: Sequence[str]) -> str:
+        """Return the error of a revision that did not succeed, once its automatic rollback has ended."""
+        stack, history = revision.stack, list[StackRevision]()
         with suppress(PyswarmError):
-            if (target := rollback_target(await self.client.revisions(stack))) is not None:
-                return (
-                    f"\n`pyswarm stack rollback {stack}` returns the whole stack to revision {target.number}."
-                )
-        return ""
+            history += await self.client.revisions(stack)
+        if revision.state == "superseded":
+            successor = next((r.number for r in history if r.number > revision.number), revision.number + 1)
+            return (
+                f"revision {revision.number} of stack {stack} was replaced by revision {successor} before it had "
+                f"converged: see `pyswarm stack history {stack}`"
+            )
+        if revision.rolled_back_by:
+            with events.if_interrupted(self.on_event, "The managers continue the rollback."):
+                lagging, ending = (), await self._rollback(revision)
+        else:
+            ending = rollback_hint(revision, history)
+        return "\n".join(filter(None, (releases.explained(revision, lagging), advice_for(revision), ending)))
+
+    async def _rollback(self, failed: StackRevision) -> str:
+        """Wait for a failed revision's rollback, and return the line that gives its outcome."""
+        rollback = await releases.until(self.client, failed.stack, failed.rolled_back_by, lambda _: True)
+        self.on_event(events.RollingBack(failed.stack, failed.number, rollback.restores))
+        rollback = await self._outcome(rollback, _ProgressEvents(self.on_event))
+        text = f"The stack was rolled back to revision {rollback.restores}"
+        return text if rollback.state == "succeeded" else f"{text}, but {releases.explained(rollback)}"
+
+    async def _service_ids(self, stack: str, names: Sequence[str]) -> list[str]:
+        services = await self.client.services([("label", f"{STACK_LABEL}={stack}")])
+        return [service.id for service in services if service.spec.name in names]
 
 
-@dataclass(frozen=True, slots=True)
+def continues(stack: str) -> str:
+    """Return the advice for a user who no longer waits for a deploy."""
+    return (
+        f"The managers continue the deploy: see `pyswarm stack history {stack}`, or stop it with "
+        f"`pyswarm stack cancel {stack}`."
+    )
+
+
+@dataclass(slots=True)
 class _ProgressEvents:
+    """Turns the services' progress into events, and remembers the latest."""
+
     on_event: events.Listener
+    latest: Sequence[Progress] = ()
+    stable: asyncio.Event = field(default_factory=asyncio.Event)
+
+    @property
+    def lagging(self) -> list[str]:
+        """Return the lines that say why tasks have not converged."""
+        lines = [reason_of(lag) for service in self.latest for lag in service.lagging[:MOST_REASONS]]
+        lines += (
+            f"{service.name}: {service.restart_loop}" for service in self.latest if service.restart_loop
+        )
+        return [f"  {line}" for line in lines]
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
+        self.latest = found
+        if all(service.verdict == "stable" for service in found):
+            self.stable.set()
+        else:
+            self.stable.clear()
         self.on_event(events.Converging(found, waiting))
 
     def finish(self, found: Sequence[Progress]) -> None:
-        self.on_event(events.Converged(found))
+        self.on_event(events.Converged([service for service in found if service.verdict == "stable"]))
+        for name in (service.name for service in found if service.verdict != "stable"):
+            self.on_event(events.Notice(f"service {name} is not healthy: see `pyswarm why {name}`"))

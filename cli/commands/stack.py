@@ -37,6 +37,9 @@ ENTRIES = {
         "cli.commands.stack_deploy:config", "Output the final config file, after merges and interpolations."
     ),
     "deploy": Entry("cli.commands.stack_deploy:deploy", "Deploy a new stack or update an existing stack."),
+    "deploy-log": Entry(
+        "cli.releases.logs:deploy_log", "Show the build and pre_deploy output of a revision."
+    ),
     "diff": Entry("cli.releases.history:diff", "Show what changed between two revisions of a stack."),
     "export": Entry("cli.releases.export:export", "Print or save the files of a stack's revision."),
     "git": Entry("cli.releases.git:git", "Manage the git repositories that stacks are deployed from."),

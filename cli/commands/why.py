@@ -14,7 +14,7 @@ from cli.lazy import GoCommand
 from cli.output.wrap import paragraph
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound, PyswarmError
-from pyswarm.objects import GitSource, Node, Service, Task, Volume
+from pyswarm.objects import GitSource, Node, Service, StackRevision, Task, Volume
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import diagnosis
 from pyswarm.status.diagnosis import Answer, Cluster
@@ -57,7 +57,9 @@ async def _fetch_cluster(client: Client, now: float) -> Cluster:
         await client.domains() if any(service.spec.domains for service in known.services.values()) else ()
     )
     repositories: Sequence[GitSource] = ()
-    with suppress(PyswarmError):  # managers older than 0.3.0 do not have this RPC
+    revisions: Sequence[StackRevision] = ()
+    with suppress(PyswarmError):  # managers older than 0.3.0 do not have these RPCs
+        revisions = await client.revisions()
         repositories = await client.git_sources()
     return Cluster(
         known=known,
@@ -66,12 +68,14 @@ async def _fetch_cluster(client: Client, now: float) -> Cluster:
         volumes=await client.volumes(),
         domains=domains,
         repositories=repositories,
+        revisions=revisions,
     )
 
 
 async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Answer]:
     """Diagnose the stack, service, node, task, volume or domain with this name, looking in that order."""
     stacks = {each.spec.labels.get(STACK_LABEL) for each in cluster.known.services.values()}
+    stacks |= {revision.stack for revision in cluster.revisions}
     if name in stacks or any(each.id == name and each.settings.follow for each in cluster.repositories):
         return diagnosis.stack(name, cluster)
     with suppress(NotFound):

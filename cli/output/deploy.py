@@ -60,6 +60,9 @@ class _Display:
             case events.Converged(services):
                 self._view().finish(services)
                 self.close()
+            case events.Interrupted(text):
+                self.close()
+                warn(f"\nInterrupted. {text}")
             case events.RollingBack(stack, failed, restores):
                 self.close()
                 warn(f"Revision {failed} failed: rolling {stack} back to revision {restores}")

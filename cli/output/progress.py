@@ -56,14 +56,14 @@ class _Lines(View):
     def show(self, found: Sequence[Progress], waiting: float) -> None:
         del waiting
         for progress in found:
-            text = f"{progress.name}: {progress.running}/{progress.desired} {progress.verb}"
+            text = f"{progress.name}: {_counts(progress)}"
             reasons = "; ".join(reason_of(lag) for lag in progress.lagging[:MOST_REASONS])
             reasons = progress.phase or reasons
             text += f" ({reasons})" if reasons else ""
             lagging = [
                 (lag.name, lag.state, change_key(lag.cause)) for lag in progress.lagging[:MOST_REASONS]
             ]
-            key = (progress.running, progress.desired, progress.verb, lagging, progress.phase)
+            key = (_counts(progress), lagging, progress.phase)
             if self._printed.get(progress.name) != key:
                 self._printed[progress.name] = key
                 print(text, file=self._out, flush=True)
@@ -110,6 +110,13 @@ def open_view(out: TextIO, quiet: bool) -> View:
     return _Bars(out) if terminal else _Lines(out)
 
 
+def _counts(progress: Progress) -> str:
+    done = f"{progress.running}/{progress.desired}"
+    if progress.outdated and progress.verb == "running":
+        return f"{done} updated, {progress.running + progress.outdated} running"
+    return f"{done} {progress.verb}"
+
+
 def bar(done: int, desired: int, width: int = BAR) -> str:
     """Return a progress bar such as `[=====>    ]`."""
     filled = width if not desired else width * done // desired
@@ -125,9 +132,8 @@ def block(found: Sequence[Progress], waiting: float, width: int, height: int) ->
     lines: list[str] = []
     spare = height - len(found)
     for progress in found:
-        count = f"{progress.running}/{progress.desired}"
         lines.append(
-            f"{progress.name.ljust(name)}  {bar(progress.running, progress.desired)} {count} {progress.verb}"[
+            f"{progress.name.ljust(name)}  {bar(progress.running, progress.desired)} {_counts(progress)}"[
                 :width
             ]
         )

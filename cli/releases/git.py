@@ -20,14 +20,16 @@ from cli.output.deploy import deploy_display
 from cli.output.table import Layout, formatted, row
 from cli.releases.project import show_target
 from deployer import credentials
-from deployer.rollout import Rollout
+from deployer.events import if_interrupted
+from deployer.rollout import Rollout, continues
 from pyswarm.api import ChangeGitRequest, ConnectGitRequest, PlanGitRequest, PlanReport, RunningBuild
 from pyswarm.concurrency import run_concurrently
 from pyswarm.docker import human
+from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import GitSettings, GitSource
 from pyswarm.remote import releases
-from pyswarm.status.repositories import state_of
+from pyswarm.status.repositories import CommitStatus, commit_status, state_of
 from pyswarm.validation.git import check_settings
 from pyswarm.validation.stacks import check_name
 
@@ -37,7 +39,7 @@ if TYPE_CHECKING:
 # `Any`: the values of a command's options.
 
 LAYOUT = Layout(
-    columns=("Stack", "Repository", "Ref", "State", "Commit", "Revision", "Error"),
+    columns=("Stack", "Repository", "Ref", "State", "Live", "Commit", "Outcome", "Revision", "Error"),
     others=("Path", "Poll", "Author"),
     quiet="Stack",
 )
@@ -52,6 +54,7 @@ def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
         request.settings,
         follow=options["follow"],
         poll=GitSettings().poll if options["poll"] is None else options["poll"],
+        timeout=options["timeout"] or 0.0,
     )
     check_settings(settings)
 
@@ -149,31 +152,36 @@ async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) ->
     or was rolled back."""
     if options["detach"]:
         return
-    try:
-        async with asyncio.timeout(options.get("timeout") or None):
-            async with run_concurrently(*([] if options["quiet"] else [_show_builds(client, name)])):
-                source = await _wait_for_revision(client, name, options["quiet"])
-            if source.trouble:
-                raise PyswarmError(source.trouble)
-            if source.failure:
-                raise Invalid(
-                    f"commit {source.commit[:7]} cannot be deployed: {source.failure}\nNothing was changed"
-                )
-            if not source.revision or source.paused != options.get("paused", False):
-                raise PyswarmError(f"the deploy of stack {name} was cancelled")
-            if source.notes and not options["quiet"]:
-                warn("\n".join(source.notes))
-            revision = await releases.until(client, name, source.revision, lambda _: True)
-            async with deploy_display(quiet=options["quiet"]) as show:
-                rollout = Rollout(client, show)
-                await rollout.follow(await rollout.pre_deploy(revision))
-    except TimeoutError:
-        raise PyswarmError(
-            f"timed out; the managers continue the deploy: see `pyswarm stack history {name}`"
-        ) from None
+    quiet, timeout = options["quiet"], options.get("timeout") or None
+    async with deploy_display(quiet=quiet) as show:
+        with if_interrupted(show, continues(name)):
+            source = await _wait_for_build(client, name, quiet, timeout)
+        if not source.revision or source.paused != options.get("paused", False):
+            raise PyswarmError(f"the deploy of stack {name} was cancelled")
+        if source.notes and not quiet:
+            warn("\n".join(source.notes))
+        revision = await releases.until(client, name, source.revision, lambda _: True)
+        await Rollout(client, show, timeout).follow(revision)
     for text in ((await _source(client, name)) or source).warnings:
         warn(f"warning: {text}")
     click.echo(f"Commit {source.commit[:7]} is live as revision {source.revision} of {name}")
+
+
+async def _wait_for_build(client: Client, name: str, quiet: bool, timeout: float | None) -> GitSource:
+    """Show the fetch and the builds of the requested commit. Raises an error if they fail or take too long."""
+    try:
+        async with (
+            asyncio.timeout(timeout),
+            run_concurrently(*([] if quiet else [_show_builds(client, name)])),
+        ):
+            source = await _wait_for_revision(client, name, quiet)
+    except TimeoutError:
+        raise PyswarmError(f"timed out before the commit was built\n{continues(name)}") from None
+    if source.trouble:
+        raise PyswarmError(source.trouble)
+    if source.failure:
+        raise Invalid(f"commit {source.commit[:7]} cannot be deployed: {source.failure}\nNothing was changed")
+    return source
 
 
 async def _show_builds(client: Client, name: str) -> None:
@@ -201,6 +209,8 @@ async def _wait_for_revision(client: Client, name: str, quiet: bool) -> GitSourc
     """Wait until the managers have turned the requested git commit into a new revision of the stack, or have failed to.
     Returns the stack's `GitSource`."""
     shown, failures = "", 0
+    if not quiet:
+        warn("Waiting for the leader to fetch the repository")
     while True:
         try:
             source = await _source(client, name)
@@ -229,25 +239,31 @@ def git() -> None:
 @quiet_option("Only display stack names.")
 @read_only
 async def list_sources(client: Client, format: str, no_trunc: bool, quiet: bool) -> None:
-    """List the stacks that are deployed from git, with their last commit."""
+    """List the stacks that are deployed from git, with their live and newest commits."""
     full = no_trunc or format in ("json", "yaml")
-    shown = [
-        row(
-            Stack=source.id,
-            Repository=source.settings.url,
-            Ref=source.settings.ref or "HEAD",
-            Path=source.settings.path,
-            Poll=f"{source.settings.poll:g}s",
-            Author=source.author,
-            State=f"{state_of(source)} {source.preparing[:7]}".strip(),
-            Commit=source.commit if full else source.commit[:7],
-            Revision=str(source.revision or ""),
-            Error=error if full else human.ellipsis(" ".join(error.split()), 60),
-        )
+    rows = [
+        _row(source, commit_status(source, await client.revisions(source.id)), full)
         for source in await client.git_sources()
-        for error in [source.trouble or source.failure]
     ]
-    click.echo(formatted(shown, LAYOUT, format, quiet), nl=False)
+    click.echo(formatted(rows, LAYOUT, format, quiet), nl=False)
+
+
+def _row(source: GitSource, status: CommitStatus, full: bool) -> Row:
+    error, digits = source.trouble or status.error, None if full else 7
+    return row(
+        Stack=source.id,
+        Repository=source.settings.url,
+        Ref=source.settings.ref or "HEAD",
+        Path=source.settings.path,
+        Poll=f"{source.settings.poll:g}s",
+        Author=source.author,
+        State=f"{state_of(source)} {source.preparing[:7]}".strip(),
+        Live=status.live[:digits] + (" (failed)" if status.live_failed else ""),
+        Commit=status.newest[:digits],
+        Outcome=status.outcome,
+        Revision="" if source.preparing else str(source.revision or ""),
+        Error=error if full else human.ellipsis(" ".join(error.split()), 60),
+    )
 
 
 @git.command()

@@ -18,7 +18,7 @@ from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
-from pyswarm.status.revisions import current, description, short_commit, with_broken_commits
+from pyswarm.status.revisions import author_of, current, description, short_commit, with_broken_commits
 from pyswarm.validation.stacks import action_line, check_name
 
 if TYPE_CHECKING:
@@ -79,7 +79,7 @@ def _row(revision: StackRevision, is_current: bool, full: bool) -> Row:
         DeployedAt=datetime.fromtimestamp(revision.started_at, UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
         State=revision.state,
         Status=revision.state + (" (current)" if is_current else ""),
-        Author=revision.author,
+        Author=author_of(revision),
         Trigger=revision.trigger,
         Commit=revision.commit if full else short_commit(revision),
         Description=shorten(description(revision), 40),

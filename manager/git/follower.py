@@ -103,6 +103,8 @@ class GitFollower:
         if commit:
             result = GitJobResult(outcome="broken", error=f"it was cancelled by {user or 'an administrator'}")
             source = self._recorder(source.attempt, pending or Preparation(commit), result)(source, tx)
+        else:
+            source = replace(source, trouble="the requested deploy was cancelled")
         tx.put(sources.idle(source))
         return True
 

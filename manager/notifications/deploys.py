@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from manager.state import View
 from pyswarm.docker import human
 from pyswarm.objects import GitSource, Notice, StackRevision
-from pyswarm.status.revisions import description, in_progress, rollback_target, short_commit
-from pyswarm.status.wording import advice
+from pyswarm.status.failed_releases import advice_for, output_origin, rollback_hint
+from pyswarm.status.revisions import author_of, description, in_progress, short_commit
 
 LOG_LINES = 5
 
@@ -36,7 +36,8 @@ def unreported(view: View, since: float) -> Iterator[tuple[StackRevision, Notice
 
 def _summary(revision: StackRevision) -> str:
     commit = f" (commit {short_commit(revision)})" if revision.commit else ""
-    return f"{description(revision)}{commit}{f', by {revision.author}' if revision.author else ''}."
+    author = author_of(revision)
+    return f"{description(revision)}{commit}{f', by {author}' if author else ''}."
 
 
 def _succeeded(revision: StackRevision) -> Notice:
@@ -52,13 +53,12 @@ def _succeeded(revision: StackRevision) -> Notice:
 
 
 def _failed(view: View, revision: StackRevision, rollback: StackRevision | None) -> Notice:
-    service = revision.reason.argument("service") if revision.reason is not None else ""
     lines = (
         _summary(revision),
         f"Cause: {revision.reason}",
         _rollback_note(view, revision, rollback),
-        advice(revision.reason, name=service),
-        log_excerpt(revision.output),
+        advice_for(revision),
+        log_excerpt(revision.output, f"Last log lines of {output_origin(revision)}:"),
     )
     return Notice(
         topic="deploy-failure",
@@ -74,16 +74,20 @@ def _rollback_note(view: View, revision: StackRevision, rollback: StackRevision 
     if rollback is not None and rollback.state == "failed":
         return f"The rollback to revision {rollback.restores} failed too: {rollback.reason}"
     if rollback is not None:
-        return f"The stack was rolled back to revision {rollback.restores}."
+        commit = (
+            f" It runs commit {short_commit(rollback)}."
+            if rollback.commit and rollback.state == "succeeded"
+            else ""
+        )
+        return f"The stack was rolled back to revision {rollback.restores}.{commit}"
     if revision.rollback_refusal is not None:
         return f"It was not rolled back: {revision.rollback_refusal}"
-    target = rollback_target(view.revisions(revision.stack))
-    return f"`pyswarm stack rollback {revision.stack}` returns to revision {target.number}." if target else ""
+    return rollback_hint(revision, view.revisions(revision.stack))
 
 
-def log_excerpt(output: str) -> str:
+def log_excerpt(output: str, heading: str = "Last log lines:") -> str:
     lines = [f"  {line[:300]}" for line in output.splitlines()[-LOG_LINES:]]
-    return "\n".join(["Last log lines:", *lines]) if lines else ""
+    return "\n".join([heading, *lines]) if lines else ""
 
 
 def broken_commit(source: GitSource) -> Notice:

@@ -63,6 +63,8 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
     awaited = (each for each in dependencies.values() if tx.view.service_named(each.service) is not None)
     job = one_off(service, f"pre-deploy-{revision.number}-{len(revision.pre_deploy)}", service.pre_deploy)
     job = replace(job, depends_on=tuple(replace(each, restart=False) for each in awaited))
+    absent = (name for name in by_name if name != service.name and tx.view.service_named(name) is None)
+    revision = replace(revision, not_started=tuple(absent))
     return replace(revision, job=new_service(tx, job).id, started_early=(*revision.started_early, *started))
 
 

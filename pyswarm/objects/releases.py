@@ -154,6 +154,8 @@ class StackRevision(Message):
     guard: Guard | None = None
     automatic: bool = False
     """Whether this is the rollback of a failed or cancelled revision."""
+    not_started: tuple[str, ...] = ()
+    """The other new services, which did not exist yet when the last `pre_deploy` command began."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.objects import StackRevision
+from pyswarm.status.failed_releases import output_origin
 from pyswarm.status.revisions import in_progress
 
 if TYPE_CHECKING:
@@ -45,15 +46,16 @@ async def outcome(client: Client, stack: str, number: int) -> StackRevision:
     return await until(client, stack, number, lambda revision: not in_progress(revision))
 
 
-def explained(revision: StackRevision) -> str:
+def explained(revision: StackRevision, details: Sequence[str] = ()) -> str:
     """Return the error message for a stack revision that failed or was superseded. It includes any log lines recorded
     with a failure."""
     name = f"revision {revision.number} of stack {revision.stack}"
     if revision.state == "superseded":
         return f"{name} was superseded by another change before it had converged"
-    text = f"{name} failed: {revision.reason}"
+    text = "\n".join((f"{name} failed: {revision.reason}", *details))
     if revision.output:
-        text += "\n  last lines:" + "".join(f"\n    {line}" for line in revision.output.splitlines())
+        text += f"\n  last lines of {output_origin(revision)}:"
+        text += "".join(f"\n    {line}" for line in revision.output.splitlines())
     if not revision.applied_at:
         text += "\nNo service was changed"
     if revision.rollback_refusal is not None:

@@ -12,12 +12,24 @@ from dataclasses import dataclass
 
 from pyswarm.api import Domain
 from pyswarm.docker import human
-from pyswarm.objects import GitSource, Node, NodeState, Reason, Service, Task, Volume, terminal, volume_name
+from pyswarm.objects import (
+    GitSource,
+    Node,
+    NodeState,
+    Reason,
+    Service,
+    StackRevision,
+    Task,
+    Volume,
+    terminal,
+    volume_name,
+)
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import domains, health
 from pyswarm.status.codes import Code
 from pyswarm.status.convergence.progress import Progress
 from pyswarm.status.data_loss import removal_warnings
+from pyswarm.status.failed_releases import advice_for
 from pyswarm.status.health import Health
 from pyswarm.status.pending_reasons import end_reason
 from pyswarm.status.reasons import task_error
@@ -73,6 +85,8 @@ class Cluster:
     volumes: Collection[Volume] = ()
     domains: Sequence[Domain] = ()
     repositories: Sequence[GitSource] = ()
+    revisions: Sequence[StackRevision] = ()
+    """The newest revision of each stack."""
 
     def host(self, node_id: str) -> str:
         node = self.known.node(node_id)
@@ -299,8 +313,15 @@ def stack(name: str, cluster: Cluster) -> list[Answer]:
     answers += [volume(v, cluster) for v in cluster.volumes if v.spec.labels.get(STACK_LABEL) == name]
     answers += [domain(each, cluster) for each in cluster.domains if each.stack == name]
     answers += [repository(each) for each in cluster.repositories if each.id == name]
+    if all(service.pending_delete for service in services):
+        answers += [_never_started(r) for r in cluster.revisions if r.stack == name and r.state == "failed"]
     answers.sort(key=lambda answer: (_waits_for_others(answer), answer.about))
     return _noteworthy(answers, Answer(about=name, well=True, said=("All services are healthy.",)))
+
+
+def _never_started(revision: StackRevision) -> Answer:
+    text = f"The stack has no services, because revision {revision.number} failed: {revision.reason}"
+    return Answer(about=revision.stack, well=False, said=(_sentence(text),), todo=(advice_for(revision),))
 
 
 def repository(found: GitSource) -> Answer:

@@ -62,7 +62,7 @@ def test_the_repository_of_an_operator_is_built_in_their_sandbox(shared: Cluster
         deployed = remote_cli(home, "stack", "deploy", "--git", repository.url, "boxed")
     assert deployed.returncode == 0, deployed.stderr
     assert shared.cli("exec", "boxed_web.1", "cat", "/uid_map").split()[1] != "0"
-    assert shared.cli("stack", "history", "--format", "{{.Author}}", "boxed").split() == ["ci"]
+    assert shared.cli("stack", "history", "--format", "{{.Author}}", "boxed").strip() == "Ann (via ci)"
     shared.cli("stack", "rm", "boxed")
     shared.cli("user", "rm", "ci")
 

@@ -101,6 +101,8 @@ class Progress:
     (replicas) have not been updated yet. Otherwise ""."""
     restart_loop: Reason | None = None
     """Set if a task keeps exiting with 0 and being restarted, but no lagging slot says so: it may be running now."""
+    outdated: int = 0
+    """The number of slots that run only a task with an earlier spec."""
 
     @property
     def works(self) -> bool:
@@ -189,6 +191,9 @@ class _Snapshot:
         completed = newest.status.state == TaskState.COMPLETE and not followed(newest, self.service)
         return newest if completed and self._matcher.clean(newest) else None
 
+    def runs_outdated(self, slot: Sequence[Task]) -> bool:
+        return any(running(task) and not self._matcher.clean(task) for task in slot)
+
     def left(self, slot: Sequence[Task]) -> bool:
         """Return whether a slot (replica) that has not converged yet can still converge."""
         newest = slot[0]
@@ -243,6 +248,7 @@ def _progress(snapshot: _Snapshot) -> Progress:
         failing_task=max(failed, key=lambda t: (t.status.timestamp, t.id)).id if failed else "",
         verb="completed" if is_job(snapshot.service) or completed else "running",
         notes=tuple(_notes(snapshot)),
+        outdated=sum(map(snapshot.runs_outdated, rest)),
         phase=_phase(snapshot.service),
         restart_loop=reason(Code.KEEPS_COMPLETING) if loops else None,
     )

@@ -129,6 +129,19 @@ async def converged(client: Client, what: Wait, clock: Clock, view: View) -> Non
         await _watch(client, what, clock, watched, view, follower)
 
 
+async def report_progress(client: Client, services: Sequence[str], clock: Clock, view: View) -> None:
+    """Show the progress of the services with these ids until cancelled, for a caller that does not judge it."""
+    watched = _Watched(services)
+    stable_since: dict[str, float] = {}
+    async with run_concurrently(watched.follow(client)) as (follower,):
+        while not follower.done():
+            if watched.synced:
+                progress = watched.assess(clock.now(), rolling_back=True)
+                view.show(progress, _monitor_time_left(watched, progress, stable_since, clock))
+            watched.changed.clear()
+            await _changed(watched, follower)
+
+
 async def _watch(
     client: Client,
     wait: Wait,

@@ -1,0 +1,59 @@
+"""Waits for a revision's `pre_deploy` commands, and reports their output while they run."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from deployer.events import Listener, PreDeployOutput, PreDeployStarted
+from pyswarm.api import LogsRequest
+from pyswarm.concurrency import run_concurrently
+from pyswarm.errors import PyswarmError
+from pyswarm.objects import StackRevision
+from pyswarm.remote import releases
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+async def follow_commands(client: Client, revision: StackRevision, on_event: Listener) -> StackRevision:
+    """Return the revision once its commands have ended, whether or not they succeeded."""
+    for service in revision.pre_deploy:
+        on_event(PreDeployStarted(service))
+        revision = await _follow_command(client, revision, service, on_event)
+        if service in revision.pre_deploy:
+            break
+    return revision
+
+
+async def _follow_command(
+    client: Client, revision: StackRevision, service: str, on_event: Listener
+) -> StackRevision:
+    shown = 0
+
+    async def stream(job: str) -> None:
+        nonlocal shown
+        with suppress(PyswarmError):
+            async for message in client.logs(LogsRequest(services=(job,), follow=True)):
+                for line in message.data.decode(errors="replace").splitlines():
+                    on_event(PreDeployOutput(line))
+                    shown += 1
+
+    def has_ended(latest: StackRevision) -> bool:
+        return latest.state != "pre_deploy" or service not in latest.pre_deploy
+
+    if not has_ended(revision):
+        async with run_concurrently(stream(revision.job)):
+            revision = await releases.until(client, revision.stack, revision.number, has_ended)
+    # The job is removed as soon as it ends, so the stream can miss its last lines.
+    for line in (await _stored_output(client, revision, service)).splitlines()[shown:]:
+        on_event(PreDeployOutput(line))
+    return revision
+
+
+async def _stored_output(client: Client, revision: StackRevision, service: str) -> str:
+    try:
+        log = await client.release_log(revision.stack, revision.number)
+    except PyswarmError:  # managers before 0.4.0 keep only the last lines
+        return revision.output
+    return "".join(s.text for s in log.sections if (s.phase, s.service) == ("pre_deploy", service))
