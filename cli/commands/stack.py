@@ -33,6 +33,7 @@ STACKS = Layout(columns=("Name", "Services"), others=("Orchestrator", "Namespace
 
 
 ENTRIES = {
+    "cancel": Entry("cli.releases.cancel:cancel", "Cancel the deploy that is in progress."),
     "config": Entry(
         "cli.commands.stack_deploy:config", "Output the final config file, after merges and interpolations."
     ),

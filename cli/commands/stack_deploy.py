@@ -169,7 +169,12 @@ def _refuse_options(names: Sequence[str], problem: str) -> None:
 @click.option("--prune", is_flag=True, help="Prune services that are no longer referenced.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
 @image_options
-@click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
+@click.option(
+    "--timeout",
+    type=DURATION,
+    help="Stop waiting for pre_deploy and the rollout after this time, with exit code 1. "
+    "With --git: also the limit for each commit.",
+)
 @click.option(
     "--no-build", is_flag=True, help="Do not build images, even for services that have a `build` section."
 )

@@ -169,6 +169,10 @@ async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) ->
 
 async def _wait_for_build(client: Client, name: str, quiet: bool, timeout: float | None) -> GitSource:
     """Show the fetch and the builds of the requested commit. Raises an error if they fail or take too long."""
+    if any(revision.state == "pre_deploy" for revision in await client.revisions(name)):
+        warn(f"Waiting for an earlier deploy's pre_deploy command; `pyswarm stack cancel {name}` stops it")
+    elif not quiet:
+        warn("Fetching the repository")
     try:
         async with (
             asyncio.timeout(timeout),
@@ -209,8 +213,6 @@ async def _wait_for_revision(client: Client, name: str, quiet: bool) -> GitSourc
     """Wait until the managers have turned the requested git commit into a new revision of the stack, or have failed to.
     Returns the stack's `GitSource`."""
     shown, failures = "", 0
-    if not quiet:
-        warn("Waiting for the leader to fetch the repository")
     while True:
         try:
             source = await _source(client, name)

@@ -515,9 +515,13 @@ class Control:
         def cancel(tx: Transaction) -> DeployResponse:
             access = self._access(tx.view, peer)
             access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
+            if self.follower.cancel(tx, request.stack, access.name):
+                return DeployResponse()
+            keep_output(tx)
             return steps.cancel(tx, self._builder, request.stack, access)
 
         await self.supervisor.advance(request.stack)
+        keep_output = await self.supervisor.output_keeper(request.stack)
         return await self._when_free(self._authorized(peer, cancel))
 
     async def abandon_deploy(self, request: AbandonDeployRequest, peer: Peer) -> Empty:

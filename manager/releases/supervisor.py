@@ -154,6 +154,18 @@ class RevisionSupervisor:
             sections.append(LogSection(phase="task"))  # an earlier command's output does not explain it
         return sections
 
+    async def output_keeper(self, stack: str) -> Callable[[Transaction], None]:
+        """Fetch the output of a `pre_deploy` command before it is cancelled. Returns the change that stores it."""
+        revisions = await self._controller.read(lambda view: view.revisions(stack))
+        by_job = {r.job: await self.command_log(r) for r in revisions if r.state == "pre_deploy"}
+
+        def keep(tx: Transaction) -> None:
+            for revision in tx.view.revisions(stack):
+                if revision.job in by_job:
+                    tx.put(release_logs.with_section(self._builder, revision, by_job[revision.job]))
+
+        return keep
+
     async def command_log(self, revision: StackRevision) -> LogSection:
         """Return what the revision's current `pre_deploy` command has printed."""
         output = BoundedLog()

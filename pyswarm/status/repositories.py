@@ -41,8 +41,7 @@ def commit_status(source: GitSource, history: Sequence[StackRevision]) -> Commit
     """Return the status of a repository's commits. `history` is the stack's revisions, oldest first."""
     settled = [r for r in history if r.applied_at and not in_progress(r) and not r.rolled_back_by]
     origin = _origin(settled)
-    is_live = origin is not None and origin == _origin([r for r in history if r.number <= source.revision])
-    live = source.commit if is_live else origin.commit if origin else ""
+    live = (origin.live_commit or origin.commit) if origin else ""
     live_failed = bool(live) and settled[-1].state == "failed"
     if source.preparing:
         return CommitStatus(live, live_failed, source.preparing, "building")
@@ -63,6 +62,8 @@ def commit_status(source: GitSource, history: Sequence[StackRevision]) -> Commit
 def _origin(history: Sequence[StackRevision]) -> StackRevision | None:
     """Return the revision that supplied the last one's files, looking past rollbacks and changes without files."""
     for revision in reversed(history):
+        if revision.live_commit:
+            return revision
         if revision.restores and any(r.number == revision.restores for r in history):
             return _origin([r for r in history if r.number <= revision.restores])
         if revision.commit or revision.trigger not in ("service", "image", "existing"):

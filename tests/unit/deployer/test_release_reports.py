@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import io
 import random
 
 import pytest
 
+from cli.output.progress import open_view
 from deployer import deployment, events
 from deployer.loading import load
 from manager.releases import logs
@@ -15,13 +17,18 @@ from pyswarm.client import Client
 from pyswarm.errors import PermissionDenied
 from pyswarm.logs.bounded import GAP
 from pyswarm.objects import GitSource, Grant, StackRevision
+from pyswarm.status.convergence.progress import assess
 from pyswarm.status.repositories import commit_status
+from pyswarm.status.up_to_date import Known
 from pyswarm.transport.rpc import Peer
+from tests.unit import stack_releases
 from tests.unit.leader_parts import call
-from tests.unit.stack_releases import history, project, service, states, swarm, write  # noqa: F401
+from tests.unit.stack_releases import NODES, history, service, states, write
+
+project, swarm = stack_releases.project, stack_releases.swarm
 
 
-def migrating(command: str, **more: object) -> dict[str, object]:
+def migrating(command: str, /, **more: object) -> dict[str, object]:
     return service(1, **{"x-pyswarm": {"pre_deploy": [command]}}, **more)
 
 
@@ -36,6 +43,19 @@ def test_a_timeout_ends_the_wait_for_a_migration_but_not_the_migration(swarm, pr
     assert "continue the deploy" in stderr and "pyswarm stack cancel shop" in stderr
     assert states(swarm) == [(1, "pre_deploy")]
     assert "waiting for a lock" in swarm("stack", "deploy-log", "shop").stdout
+    assert "Cancelled revision 1 of shop; no service was changed" in swarm("stack", "cancel", "shop").stdout
+    prints(swarm)
+    assert "waiting for a lock" in swarm("stack", "deploy-log", "shop").stdout
+    assert "no release in progress" in swarm("stack", "cancel", "shop", code=1).stderr
+
+
+def test_a_cancelled_rollout_is_undone(swarm, project):
+    write(project, {"web": service(1)})
+    swarm("stack", "deploy", "shop")
+    write(project, {"web": service(2, command="HANG")})
+    swarm("stack", "deploy", "-d", "shop")
+    swarm("stack", "cancel", "shop")
+    assert states(swarm) == [(1, "succeeded"), (2, "failed"), (3, "succeeded")]
 
 
 async def test_a_running_migration_is_shown_and_an_interrupt_says_that_it_continues(swarm, project):
@@ -93,7 +113,7 @@ def test_only_the_stacks_operators_read_its_logs(swarm, project):
         request = SaveUserRequest(
             name=f"{role}-{stack}", create=True, grants=(Grant(role=role, stack=stack),)
         )
-        user = call(swarm, swarm.control.save_user(request, Peer("admin"))).users[0]
+        user = call(swarm, swarm.control.save_user(request, Peer("admin")))
         return call(
             swarm, swarm.control.get_release_log(ReleaseLogRequest(stack="shop"), Peer("user", user.id))
         )
@@ -130,8 +150,12 @@ def test_progress_counts_an_old_task_as_running_but_not_as_updated(swarm, projec
     deploy = {"replicas": 2, "update_config": {"monitor": "1ms", "order": "start-first"}}
     write(project, {"web": service(1, deploy=deploy)})
     swarm("stack", "deploy", "shop")
-    write(project, {"web": service(2, deploy=deploy, command="CRASH")})
-    assert "shop_web: 0/2 updated, 2 running" in swarm("stack", "deploy", "shop", code=1).stderr
+    write(project, {"web": service(2, deploy=deploy, command="HANG")})
+    swarm("stack", "deploy", "-d", "shop")
+    known, piped = Known({node.id: node for node in NODES}), io.StringIO()
+    progress = swarm.objects(lambda view: assess(view.service_named("shop_web"), view.tasks(), 0.0, known))
+    open_view(piped, quiet=False).show([progress], 0.0)
+    assert piped.getvalue().startswith("shop_web: 0/2 updated, 2 running")
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import hmac
 import json
 import os
@@ -24,6 +25,7 @@ from pyswarm.api import (
     DeployRequest,
     Empty,
     GitWebhookKeyRequest,
+    NodeReply,
     PlanGitRequest,
     Release,
     RemoveUserRequest,
@@ -117,6 +119,8 @@ def test_good_commits_go_live_and_bad_ones_leave_the_stack_running(swarm, reposi
 
     crash = repository.push("Crash", compose(2, environment=["CRASH=1"]))
     wait_for_commit(swarm, crash)
+    status = swarm("stack", "git", "ls", "--format", "{{.Live}} {{.Commit}} {{.Outcome}}: {{.Error}}").stdout
+    assert status.startswith(f"{first[:7]} {crash[:7]} rolled back: service shop_web")
     assert image(swarm) == pinned(1)
 
     good = repository.push("Fix", compose(3))
@@ -134,6 +138,45 @@ def test_good_commits_go_live_and_bad_ones_leave_the_stack_running(swarm, reposi
     )
     assert listed.stdout.splitlines()[3].startswith("- failed Typo: compose.yml:")
     assert swarm("stack", "history", "-q", "shop").stdout.split() == ["4", "3", "2", "1"]
+
+
+@pytest.fixture
+def endless_builds(monkeypatch):
+    """Make every build print one line and hang. The list holds the builds that are running."""
+    builds, command = [], cli_manager.ScriptedControl.command
+
+    async def hanging(self, messages, peer):
+        async for reply in command(self, messages, peer):
+            yield reply
+            if reply == NodeReply(kind="progress", text="doing image.build"):
+                builds.append(reply)
+                try:
+                    await asyncio.Event().wait()
+                finally:
+                    builds.pop()
+
+    monkeypatch.setattr(cli_manager.ScriptedControl, "command", hanging)
+    return builds
+
+
+def test_a_cancelled_build_stops_and_keeps_its_log(endless_builds, swarm, repository):
+    commit = repository.push("Slow", {**compose(1, image="app", build="."), "Dockerfile": "FROM scratch\n"})
+    connect(swarm, repository, "-d")
+    eventually(lambda: endless_builds and "doing image.build" in swarm("stack", "deploy-log", "shop").stdout)
+    swarm("stack", "cancel", "shop")
+    eventually(lambda: not endless_builds)
+    checked_again(swarm, repository)
+    assert "doing image.build" in swarm("stack", "deploy-log", "--commit", commit[:7], "shop").stdout
+    entry = swarm("stack", "history", "--format", "{{.Author}}: {{.Error}}", "shop").stdout
+    assert entry.startswith("Ann") and "it was cancelled" in entry
+    assert not call(swarm, swarm.control.git_sources(Empty(), ROOT)).sources[0].broken[0].log
+
+
+def test_the_timeout_ends_a_commits_hung_migration(swarm, repository):
+    commit = repository.push("Hang", compose(1, **{"x-pyswarm": {"pre_deploy": ["HANG"]}}))
+    connect(swarm, repository, "-d", "--timeout", "100ms")
+    wait_for_commit(swarm, commit)
+    assert history(swarm)[0].reason.find("not_converged")
 
 
 def test_a_rollback_pauses_following_and_resuming_does_not_repeat_the_commit(swarm, repository):

@@ -1,0 +1,42 @@
+"""`pyswarm stack cancel`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import connected, warn
+from cli.commands.stack import stack_argument
+from cli.lazy import GoCommand
+from cli.output.deploy import deploy_display
+from deployer.rollout import Rollout
+from pyswarm.remote import releases
+from pyswarm.validation.stacks import check_name
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+@click.command(cls=GoCommand)
+@stack_argument
+@click.option("-d", "--detach", is_flag=True, help="Do not wait until a cancelled rollout is undone.")
+@connected
+async def cancel(client: Client, name: str, detach: bool) -> None:
+    """Cancel the deploy that is in progress.
+
+    This stops a git commit's fetch or build, stops a pre_deploy command, or undoes a rollout.
+    """
+    check_name(name)
+    revision = (await client.cancel_release(name)).stack_revision
+    if revision is None:
+        click.echo(f"Cancelled the deploy of {name} from git; no service was changed")
+        return
+    unchanged = "" if revision.applied_at else "; no service was changed"
+    click.echo(f"Cancelled revision {revision.number} of {name}{unchanged}")
+    if revision.rolled_back_by and not detach:
+        rollback = await releases.until(client, name, revision.rolled_back_by, lambda _: True)
+        async with deploy_display() as show:
+            await Rollout(client, show).follow(rollback)
+    elif revision.applied_at and not revision.rolled_back_by:
+        warn(f"warning: its changes stay in place: {revision.rollback_refusal or 'a rollback is not undone'}")
