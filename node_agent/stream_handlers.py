@@ -20,8 +20,8 @@ from pyswarm.api import (
     NodeCommand,
     NodeReply,
 )
-from pyswarm.concurrency import run_concurrently
-from pyswarm.errors import PyswarmError
+from pyswarm.concurrency import run_concurrently, within
+from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.logs.batches import batch, merged
 
 log = logging.getLogger(__name__)
@@ -30,6 +30,8 @@ QUEUE = 500
 """Number of lines buffered for a slow reader."""
 BATCHES = 8
 """Number of line batches buffered for a slow reader."""
+HANG_UP_GRACE = 3.0
+"""Seconds from SIGHUP to SIGKILL for a container that has lost its terminal."""
 
 
 class StreamHandlers:
@@ -56,7 +58,8 @@ class StreamHandlers:
                 async for message in self._log(demand.logs):
                     yield AnswerMessage(log=message)
             elif demand.exec is not None:
-                async for event in self._exec(demand.exec, inputs):
+                serve = self._attach if demand.exec.attach else self._exec
+                async for event in serve(demand.exec, inputs):
                     yield AnswerMessage(exec=event)
             elif demand.command is not None:
                 async for reply in self._commands.run(demand.command, _commands(inputs)):
@@ -96,16 +99,31 @@ class StreamHandlers:
 
     # ------------------------------------------------------------------------------ exec
 
+    async def _attach(
+        self, start: ExecStart, inputs: AsyncIterator[AnswerInput]
+    ) -> AsyncIterator[ExecOutputMessage]:
+        events = await self._runtime.attach(
+            start.task, rows=start.rows, cols=start.cols, inputs=_exec_inputs(inputs), stdin=start.stdin
+        )
+        exited_or_detached = False
+        try:
+            async for kind, data in events:
+                exited_or_detached = kind == "exit"
+                yield ExecOutputMessage(kind=kind, data=data)
+        finally:
+            if start.hang_up and not exited_or_detached:
+                await self._hang_up(start.task)
+
+    async def _hang_up(self, task_id: str) -> None:
+        """End a container. SIGHUP alone is not enough, because process 1 ignores signals that it does not handle."""
+        with contextlib.suppress(NotFound):
+            await self._runtime.kill(task_id, "SIGHUP")
+            if not await within(HANG_UP_GRACE, self._runtime.wait(task_id)):
+                await self._runtime.kill(task_id, "SIGKILL")
+
     async def _exec(
         self, start: ExecStart, inputs: AsyncIterator[AnswerInput]
     ) -> AsyncIterator[ExecOutputMessage]:
-        if start.attach:
-            events = await self._runtime.attach(
-                start.task, rows=start.rows, cols=start.cols, inputs=_exec_inputs(inputs), stdin=start.stdin
-            )
-            async for kind, data in events:
-                yield ExecOutputMessage(kind=kind, data=data)
-            return
         request = ExecRequest(
             argv=start.argv,
             env=start.env,

@@ -5,12 +5,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from pyswarm.specs import STACK_LABEL, Healthcheck, RestartPolicy, ServiceMode, ServiceSpec
+from pyswarm.specs import STACK_LABEL, Driver, Healthcheck, RestartPolicy, ServiceMode, ServiceSpec
 
 ONE_OFF_LABEL = "pyswarm.one-off-of"
 """Label on a one-off job (`stack run`). Its value is the name of the service from which the job's settings were
 copied."""
 _MAX_NAME = 63
+
+
+def without_logging(spec: ServiceSpec) -> ServiceSpec:
+    """Return the spec for a command whose output only its attached caller may get: no log file or driver sees it."""
+    return replace(spec, task=replace(spec.task, log_driver=Driver(name="none")))
 
 
 def one_off(service: ServiceSpec, suffix: str, command: Sequence[str]) -> ServiceSpec:

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import io
 import os
+import select
 import shutil
 import signal
 import sys
@@ -21,10 +22,11 @@ import click
 from cli.app import App, current_app
 from cli.commands.completion import complete
 from cli.lazy import GoCommand
+from cli.output.pipes import write_all
 from cli.parsing import values
 from cli.signals import handling
 from pyswarm.api import ExecInputMessage, ExecStart
-from pyswarm.errors import Conflict, Invalid
+from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
 from pyswarm.remote.terminal_session import running_task
 
@@ -106,7 +108,8 @@ def _raw(enabled: bool) -> Generator[None]:
         tty.setraw(0, termios.TCSANOW)  # the default would discard typed-ahead input
         yield
     finally:
-        termios.tcsetattr(0, termios.TCSADRAIN, before)
+        with contextlib.suppress(termios.error):  # the terminal has closed
+            termios.tcsetattr(0, termios.TCSADRAIN, before)
 
 
 async def attach(client: Client, start: ExecStart, keys: Keys | None = None, *, detach: bool = False) -> int:
@@ -124,10 +127,25 @@ async def attach(client: Client, start: ExecStart, keys: Keys | None = None, *, 
         threading.Thread(target=_pump, args=(loop, queue, typed), daemon=True).start()
     resizes = (signal.SIGWINCH,) if start.tty else ()
     with handling(resizes, lambda _: _resize(queue)), _raw(start.tty and start.stdin):
-        code = await _run(client, _inputs(start, queue), sys.stdout.buffer, sys.stderr.buffer)
+        try:
+            code = await _run(client, _inputs(start, queue), sys.stdout.buffer, sys.stderr.buffer)
+        except Unavailable as error:
+            if detach:
+                raise
+            raise ConnectionLost(f"lost the connection to the command ({error}). {_fate(start)}") from None
     if keys is not None and keys.complete:
         raise Conflict("read escape sequence: detached, the command keeps running")
     return code
+
+
+class ConnectionLost(Unavailable):
+    """An attached command's stream was cut. The message says what happens to the command."""
+
+
+def _fate(start: ExecStart) -> str:
+    if start.hang_up or not start.attach:
+        return "Its output is incomplete, and its node stops it"
+    return "Its output is incomplete and it gets no more input, but it was not stopped"
 
 
 async def _run(
@@ -138,10 +156,8 @@ async def _run(
         async for message in messages:
             if message.kind == "exit":
                 return int(message.data or b"0")
-            stream = err if message.kind == "stderr" else out
-            stream.write(message.data)
-            stream.flush()
-    return 0
+            await write_all(err if message.kind == "stderr" else out, message.data)
+    raise Unavailable("the stream ended before the command's exit code arrived")
 
 
 async def _inputs(
@@ -159,7 +175,7 @@ def _pump(loop: asyncio.AbstractEventLoop, queue: asyncio.Queue[ExecInputMessage
         asyncio.run_coroutine_threadsafe(queue.put(message), loop).result()
 
     with contextlib.suppress(RuntimeError):
-        while data := os.read(0, 32 * 1024):
+        while data := _read_input():
             data = keys.passed(data) if keys is not None else data
             if data:
                 put(ExecInputMessage(kind="stdin", data=data))
@@ -167,6 +183,17 @@ def _pump(loop: asyncio.AbstractEventLoop, queue: asyncio.Queue[ExecInputMessage
                 put(ExecInputMessage(kind="detach"))
                 return
         put(ExecInputMessage(kind="eof"))
+
+
+def _read_input() -> bytes:
+    """Return the next input, or b"" if it has ended or cannot be read, as under nohup or on a closed terminal."""
+    while True:
+        try:
+            return os.read(0, 32 * 1024)
+        except BlockingIOError:
+            select.select((0,), (), ())
+        except OSError:
+            return b""
 
 
 def _resize(queue: asyncio.Queue[ExecInputMessage]) -> None:
@@ -185,12 +212,11 @@ async def output(
     argv: Sequence[str],
     *,
     stdin: IO[bytes] | None = None,
-    sink: IO[bytes] | None = None,
 ) -> tuple[int, bytes, bytes]:
-    """Run a command in a task and return (exit code, stdout, stderr). If `sink` is given, stdout goes there instead."""
+    """Run a command in a task and return (exit code, stdout, stderr)."""
     start = ExecStart(task=task, argv=tuple(argv), stdin=stdin is not None)
     out, err = io.BytesIO(), io.BytesIO()
-    code = await _run(client, _feed_input(start, stdin), sink or out, err)
+    code = await _run(client, _feed_input(start, stdin), out, err)
     return code, out.getvalue(), err.getvalue()
 
 

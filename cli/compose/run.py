@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import click
 
+from cli.commands.execute import ConnectionLost, attach
 from cli.compose import local as local
 from cli.compose.files import settings
 from cli.compose.images import prepare
@@ -31,8 +32,9 @@ from cli.signals import INTERRUPTS, handling
 from pyswarm.api import ExecStart
 from pyswarm.api.node_commands import Kill
 from pyswarm.concurrency import Background, run_concurrently, until_first
-from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable
 from pyswarm.objects import Service, Task, TaskState, alive
+from pyswarm.one_off import without_logging
 from pyswarm.remote import node_client
 from pyswarm.specs import Mount, ServiceSpec
 from pyswarm.validation import capabilities
@@ -84,8 +86,6 @@ async def exec_command(
     argv: tuple[str, ...],
 ) -> int:
     """Execute a command in a running container."""
-    from cli.commands.execute import attach
-
     tty = not no_tty and not detach and terminals()
     if want_tty and not tty and not no_tty and not detach:
         raise Invalid("the input device is not a TTY: omit -t")
@@ -172,7 +172,7 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     report_step("Container", spec.name, "Creating")
     if settings().dry_run:
         return 0
-    created = await _create(scope, spec)
+    created = await _create(scope, spec if options["detach"] else without_logging(spec))
     if options["detach"]:
         click.echo(created.spec.name)
         return 0
@@ -329,11 +329,15 @@ class Foreground:
 
     async def run(self, *, remove: bool) -> int:
         """Run the command and return its exit code. The container is removed if `remove` is set or the run did not
-        complete. The first SIGINT or SIGTERM is forwarded to the command; the second kills it."""
+        complete. The first SIGINT or SIGTERM is forwarded to the command; the second, or SIGHUP, kills it.
+
+        A command without a terminal outlives a lost connection, so that a migration is not stopped halfway."""
         ended = False
+        under_nohup = signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
+        signals = INTERRUPTS if under_nohup else (*INTERRUPTS, signal.SIGHUP)
         try:
             async with run_concurrently(self._work()) as (work,):
-                with handling(INTERRUPTS, lambda number: self._on_signal(number, work)):
+                with handling(signals, lambda number: self._on_signal(number, work)):
                     code = await work
             ended = True
             return code
@@ -342,6 +346,14 @@ class Foreground:
             ended = True
             note(f"detached from container {self._service.spec.name}, which keeps running")
             return 0
+        except ConnectionLost as error:
+            if self._tty:
+                raise
+            remove, ended = False, True
+            name = self._service.spec.name
+            raise ConnectionLost(
+                f"{error}: see `pyswarm service ps {name}`, or stop it with `pyswarm service rm {name}`"
+            ) from None
         except asyncio.CancelledError:
             if not self._interrupts:
                 raise
@@ -349,12 +361,21 @@ class Foreground:
         finally:
             await self._sending.end()
             if remove or not ended:
-                with contextlib.suppress(NotFound):
-                    await self._client.remove("service", self._service.id)
+                await self._remove()
+
+    async def _remove(self) -> None:
+        """Remove the container. An unreachable manager must not hide the command's exit code or error."""
+        try:
+            with contextlib.suppress(NotFound):
+                await self._client.remove("service", self._service.id)
+        except Unavailable:
+            note(
+                f"no manager answered: if the container remains, run `pyswarm service rm {self._service.spec.name}`"
+            )
 
     def _on_signal(self, number: signal.Signals, work: asyncio.Future[int]) -> None:
         self._interrupts += 1
-        if self._task is None or self._interrupts > 1:
+        if self._task is None or self._interrupts > 1 or number == signal.SIGHUP:
             work.cancel()
             return
         kill = Kill(task=self._task.id, signal=number.name)
@@ -389,14 +410,13 @@ class Foreground:
 
     async def _raise_on_failure(self) -> int:
         """Watch the container's startup, and raise NotStarted if it fails. If it succeeds, wait until cancelled."""
-        while True:
-            task = await self._current_task()
-            if task is not None and task.status.state >= TaskState.RUNNING:
-                await asyncio.Event().wait()
-            await self._watcher.wait_for_change()
+        # The job may have ended and been removed while its output is still on the way.
+        with contextlib.suppress(NotFound, Unavailable):
+            while (task := await self._current_task()) is None or task.status.state < TaskState.RUNNING:
+                await self._watcher.wait_for_change()
+        return await asyncio.Future[int]()
 
     async def _attach(self, task: Task) -> int:
-        from cli.commands.execute import attach
         from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
 
         start = ExecStart(
@@ -404,6 +424,7 @@ class Foreground:
             attach=True,
             tty=self._tty,
             stdin=self._stdin,
+            hang_up=self._tty,
         )
         keys = Keys(DETACH_KEYS)
         try:
@@ -448,7 +469,6 @@ async def attach_command(
     scope: Scope, detach_keys: str, index: int, no_stdin: bool, sig_proxy: bool, name: str
 ) -> int:
     """Attach local standard input, output, and error streams to a service's running container."""
-    from cli.commands.execute import attach
     from pyswarm.remote.detach_keys import Keys
 
     task = scope.running(name, index)

@@ -96,7 +96,7 @@ container_options = option_set(
     click.option("--device", multiple=True, help="Add a device of the node: SOURCE[:TARGET][:rwm]."),
     click.option("--sysctl", multiple=True, help="Set a kernel parameter."),
     click.option("--ulimit", multiple=True, help="Set a limit: NAME=SOFT[:HARD]."),
-    click.option("--log-driver", default="", help="Logging driver."),
+    click.option("--log-driver", default="", help="Logging driver (default with --rm and without -d: none)."),
     click.option("--log-opt", multiple=True, help="Set an option of the logging driver."),
 )
 
@@ -140,7 +140,7 @@ def _host_config(options: Mapping[str, Any]) -> Json:
             {"Name": limit.name, "Soft": limit.soft, "Hard": limit.hard}
             for limit in map(values.ulimit, options["ulimit"])
         ],
-        "LogConfig": {"Type": options["log_driver"], "Config": values.pairs(options["log_opt"])},
+        "LogConfig": {"Type": _log_driver(options), "Config": values.pairs(options["log_opt"])},
     }
 
 
@@ -197,3 +197,9 @@ def _healthcheck(options: Mapping[str, Any]) -> Json | None:
     if check and options["no_healthcheck"]:
         raise Invalid("--no-healthcheck conflicts with the --health-* options")
     return {"Test": ["NONE"]} if options["no_healthcheck"] else check or None
+
+
+def _log_driver(options: Mapping[str, Any]) -> str:
+    """Return the log driver. The output of an attached one-off command is logged only on request."""
+    private = options["AutoRemove"] and not options["detach"] and not options["log_opt"]
+    return options["log_driver"] or ("none" if private else "")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing, asynccontextmanager, suppress
 from signal import SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, Signals
 
@@ -35,6 +35,8 @@ async def run_attached(
     client: Client, container: Container, service: Service, keys: Keys, *, stdin: bool, sig_proxy: bool = True
 ) -> int:
     """Start the container unless it runs, and return its exit code, or 0 if the user detaches. Raises NotStarted."""
+    forwarded = _FORWARDED if sig_proxy else ()
+    one_off = service.spec.standalone == "remove" and not container.running
 
     async def start() -> None:
         if not container.running:
@@ -44,13 +46,23 @@ async def run_attached(
         # A container with a restart policy does not wait for a client, so only its log has all of its output.
         if not (container.running or stdin or container.spec.restart.condition == "none"):
             task = await started(client, service, container.task)
-            async with _forwarding(client, task, sig_proxy):
+            async with _forwarding(client, task, forwarded):
                 await _follow_log(client, task)
         elif task := container.task if container.running else await wait_for_start(client, container):
-            request = ExecStart(task=task.id, attach=True, stdin=stdin, tty=task.spec.container.tty)
-            async with _forwarding(client, task, sig_proxy):
-                with suppress(NotFound, Conflict):  # it has already exited, or the user has detached
-                    await attach(client, request, keys)
+            tty = task.spec.container.tty
+            request = ExecStart(
+                task=task.id, attach=True, stdin=stdin, tty=tty, hang_up=one_off and tty and stdin
+            )
+            signals = [number for number in forwarded if number != SIGHUP or not request.hang_up]
+            try:
+                async with _forwarding(client, task, signals):
+                    with suppress(NotFound, Conflict):  # it has already exited, or the user has detached
+                        await attach(client, request, keys)
+            except BrokenPipeError:
+                if one_off:
+                    with suppress(NotFound, Conflict):
+                        await lifecycle.signal(client, Container(task=task), "SIGKILL")
+                raise
 
     async with (
         run_concurrently(wait_for_exit(client, container, or_restart=True)) as (ended,),
@@ -67,7 +79,7 @@ async def run_attached(
 
 
 @asynccontextmanager
-async def _forwarding(client: Client, task: Task, enabled: bool) -> AsyncGenerator[None]:
+async def _forwarding(client: Client, task: Task, signals: Sequence[Signals]) -> AsyncGenerator[None]:
     """Send this process's signals to the task's main process while the block runs."""
     sending = Background()
 
@@ -75,7 +87,7 @@ async def _forwarding(client: Client, task: Task, enabled: bool) -> AsyncGenerat
         sending.start(lifecycle.signal(client, Container(task=task), number.name))
 
     try:
-        with handling(_FORWARDED if enabled else (), forward):
+        with handling(signals, forward):
             yield
     finally:
         await sending.end()

@@ -13,26 +13,24 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, current_app, warn
-from cli.commands.stack import stack_argument, suggestion
+from cli.commands.stack import stack_argument
 from cli.compose.run import Foreground, has_input, terminals
 from cli.compose.state import exit_code
 from cli.lazy import GoCommand
 from cli.parsing import values
+from cli.releases.services import find_services
 from pyswarm.api import LogsRequest
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import run_concurrently
-from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import Invalid, NoSuchObject, NotFound, PyswarmError
+from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Service, Task
-from pyswarm.one_off import one_off
+from pyswarm.one_off import one_off, without_logging
 from pyswarm.specs import STACK_LABEL, ServiceSpec, with_container
 from pyswarm.status.convergence.deadline import ProgressDeadline
 from pyswarm.status.convergence.progress import Progress, assess
 from pyswarm.status.convergence.wait import NotConverged, reason_of
-from pyswarm.status.revisions import recorded_stack
 from pyswarm.status.tasks import of_service
 from pyswarm.status.up_to_date import Known
-from pyswarm.validation.stacks import check_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -54,7 +52,7 @@ async def run(client: Client, name: str, service: str, command: tuple[str, ...],
     The exit code is the command's. If the service is a scheduled job and you give no command or options, the job
     runs immediately.
     """
-    found = await _find(client, name, service)
+    (found,) = await find_services(client, name, [service])
     if found.spec.cron is not None and not command and not any(options.values()):
         code = await _run_job(client, found)
     else:
@@ -64,25 +62,10 @@ async def run(client: Client, name: str, service: str, command: tuple[str, ...],
         spec = with_container(
             _overridden(spec, command, options), tty=tty, open_stdin=stdin, attach_first=True
         )
-        job = await client.create(spec, resolve_image="never")
+        job = await client.create(without_logging(spec), resolve_image="never")
         assert isinstance(job, Service), "the manager returns the service that it created"
         code = await Foreground(client, job, _Watcher(client, job), tty, stdin).run(remove=True)
     click.get_current_context().exit(code)
-
-
-async def _find(client: Client, stack: str, name: str) -> Service:
-    """Return the stack's service with this name, which may be given with or without the stack's prefix."""
-    check_name(stack)
-    found = await client.services([("label", f"{STACK_LABEL}={stack}")])
-    services = {each.spec.name: each for each in found if recorded_stack(each.spec)}
-    if not services:
-        raise NoSuchObject("stack", stack, await suggestion(client, stack))
-    if service := services.get(f"{stack}_{name}") or services.get(name):
-        return service
-    names = [each.removeprefix(f"{stack}_") for each in services]
-    raise NotFound(
-        f"stack {stack} has no service {name}{did_you_mean(name, names)}: it has {', '.join(names)}"
-    )
 
 
 def _overridden(spec: ServiceSpec, command: tuple[str, ...], options: Mapping[str, Any]) -> ServiceSpec:

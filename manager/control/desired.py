@@ -28,7 +28,7 @@ from pyswarm.objects import (
     UpdateStatus,
     Volume,
 )
-from pyswarm.one_off import ONE_OFF_LABEL
+from pyswarm.one_off import ONE_OFF_LABEL, without_logging
 from pyswarm.specs import (
     STACK_LABEL,
     ClusterSpec,
@@ -227,6 +227,12 @@ def with_one_off_login(view: View, spec: ServiceSpec) -> ServiceSpec:
     service = view.service_named(spec.labels.get(ONE_OFF_LABEL, ""))
     same_stack = service is not None and service.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
     return with_login(spec, service if same_stack else None)
+
+
+def with_private_output(spec: ServiceSpec) -> ServiceSpec:
+    """Turn off logging for the job of a `stack run`, which a 0.3.0 client leaves on."""
+    attached = ONE_OFF_LABEL in spec.labels and spec.task.container.attach_first
+    return without_logging(spec) if attached else spec
 
 
 def with_previous_login(spec: ServiceSpec, view: View) -> ServiceSpec:

@@ -368,7 +368,8 @@ class Control:
                 raise Conflict("another user has already created an object with this idempotency key")
             return known
         if spec.service is not None:
-            return desired.create_service(tx, desired.with_one_off_login(tx.view, spec.service), id)
+            service = desired.with_private_output(desired.with_one_off_login(tx.view, spec.service))
+            return desired.create_service(tx, service, id)
         if spec.network is not None:
             return self._builder.network(tx, spec.network, id)
         if spec.volume is not None:

@@ -116,14 +116,15 @@ class Attachment:
 
     async def _next(self, detaching: asyncio.Future[Literal[True]]) -> bytes | None:
         """Return the next packet, or None at the end of the stream or when the client detaches."""
-        async with run_concurrently(asyncio.get_running_loop().sock_recv(self._stream, _PACKET)) as (
-            reading,
-        ):
+        async with run_concurrently(self._receive()) as (reading,):
             await until_first(reading, detaching)
-            try:
-                return (reading.result() or None) if reading.done() else None
-            except ConnectionError:
-                return None
+            return (reading.result() or None) if reading.done() else None
+
+    async def _receive(self) -> bytes:
+        while True:
+            # If conmon exits with unread input, the kernel reports one reset before the output that is still queued.
+            with suppress(ConnectionResetError):
+                return await asyncio.get_running_loop().sock_recv(self._stream, _PACKET)
 
     async def _feed(self, source: AsyncIterator[ExecInput]) -> None:
         loop = asyncio.get_running_loop()

@@ -63,6 +63,8 @@ class ExecStart(Message):
     attach: bool = False
     """Attach to the container's main process instead of running `argv`; `exit` is then the container's exit code.
     Disconnecting leaves the process running."""
+    hang_up: bool = False
+    """With `attach`: end the container if this client disconnects without detaching, as a closed terminal would."""
 
 
 FOLLOWED = b"followed"

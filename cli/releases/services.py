@@ -1,0 +1,41 @@
+"""Finds a stack's services by the names that a user typed."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from cli.commands.stack import suggestion
+from pyswarm.docker.names import did_you_mean
+from pyswarm.errors import NoSuchObject, NotFound
+from pyswarm.objects import Service
+from pyswarm.specs import STACK_LABEL
+from pyswarm.status.revisions import recorded_stack
+from pyswarm.validation.stacks import check_name
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+async def find_services(client: Client, stack: str, names: Sequence[str]) -> list[Service]:
+    """Return the named services of a stack, or all if `names` is empty. A name may omit the stack's prefix."""
+    check_name(stack)
+    labelled = await client.services([("label", f"{STACK_LABEL}={stack}")])
+    services = {
+        service.spec.name: service
+        for service in labelled
+        if recorded_stack(service.spec) and not service.pending_delete
+    }
+    if not services:
+        raise NoSuchObject("stack", stack, await suggestion(client, stack))
+
+    def full_name(name: str) -> str:
+        for candidate in (f"{stack}_{name}", name):
+            if candidate in services:
+                return candidate
+        known = [other.removeprefix(f"{stack}_") for other in services]
+        raise NotFound(
+            f"stack {stack} has no service {name}{did_you_mean(name, known)}: it has {', '.join(known)}"
+        )
+
+    return [services[name] for name in sorted(set(map(full_name, names)) or services)]
