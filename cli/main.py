@@ -42,6 +42,10 @@ _ENTRIES = {
     "ps": Entry("cli.commands.task:ps", "List the cluster's containers", _MAIN),
     "logs": Entry("cli.commands.logs:logs", "Fetch the logs of a service or task", _MAIN),
     "exec": Entry("cli.commands.execute:exec_command", "Execute a command in a running task", _MAIN),
+    "cp": Entry("cli.containers.copy:cp", "Copy files between a container and this machine", _MAIN),
+    "port-forward": Entry(
+        "cli.commands.port_forward:port_forward", "Forward local ports to a service", _MAIN
+    ),
     "events": Entry("cli.commands.events:events", "Get real time events from the cluster", _MAIN),
     "login": Entry("cli.commands.registry:login", "Authenticate to a registry", _MAIN),
     "logout": Entry("cli.commands.registry:logout", "Log out from a registry", _MAIN),
@@ -89,7 +93,7 @@ _ALIASES = {
     for name in (
         *("attach", "commit", "create", "pause", "restart", "rm"),
         *("start", "stop", "unpause", "update"),
-        *("cp", "diff", "export", "port", "rename", "wait"),
+        *("diff", "export", "port", "rename", "wait"),
     )
 }
 """Docker's top-level container commands, such as `stop`. The ones that pyswarm does not support fail with an

@@ -36,15 +36,14 @@ UNSUPPORTED: Mapping[str, str] = {
     "commit": "build images with `pyswarm image build`",
     "create": "use `pyswarm service create`, or `pyswarm run`",
     "prune": "stopped containers are removed automatically: see `pyswarm swarm update --task-history-limit`",
-    "restart": "use `pyswarm service update --force`",
+    "restart": "use `pyswarm service update --force`, or `pyswarm stack restart`",
     "update": "use `pyswarm service update`",
 }
 """Maps each refused `docker container` subcommand to a hint about what to use instead. They are refused because a
 container can be changed only through its service.
 """
 ALTERNATIVES: Mapping[str, str] = {
-    "cp": "use `pyswarm compose cp`, or `pyswarm exec TASK tar -c PATH`",
-    "export": "use `pyswarm exec TASK tar -c PATH`, or `pyswarm image save` for the image",
+    "export": "use `pyswarm cp TASK:/ -`, or `pyswarm image save` for the image",
     "port": "see the ports in `pyswarm ps` and `pyswarm service ls`",
     "rename": "a container is named after its service and slot",
     "wait": "create a service with `--mode replicated-job`: `pyswarm service create` waits until it completes",
@@ -55,6 +54,7 @@ ALTERNATIVES: Mapping[str, str] = {
 @click.group(
     cls=LazyGroup,
     entries={
+        "cp": Entry("cli.containers.copy:cp", "Copy files between a container and this machine"),
         "diff": Entry("cli.commands.container:diff", "Inspect changes to files on a container's filesystem"),
         "exec": Entry("cli.commands.execute:exec_command", "Execute a command in a running task"),
         "inspect": Entry(

@@ -48,6 +48,7 @@ ENTRIES = {
     "plan": Entry(
         "cli.commands.stack_deploy:plan", "Show what a deploy would change, without changing anything."
     ),
+    "restart": Entry("cli.releases.restart:restart", "Restart a stack's services with a rolling update."),
     "rollback": Entry("cli.releases.history:rollback", "Return a whole stack to an earlier revision."),
     "run": Entry(
         "cli.releases.run:run",

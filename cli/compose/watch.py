@@ -25,7 +25,6 @@ import click
 
 from cli.commands.execute import output
 from cli.compose import local as local
-from cli.compose.copy import CopyFailed, owned_by_root, unpack
 from cli.compose.files import settings
 from cli.compose.polled_tree import PolledTree
 from cli.compose.services import UpOptions, bring_up, restarted
@@ -34,6 +33,7 @@ from cli.compose.state import containers, desired_count, short_name, stage
 from cli.compose.wait import wait_until_started
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.dockerignore import excluded, ignored_by
+from pyswarm.objects import Task
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -418,3 +418,23 @@ def _exit_now() -> None:
         sys.stderr.write("\n")
         sys.stderr.flush()
     os._exit(130)
+
+
+class CopyFailed(PyswarmError):
+    """tar failed in the container. The message is its error output."""
+
+
+def owned_by_root(info: tarfile.TarInfo) -> tarfile.TarInfo:
+    """Make a tar entry owned by root, as Docker Compose does without --archive."""
+    info.uid = info.gid = 0
+    info.uname = info.gname = ""
+    return info
+
+
+async def unpack(scope: Scope, task: Task, archive: IO[bytes], directory: str) -> None:
+    """Unpack an archive in a directory of a container. Raises CopyFailed."""
+    code, _, errors = await output(scope.client, task.id, ("tar", "-xf", "-", "-C", directory), stdin=archive)
+    if code:
+        raise CopyFailed(
+            f"tar failed in the container: {errors.decode(errors='replace').strip() or f'exit code {code}'}"
+        )

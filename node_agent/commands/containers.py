@@ -5,10 +5,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
+from functools import partial
 from typing import Any
 
 from node_agent.archive.container_rootfs import target
 from node_agent.archive.files import Files
+from node_agent.commands import port_forward
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.storage.task_storage import Storage
 from node_agent.task.containers import Containers
@@ -46,6 +48,7 @@ class ContainerCommands:
             **on(ask.StopLike, self._stop_like),
             **on(ask.Pause, self._pause),
             **on(ask.Resize, self._resize),
+            **on(ask.ForwardPort, self._forward_port),
             **on(ask.Stats, self._stats),
             **on(ask.Health, self._health),
             **on(ask.CheckUser, self._user),
@@ -83,6 +86,13 @@ class ContainerCommands:
 
     async def _resize(self, request: ask.Resize, exchange: Exchange) -> ask.Nothing:
         self._containers.resize(request.task, request.rows, request.cols)
+        return {}
+
+    async def _forward_port(self, request: ask.ForwardPort, exchange: Exchange) -> ask.Nothing:
+        if request.port:
+            open_socket = partial(self._containers.open_socket, request.task)
+            with await port_forward.connect(open_socket, request.port) as connection:
+                await port_forward.relay(connection, exchange)
         return {}
 
     async def _stats(self, request: ask.Stats, exchange: Exchange) -> ask.Struct:

@@ -6,6 +6,7 @@ import asyncio
 import os
 import shlex
 import shutil
+import socket
 import stat
 from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
@@ -15,6 +16,7 @@ from typing import Any
 from node_agent.archive.container_rootfs import ContainerFiles, Target
 from node_agent.images.buildah import Images
 from node_agent.images.builder import Commit
+from node_agent.network import namespaces
 from node_agent.runtime import users
 from node_agent.runtime.oci import Conmon
 from node_agent.worker import Worker
@@ -50,6 +52,15 @@ class Containers:
         """Resize the container's terminal. Raises NotFound."""
         if self._worker.started(task).task.spec.container.tty:
             self._runtime.resize(task, rows, cols)
+
+    async def open_socket(self, task: str, family: socket.AddressFamily) -> socket.socket:
+        """Open a TCP socket in the container's network namespace. Raises NotFound or OSError."""
+        namespace = Path(f"/proc/{self._worker.started(task).status.pid}/ns/net")
+        opened = await asyncio.to_thread(namespaces.run_in, namespace, lambda: socket.socket(family))
+        if not await self._runtime.running(task):  # its pid may belong to one of the node's processes by now
+            opened.close()
+            raise NotFound(f"the container of task {task} is not running")
+        return opened
 
     async def update(self, target: Target) -> None:
         """Apply the resource limits in a standalone container's spec. Raises Invalid."""

@@ -154,10 +154,12 @@ async def removal(client: Client, tasks: Iterable[Task]) -> None:
     await asyncio.gather(*(on(node, ids) for node, ids in by_node.items() if node))
 
 
-async def pieces(client: Client, asked: NodeRequest[Any], *, node: str = "") -> AsyncGenerator[bytes]:
-    """Stream the data that a node's agent responds with. Raises the agent's error."""
-    async with aclosing(_data(client, _command(node, asked))) as data:
-        async for chunk in data:
+async def pieces(
+    client: Client, asked: NodeRequest[Any], *, node: str = "", data: AsyncIterator[bytes] | None = None
+) -> AsyncGenerator[bytes]:
+    """Stream the data that a node's agent responds with, while sending it `data`. Raises the agent's error."""
+    async with aclosing(_data(client, _command(node, asked, eof=data is None), data)) as chunks:
+        async for chunk in chunks:
             yield chunk
 
 
@@ -181,8 +183,10 @@ async def receive(
             write(chunk)
 
 
-async def _data(client: Client, command: NodeCommand) -> AsyncGenerator[bytes]:
-    async with aclosing(_replies(client, command)) as replies:
+async def _data(
+    client: Client, command: NodeCommand, data: AsyncIterator[bytes] | None = None
+) -> AsyncGenerator[bytes]:
+    async with aclosing(_replies(client, command, data)) as replies:
         async for reply in replies:
             if reply.kind == "data":
                 yield reply.data

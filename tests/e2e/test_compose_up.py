@@ -100,6 +100,11 @@ class TerminalProcess:
             self.text += os.read(self._master, 65536).decode(errors="replace")
         return self.text
 
+    def hang_up(self) -> None:
+        """Close the terminal, but keep a descriptor for `close`."""
+        os.close(self._master)
+        self._master = os.open(os.devnull, os.O_RDWR)
+
     def type(self, text: str) -> None:
         os.write(self._master, text.encode())
 

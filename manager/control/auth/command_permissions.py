@@ -132,6 +132,7 @@ RULES: Mapping[str, Rule] = {
     **dict.fromkeys(("trash.restore", "trash.rm"), _role_in_cluster("operator")),
     **dict.fromkeys(("task.stats", "task.health"), _role_for_task("viewer")),
     "task.top": _top,
+    "task.forward": _may_exec,
     **dict.fromkeys(
         ("task.kill", "task.restart", "task.pause", "task.resize", "task.stopping"),
         _role_for_task("operator"),

@@ -66,6 +66,16 @@ class Pause(TaskRequest[Nothing]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ForwardPort(TaskRequest[Nothing]):
+    """Connect to a TCP port on the container's loopback interface, and relay data both ways. Each direction ends
+    separately: the caller's with the end of its input, and the container's with an empty chunk."""
+
+    verb = "task.forward"
+    port: int = 0
+    """0 makes no connection, and only checks that the command is allowed and supported."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Resize(TaskRequest[Nothing]):
     """Resize the container's own terminal, if it has one."""
 

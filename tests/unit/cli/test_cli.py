@@ -161,7 +161,6 @@ def test_help_lists_each_command_once(capsys: pytest.CaptureFixture[str]) -> Non
         (["run", "-it", "--rm", "busybox"], 125, "the input device is not a TTY"),
         (["run", "-m", "much", "busybox"], 125, "invalid size 'much'"),
         (["run", "--restart", "on-failure:x", "busybox"], 125, "invalid restart policy"),
-        (["cp", "web:/a", "b"], 1, "cp is not supported: use `pyswarm compose cp`"),
         (["container", "stop", "nope"], 1, "No such container: nope"),
         (["kill", "nope"], 1, "No such task or service: nope"),
         (["network", "connect", "a", "b"], 1, "use `pyswarm service update --network-add`"),

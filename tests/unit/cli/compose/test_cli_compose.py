@@ -14,7 +14,6 @@ from pathlib import Path
 import pytest
 
 from cli.app import App
-from cli.compose import copy as compose_copy
 from cli.compose import local as compose_local
 from cli.compose import run as compose_run
 from cli.compose import state as compose_state
@@ -23,6 +22,7 @@ from cli.compose import watch as compose_watch
 from cli.compose.anonymous_volumes import with_names
 from cli.compose.logs import Printer
 from cli.compose.session import Scope
+from cli.containers import copy, extraction
 from cli.main import run
 from compose.convert import StackSpecs, convert_stack
 from compose.load import load_project
@@ -359,12 +359,12 @@ def test_log_lines(project: Project, specs: StackSpecs, capfdbinary: pytest.Capt
 
 
 def test_which_side_of_cp_is_the_container() -> None:
-    assert compose_copy.parse("web:/a", "b") == ("web", "/a", "b", False)
-    assert compose_copy.parse("./x:y", "web:/a") == ("web", "/a", "./x:y", True)
-    assert compose_copy.parse("-", "web:/a") == ("web", "/a", "-", True)
+    assert copy.parse("web:/a", "b") == ("web", "/a", "b", False)
+    assert copy.parse("./x:y", "web:/a") == ("web", "/a", "./x:y", True)
+    assert copy.parse("-", "web:/a") == ("web", "/a", "-", True)
     for source, target in (("a", "b"), ("web:/a", "db:/b"), ("web:", "a")):
         with pytest.raises(Invalid):
-            compose_copy.parse(source, target)
+            copy.parse(source, target)
 
 
 def _tar(entries: Mapping[str, bytes | str]) -> tarfile.TarFile:
@@ -386,24 +386,24 @@ def _tar(entries: Mapping[str, bytes | str]) -> tarfile.TarFile:
 def test_cp_from_a_container_writes_only_inside_the_destination(tmp_path: Path) -> None:
     place = tmp_path / "to"
     place.mkdir()
-    compose_copy.extract(_tar({"etc/a": b"1", "etc/b/c": b"2"}), "etc", place)
+    extraction.extract(_tar({"etc/a": b"1", "etc/b/c": b"2"}), "etc", place / "etc")
     assert (place / "etc" / "b" / "c").read_bytes() == b"2"
-    compose_copy.extract(_tar({"etc/a": b"1"}), "etc", place, contents=True)
+    extraction.extract(_tar({"etc/a": b"1"}), "etc", place)
     assert (place / "a").read_bytes() == b"1"
-    compose_copy.extract(_tar({"a": b"3"}), "a", place / "renamed")
+    extraction.extract(_tar({"a": b"3"}), "a", place / "renamed")
     assert (place / "renamed").read_bytes() == b"3"
     evil: Sequence[Mapping[str, bytes | str]] = (
         {"x/../../out": b""},
         {"/x/../../../out": b""},
-        {"x": "/etc"},
-        {"x": "../../etc"},
+        {"x": str(tmp_path), "x/out": b""},
+        {"x": "..", "x/out": b""},
     )
     for entries in evil:
         with pytest.raises(Invalid, match="rejected the archive from the container"):
-            compose_copy.extract(_tar(entries), "x", place)
+            extraction.extract(_tar(entries), "x", place / "x")
     assert not (tmp_path / "out").exists()
     with pytest.raises(NotFound, match="no such directory"):
-        compose_copy.extract(_tar({"a": b""}), "a", tmp_path / "none" / "a")
+        extraction.extract(_tar({"a": b""}), "a", tmp_path / "none" / "a")
 
 
 # ------------------------------------------------------------------------------------------- watch

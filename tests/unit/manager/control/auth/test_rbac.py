@@ -390,7 +390,15 @@ async def test_an_operator_can_scale_a_privileged_service_but_not_change_it():
         start = ExecInputMessage(start=ExecStart(task="t1", argv=("sh",)), kind="start")
         with pytest.raises(PermissionDenied, match="may not exec in or attach to"):
             await anext(c.api.exec(messages(start), ann))
-        for verb in ("task.read", "task.write", "image.load", "node.doctor", "volume.send", "made.up"):
+        for verb in (
+            "task.read",
+            "task.write",
+            "task.forward",
+            "image.load",
+            "node.doctor",
+            "volume.send",
+            "made.up",
+        ):
             with pytest.raises(PermissionDenied):
                 await anext(c.api.command(messages(NodeCommand(verb=verb, args='{"task": "t1"}')), ann))
         # an unprivileged service may not be rolled back to a privileged version

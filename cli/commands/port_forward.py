@@ -1,0 +1,160 @@
+"""`pyswarm port-forward`: forwards local TCP ports to a container, with one node command per connection."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import socket
+import struct
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, aclosing, suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import connected, warn
+from cli.commands.completion import complete
+from cli.lazy import GoCommand
+from pyswarm.api.node_commands import ForwardPort
+from pyswarm.concurrency import Background, first_result
+from pyswarm.errors import Conflict, Invalid, PermissionDenied, PyswarmError
+from pyswarm.objects import Node, Task
+from pyswarm.remote import node_client
+from pyswarm.remote.terminal_session import running_task
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+REPLACEMENT_TIMEOUT = 15.0
+"""Seconds that a new connection waits for a service to have a running task again."""
+_POLL_INTERVAL = 0.25
+_CHUNK = 64 * 1024
+_PORTS = re.compile(r"(?:([0-9]{0,5}):)?([0-9]{1,5})(?:/tcp)?")
+
+
+@click.command("port-forward", cls=GoCommand)
+@click.option("--address", default="127.0.0.1", show_default=True, help="Local address to listen on.")
+@click.argument("name", metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
+@click.argument("ports", nargs=-1, required=True, metavar="[LOCAL:]PORT...")
+@connected
+async def port_forward(client: Client, address: str, name: str, ports: tuple[str, ...]) -> None:
+    """Forward local TCP ports to a container's localhost, until interrupted.
+
+    LOCAL defaults to PORT, and 0 picks a free port. Each connection goes to a task that is running at that moment.
+    This needs the same role as `exec`.
+    """
+    pairs = [parse_ports(text) for text in ports]
+    if not address:
+        raise Invalid("--address is empty: use 0.0.0.0 to listen on all addresses")
+    await _check_access(client, await running_task(client, name))
+    connections = Background()
+
+    def accept(port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        connections.start(_serve(client, name, port, reader, writer))
+
+    async with AsyncExitStack() as cleanup:
+        cleanup.push_async_callback(connections.end)
+        lines: list[str] = []
+        for local, port in pairs:
+            try:
+                server = await asyncio.start_server(partial(accept, port), address, local)
+            except OSError as error:
+                raise _listen_error(error, address, local, port) from None
+            cleanup.callback(server.close)
+            lines += [
+                f"Forwarding {_endpoint(*bound.getsockname()[:2])} to {name}:{port}"
+                for bound in server.sockets
+            ]
+        click.echo("\n".join(lines))
+        await asyncio.Event().wait()
+
+
+def parse_ports(text: str) -> tuple[int, int]:
+    """Parse `[LOCAL:]PORT` into the local port and the container's port. Raises Invalid."""
+    if match := _PORTS.fullmatch(text):
+        port = int(match[2])
+        local = port if match[1] is None else int(match[1] or 0)
+        if 0 < port < 65536 and local < 65536:
+            return local, port
+    raise Invalid(f"invalid port {text!r}: use PORT or LOCAL:PORT, with TCP ports from 1 to 65535")
+
+
+def _endpoint(address: str, port: int) -> str:
+    return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
+
+
+def _listen_error(error: OSError, address: str, local: int, port: int) -> Conflict:
+    reason = os.strerror(error.errno).lower() if error.errno and error.errno > 0 else "not a local address"
+    return Conflict(
+        f"cannot listen on {_endpoint(address, local)}: {reason}: choose another --address or local port "
+        f"(0:{port} picks a free one)"
+    )
+
+
+async def _check_access(client: Client, task: Task) -> None:
+    """Fail now, instead of at the first connection, if the user's role or the node's version is insufficient."""
+    try:
+        await node_client.ask(client, ForwardPort(task=task.id), node=task.node_id)
+    except PermissionDenied:
+        raise PermissionDenied(
+            f"you may not forward ports to {task.name}: this requires the operator role for its stack, or the admin "
+            "role if the container has privileges on its node or the managers are older than 0.4.0"
+        ) from None
+    except Invalid:  # the node does not know the command
+        node = await client.get(Node, task.node_id)
+        raise Conflict(
+            f"port-forward needs pyswarm 0.4.0 or newer on node {node.description.hostname}, where {task.name} runs: "
+            "see `pyswarm upgrade`"
+        ) from None
+
+
+async def _serve(
+    client: Client, name: str, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+) -> None:
+    """Forward one connection. A failure resets it, so that the peer cannot mistake it for the end of the data."""
+    try:
+        with suppress(OSError):  # the local peer has disconnected
+            await _relay(client, await _wait_for_task(client, name), port, reader, writer)
+    except PyswarmError as error:
+        warn(f"A connection to {name}:{port} failed: {error}")
+        with suppress(OSError):
+            writer.get_extra_info("socket").setsockopt(
+                socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0)
+            )
+    finally:
+        writer.close()
+
+
+async def _wait_for_task(client: Client, name: str) -> Task:
+    for _ in range(int(REPLACEMENT_TIMEOUT / _POLL_INTERVAL)):
+        with suppress(Conflict):
+            return await running_task(client, name)
+        await asyncio.sleep(_POLL_INTERVAL)
+    return await running_task(client, name)
+
+
+async def _relay(
+    client: Client, task: Task, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+) -> None:
+    reset = asyncio.Event()
+
+    async def upload() -> AsyncIterator[bytes]:
+        try:
+            while data := await reader.read(_CHUNK):
+                yield data
+        except OSError:
+            reset.set()
+
+    async def download() -> None:
+        request = ForwardPort(task=task.id, port=port)
+        async with aclosing(node_client.pieces(client, request, node=task.node_id, data=upload())) as chunks:
+            async for chunk in chunks:
+                if chunk:
+                    writer.write(chunk)
+                    await writer.drain()
+                else:
+                    writer.write_eof()
+
+    await first_result(download(), reset.wait())
