@@ -93,7 +93,10 @@ class Locked(Conflict):
         self,
         text: str = "the cluster is locked; unlock it with `pyswarm unlock` on this manager, using the key that "
         "`pyswarm unlock-key` shows on an unlocked manager",
+        cluster_id: str = "",
     ) -> None:
+        self.cluster_id = cluster_id
+        """The locked manager's cluster. Managers before 0.4.0 do not report it."""
         super().__init__(text)
 
 
@@ -178,12 +181,16 @@ def kind_name(error: BaseException) -> str:
 
 def arguments_of(error: BaseException) -> tuple[str, ...]:
     """Return the fields that another process needs to recreate the error. Most errors need only their text."""
+    if isinstance(error, Locked):
+        return (error.cluster_id,)
     return (error.kind, error.name, error.hint) if isinstance(error, NoSuchObject) else ()
 
 
 def named(name: str, text: str, kind: str = "", arguments: Sequence[str] = ()) -> PyswarmError:
     """Recreate an error that another process sent, as the most specific class that this release knows."""
     cls = _BY_NAME.get(kind) or _BY_NAME.get(name, PyswarmError)
+    if cls is Locked:
+        return Locked(text, *arguments[:1])
     if cls is NoSuchObject:
         return NoSuchObject(*arguments) if len(arguments) == 3 else NotFound(text)
     return cls(text)

@@ -28,16 +28,17 @@ log = logging.getLogger(__name__)
 class LockedControl:
     """Answers every Control method with an error that explains how to unlock."""
 
-    def __init__(self) -> None:
+    def __init__(self, cluster_id: str = "") -> None:
+        self._cluster_id = cluster_id
         for method in METHODS:
             if method.service == "Control":
                 setattr(self, snake(method.name), self._stream if method.server_stream else self._unary)
 
     async def _unary(self, request: Any, peer: Peer) -> Any:
-        raise Locked
+        raise Locked(cluster_id=self._cluster_id)
 
     async def _stream(self, request: Any, peer: Peer) -> AsyncIterator[Any]:
-        raise Locked
+        raise Locked(cluster_id=self._cluster_id)
         yield  # makes it a generator
 
 
@@ -96,7 +97,7 @@ async def unlocked(config: NodeConfig, vault: Vault) -> Sealer | None:
         return vault.load()
     log.warning("this manager is locked: unlock it with `pyswarm unlock`")
     inner, unlocking = inner_socket(config), Unlocking(vault)
-    server = local_server(inner, Control=LockedControl(), Lock=unlocking)
+    server = local_server(inner, Control=LockedControl(config.cluster_id), Lock=unlocking)
     local = LocalSocket(config.socket, inner, SOCKET_GROUP)
     engine = EngineSockets(config, f"unix:{inner}", locked=True)
     await server.start()

@@ -106,13 +106,15 @@ class Endpoint:
                 cluster = (await client.info()).cluster
                 return cluster.id if cluster is not None else ""
 
-        actual = ""
-        with contextlib.closing(tunnel), contextlib.suppress(Locked):
-            actual = without_loop(cluster_id())
+        try:
+            with contextlib.closing(tunnel):
+                actual = without_loop(cluster_id())
+        except Locked as locked:
+            actual = locked.cluster_id
         expected = self._known.cluster
         used = (*map(str, ssh_address.parse_list(self._host)), *self._known.logins.values())
         if not (actual and expected):
-            # A locked manager reports no id. It must stay reachable for `unlock`, but not at a guessed address.
+            # Before 0.4.0, a locked manager reports no id. `unlock` must reach it, but not at a guessed address.
             if str(address) not in used:
                 raise Unavailable(
                     f"cannot tell whether {address} is in the cluster of context {self._context!r}"

@@ -226,16 +226,19 @@ def test_a_context_refuses_a_new_cluster_at_its_address_until_it_is_updated(serv
     assert servers.answering() == "m1"
 
 
-async def test_unlock_reaches_a_manager_that_cannot_report_its_cluster(servers: Servers) -> None:
+@pytest.mark.parametrize(("cluster_id", "error"), [("", "not locked"), ("other", "another cluster (other)")])
+async def test_unlock_reaches_a_locked_manager_unless_it_reports_another_cluster(
+    servers: Servers, cluster_id: str, error: str
+) -> None:
     servers.start(1, nodes=NODES[:1])
     servers.use_context()
     assert servers.answering() == "m1"
     path = servers.directory / "run1/pyswarm.sock"
     path.unlink()
-    server = local_server(path, Control=LockedControl(), Lock=NotLocked())
+    server = local_server(path, Control=LockedControl(cluster_id), Lock=NotLocked())
     await server.start()
     try:
         answer = await asyncio.to_thread(servers.pyswarm, "unlock", code=1)
     finally:
         await server.stop(0)
-    assert "not locked" in answer.stderr, "the answer comes from the Lock service"
+    assert error in answer.stderr
