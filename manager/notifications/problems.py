@@ -5,7 +5,7 @@ Each problem is described with the same text that the command `pyswarm why` prin
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from manager.certificates import status as certificates
@@ -29,12 +29,23 @@ from pyswarm.status.codes import Code
 from pyswarm.status.diagnosis import Answer, Cluster
 from pyswarm.status.restarts import STABLE
 from pyswarm.status.revisions import current, in_progress, recorded_stack
-from pyswarm.status.tasks import WENT_WRONG, running
+from pyswarm.status.tasks import (
+    SELF_ENDED,
+    WENT_WRONG,
+    by_slot,
+    ended_at,
+    fits_nowhere,
+    is_job,
+    ran_for,
+    running,
+)
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import failures, late
 
 CRASH_LOOP_THRESHOLD = 3
 """The number of consecutive failures of one replica that count as a crash loop."""
+CRASH_WINDOW = 3600.0
+"""A replica that runs for a while between its crashes is reported if that many fall within these seconds."""
 _CHECKS: Mapping[str, Topic] = {"disk": "disk", "etcd": "disk", "certificate": "certificate"}
 """The node health checks for which even a warning causes a notification, each mapped to its notification topic. Other
 checks cause one only for severe problems."""
@@ -96,11 +107,26 @@ def _service_problems(view: View, service: Service, cluster: Cluster) -> Iterato
     one_off = (
         service.spec.standalone or ONE_OFF_LABEL in service.spec.labels
     )  # its user sees the failure directly
-    suspect = crash_looping or (not one_off and any(task.status.state in WENT_WRONG for task in tasks))
+    crash = None if one_off else _repeated_crash(service, tasks, cluster.now)
+    unplaced = not one_off and _has_no_node(service, tasks)
+    suspect = (
+        crash_looping or unplaced or (not one_off and any(task.status.state in WENT_WRONG for task in tasks))
+    )
     if not suspect or service.pending_delete or service.spec.stopped:
         return
     progress = health.progress_of(service, tasks, cluster.now, cluster.known)
     answer = diagnosis.judged(service, tasks, progress, cluster)
+    name, stack = service.spec.name, service.spec.labels.get(STACK_LABEL, "")
+    if unplaced and not _blamed_on_deploy(view, service, answer.health.since):
+        if answer.well:  # a global service is complete without tasks
+            answer = replace(answer, said=("No available node meets its placement constraints.",))
+        yield Problem(
+            f"{key}/unplaced", _notice("service", f"Service {name} has no running task", answer, stack)
+        )
+        return
+    if crash is not None:
+        yield Problem(key, _notice("service", f"Service {name} keeps crashing", answer, stack), crash.id)
+        return
     if answer.well and not crash_looping:
         return
     given_up = answer.health.level == "unhealthy" and not any(map(_wanted, tasks))
@@ -109,10 +135,30 @@ def _service_problems(view: View, service: Service, cluster: Cluster) -> Iterato
         yield Problem(key)
         return
     state = "keeps crashing" if crash_looping else "has failed"
-    stack = service.spec.labels.get(STACK_LABEL, "")
-    yield Problem(
-        key, _notice("service", f"Service {service.spec.name} {state}", answer, stack), answer.log_of
-    )
+    yield Problem(key, _notice("service", f"Service {name} {state}", answer, stack), answer.log_of)
+
+
+def _has_no_node(service: Service, tasks: Sequence[Task]) -> bool:
+    """Return whether the service should have tasks, but no node can take any."""
+    if wanted := list(filter(_wanted, tasks)):
+        return any(map(fits_nowhere, wanted)) and not any(map(running, wanted))
+    ended = any(task.status.state in SELF_ENDED for task in tasks)
+    return service.spec.mode.kind == "global" and not ended
+
+
+def _repeated_crash(service: Service, tasks: Sequence[Task], now: float) -> Task | None:
+    """Return the last crashed task of a replica that keeps crashing, too slowly to count as a crash loop.
+
+    The restart counter is used, because the task history may be too short to hold all crashes."""
+    if is_job(service) or not any(task.restarts >= CRASH_LOOP_THRESHOLD for task in tasks):
+        return None
+    for slot in by_slot(tasks):
+        restarted = any(_wanted(task) and task.restarts >= CRASH_LOOP_THRESHOLD for task in slot)
+        latest = sorted((task for task in slot if not _wanted(task)), key=ended_at)[-CRASH_LOOP_THRESHOLD:]
+        recent = all(t.status.state == TaskState.FAILED and now - ended_at(t) < CRASH_WINDOW for t in latest)
+        if restarted and recent and any(STABLE <= (ran_for(task) or 0.0) < CRASH_WINDOW for task in latest):
+            return latest[-1]
+    return None
 
 
 def _wanted(task: Task) -> bool:

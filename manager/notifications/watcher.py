@@ -111,6 +111,16 @@ class Watcher:
                 await self.controller.submit(partial(_resolve, id, now - since))
 
 
+def report_manager_return(tx: Transaction, node_id: str) -> None:
+    """Queue a notification if the new leader is the only manager, because no other could report its outage."""
+    if [node.id for node in tx.view.nodes() if node.manager_status is not None] == [node_id]:
+        title = f"The manager on {tx.view.hostname(node_id)} is back"
+        body = (
+            "It is the only manager. While it was away, no task was rescheduled and no problem was reported."
+        )
+        outbox.post(tx, Notice(topic="node", level="warning", title=title, body=body))
+
+
 def _id(key: str) -> str:
     return hashlib.sha256(key.encode()).hexdigest()[:25]
 

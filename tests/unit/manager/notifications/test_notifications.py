@@ -16,12 +16,15 @@ from pyswarm.objects import (
     Channel,
     Finding,
     Incident,
+    ManagerStatus,
     Node,
     NodeState,
     Notice,
+    TaskState,
     Volume,
 )
 from pyswarm.specs import BackupSpec, VolumeSpec
+from pyswarm.status.tasks import running
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 from tests import inbox
@@ -230,3 +233,40 @@ def test_an_outbox_is_bounded(swarm):
     full = channel(swarm)
     assert (len(full.outbox), full.dropped, full.outbox[0].title) == (outbox.MAX_WAITING, 2, "2")
     assert len(full.outbox[0].body) < 4000
+
+
+@pytest.mark.parametrize("mode", ["replicated", "global"])
+def test_a_service_whose_only_node_is_drained(swarm, mode):
+    add(swarm, topics=("service",))
+    change_node(swarm, spec={"availability": "active"})
+    place = f"--constraint=node.id=={NODES[-1].id}"
+    swarm("service", "create", "-d", "--name=api", f"--mode={mode}", "--restart-delay=1ms", place, "app")
+    eventually(lambda: swarm.started)
+    assert told(swarm) == []
+    change_node(swarm, spec={"availability": "drain"})
+    assert eventually(lambda: told(swarm)) == ["Service api has no running task"]
+    change_node(swarm, spec={"availability": "active"})
+    assert eventually(lambda: told(swarm)[1:]) == ["Resolved: Service api has no running task"]
+
+
+def test_crashes_over_a_minute_apart(swarm):
+    def running_task():
+        return swarm.wait_for(lambda view: next(filter(running, view.tasks()), None))
+
+    add(swarm)
+    swarm("service", "create", "-d", "--name=api", "--restart-delay=1ms", "app")
+    for _ in range(3):
+        task, now = running_task(), SystemClock().now()
+        assert told(swarm) == []
+        ran = replace(task.status, started_at=now - 70, running_since=now - 70, finished_at=now)
+        swarm.note(task, status=replace(ran, state=TaskState.FAILED, exit_code=1))
+    assert running_task().backoff == 1
+    assert told(swarm) == ["Service api keeps crashing"]
+
+
+def test_only_a_lone_manager_reports_its_return(swarm):
+    add(swarm)
+    for node in NODES[:2]:
+        swarm.note(swarm.objects(lambda view, id=node.id: view.node(id)), manager_status=ManagerStatus())
+        swarm._call(lambda tx: watcher.report_manager_return(tx, NODES[0].id))
+    assert told(swarm) == [f"The manager on {NODES[0].description.hostname} is back"]
