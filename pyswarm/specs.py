@@ -379,10 +379,10 @@ class TaskSpec(Message):
 
     @property
     def pull_policy(self) -> str:
-        """Return the container's pull policy. For an image that a deploy built, return `build` instead (unless the
-        policy is `never`), because such an image can only be fetched from other nodes."""
+        """Return the container's pull policy. For an image that a deploy built, return `build` instead, because
+        such an image can only be fetched from other nodes."""
         name, _, digest = self.container.image.partition("@")
-        built = digest and name == self.built_image and self.container.pull_policy != "never"
+        built = digest and name == self.built_image
         return "build" if built else self.container.pull_policy
 
 

@@ -149,7 +149,7 @@ class Images:
         none, the leader's node asks the registry."""
         if builds := await self._builds(image):
             return max(builds, key=lambda build: (build["created"], build["pinned"]))
-        return await self._ask_node("", ResolveImage(reference=image, auth=auth), RESOLVE_TIMEOUT)
+        return await self.ask_node("", ResolveImage(reference=image, auth=auth), RESOLVE_TIMEOUT)
 
     async def _builds(self, image: str) -> list[Resolved]:
         """Find the images with this name that were built on the managers' nodes. Returns an answer from each node that
@@ -174,9 +174,9 @@ class Images:
     async def _ask_nodes(
         self, requests: Sequence[tuple[str, NodeRequest[Answer]]], seconds: float
     ) -> Sequence[Answer | PyswarmError]:
-        return await _gather_limited(partial(self._ask_node, *request, seconds) for request in requests)
+        return await _gather_limited(partial(self.ask_node, *request, seconds) for request in requests)
 
-    async def _ask_node(
+    async def ask_node(
         self, node_id: str, request: NodeRequest[Answer], seconds: float
     ) -> Answer | PyswarmError:
         """Send a request to a node ("" for the leader's), and return its result or the error."""
@@ -247,12 +247,12 @@ def marked_as_built(spec: ServiceSpec, built: Collection[str]) -> ServiceSpec:
     """Return the spec with `built_image` set, if its image is among those that this deploy has `built`.
 
     `built_image` records that no registry has the image. So it is not set for a name with a registry or namespace, such
-    as `acme/web`, because that image may have been pushed.
+    as `acme/web`, because that image may have been pushed, unless the service never pulls.
     """
     image = spec.task.container.image.partition("@")[0]
     return (
         replace(spec, task=replace(spec.task, built_image=image))
-        if image in built and "/" not in image
+        if image in built and ("/" not in image or spec.task.container.pull_policy == "never")
         else spec
     )
 

@@ -57,7 +57,7 @@ class ImagePrefetch:
             return
         task = service.spec.task
         request = EnsureImage(
-            reference=task.container.image, policy=task.container.pull_policy, auth=task.registry_auth
+            reference=task.container.image, policy=task.pull_policy, auth=task.registry_auth
         )
         try:
             async with self._broker.ask(
@@ -87,5 +87,5 @@ def nodes_to_prefetch(view: View, changed: Changed) -> Sequence[str]:
 def _can_prefetch(service: Service) -> bool:
     """Return whether nodes can fetch the service's image before its tasks start. The image must be pinned to a digest,
     because a tag could refer to a different image by the time a task starts."""
-    container = service.spec.task.container
-    return "@" in container.image and container.pull_policy != "never"
+    task = service.spec.task
+    return "@" in task.container.image and task.pull_policy != "never"

@@ -173,3 +173,10 @@ async def test_a_built_image_is_pulled_only_if_it_may_have_been_pushed(
         (result,), _ = await Images(leader.controller, Nodes(NEW)).pinned([spec], "always")
     assert result.task.pull_policy == policy
     assert with_container(result, image=f"nginx:1@{NEW}").task.pull_policy == ""
+
+
+@pytest.mark.parametrize("name", ["site:1", "ada/site:1"])
+def test_a_service_that_never_pulls_gets_its_built_image_from_other_nodes(name: str) -> None:
+    spec = with_container(web(f"{name}@{NEW}"), pull_policy="never")
+    assert marked_as_built(spec, [name]).task.pull_policy == "build"
+    assert marked_as_built(spec, []).task.pull_policy == "never"
