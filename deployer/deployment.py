@@ -119,7 +119,12 @@ class Deployment:
         try:
             async with asyncio.timeout(limit):
                 digests = await build_images(
-                    self.client, specs.builds, on_event, logins=options.logins, git_stack=owner
+                    self.client,
+                    specs.builds,
+                    on_event,
+                    logins=options.logins,
+                    git_stack=owner,
+                    for_deploy=True,
                 )
         except TimeoutError:
             raise PyswarmError(

@@ -30,7 +30,7 @@ from manager.keys.ca import Authority, CAService
 from manager.keys.sealer import Sealer
 from manager.leader_proxy import LeaderProxy
 from manager.notifications.delivery import Delivery
-from manager.notifications.watcher import Watcher
+from manager.notifications.watcher import Watcher, report_manager_return
 from manager.orchestrator import Meter, reconcilers
 from manager.planner import Transaction
 from manager.raft.liveness import responding_hosts
@@ -170,6 +170,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
             garbage = GcTuner()
             garbage.start()
             controller.observe(garbage.observe)
+            await controller.submit(lambda tx: report_manager_return(tx, context.info.node_id))
             await controller.submit(lambda tx: _announce(tx, context.info.node_id))
             group.create_task(dispatcher.watch_heartbeats())
             group.create_task(ImagePrefetch(controller, broker).run())
@@ -183,6 +184,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
             group.create_task(control.supervisor.run())
             group.create_task(control.follower.run())
             group.create_task(control.updater.run())
+            group.create_task(control.image_keeper.run())
             group.create_task(control.bundles.run())
             watcher = Watcher(controller, context.clock, dispatcher.proxies, control.supervisor.last_lines)
             group.create_task(watcher.run())

@@ -32,14 +32,18 @@ async def build_images(
     node: str = "",
     logins: Mapping[str, str] | None = None,
     git_stack: str = "",
+    for_deploy: bool = False,
 ) -> Mapping[str, str]:
     """Build each image once, by default on the manager's node, and return the digests by image name.
 
-    `git_stack` is the stack whose git settings decide whether the builds run in a sandbox.
+    `git_stack` is the stack whose git settings decide whether the builds run in a sandbox. With `for_deploy`, the
+    images are removed once no release needs them.
     """
     if not builds:
         return {}
     auths = credentials.registry_auths(lambda text: on_event(Notice(text))) if logins is None else logins
+    # Nodes learned this argument together with project files. Older ones refuse it.
+    for_deploy = for_deploy and all(manager.description.project_files for manager in await client.managers())
     digests: dict[str, str] = {}
     image_ids: dict[str, str] = {}
 
@@ -55,7 +59,9 @@ async def build_images(
                 Notice(f"services.{build.service}.build.platforms: building only for the node's own platform")
             )
         on_event(BuildStarted(build.image))
-        request = replace(request_for(build), stack=git_stack, pinned_images=dict(image_ids))
+        request = replace(
+            request_for(build), stack=git_stack, for_deploy=for_deploy, pinned_images=dict(image_ids)
+        )
         try:
             built = await build_on(client, request, node, on_line, auths)
         except PyswarmError as error:

@@ -41,6 +41,8 @@ from manager.git import builds as git_builds
 from manager.git import sources as git_sources
 from manager.git.follower import GitFollower, Workspace
 from manager.planner import Transaction
+from manager.release_images.inventory import Inventory
+from manager.release_images.keeper import ImageKeeper
 from manager.releases import deploys, history, order, reading, steps
 from manager.releases.auto_update import ImageUpdater
 from manager.releases.supervisor import RevisionSupervisor
@@ -87,7 +89,7 @@ from pyswarm.api import (
     UnlockKeyResponse,
     UpdateRequest,
 )
-from pyswarm.api.node_commands import BuildImage, PruneImages
+from pyswarm.api.node_commands import BuildImage, LoadImages, PruneImages, RemoveImages
 from pyswarm.clock import Clock, encode_id
 from pyswarm.concurrency import run_concurrently, within
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
@@ -174,6 +176,8 @@ class Control:
         self._dispatcher = dispatcher
         self._broker = broker
         self._images = Images(controller, self.command)
+        self._inventory = Inventory(controller, self._images)
+        self.image_keeper = ImageKeeper(controller, self._inventory, dispatcher.image_relay)
         self._builder = builder
         self._clock = clock
         self._manager_info = info
@@ -389,9 +393,10 @@ class Control:
             pinned, _ = await self._pinned(peer, [requested], request.resolve_image)
             spec = replace(spec, service=pinned[0])
         request = replace(request, spec=spec)
-        return box(
-            await self._controller.submit(self._recorded(peer, lambda tx: self._update(tx, request, peer)))
-        )
+        mutation = self._recorded(peer, lambda tx: self._update(tx, request, peer))
+        if request.rollback:
+            mutation = await self._inventory.guarded(mutation)
+        return box(await self._controller.submit(mutation))
 
     def _update(self, tx: Transaction, request: UpdateRequest, peer: Peer) -> Object:
         access = self._access(tx.view, peer)
@@ -509,7 +514,7 @@ class Control:
             return git_sources.pause_after_rollback(tx, request.stack, response)
 
         await self.supervisor.advance(request.stack)
-        mutation = self._authorized(peer, roll_back)
+        mutation = await self._inventory.guarded(self._authorized(peer, roll_back))
         return await self._when_free(partial(_dry_run, mutation) if request.dry_run else mutation)
 
     async def cancel_release(self, request: CancelReleaseRequest, peer: Peer) -> DeployResponse:
@@ -685,6 +690,8 @@ class Control:
                 async for answer in conversation.answers():
                     if (reply := answer.reply) is not None:
                         note(reply)
+                        if first.verb in (RemoveImages.verb, LoadImages.verb):
+                            self.image_keeper.recheck()
                         yield await self._filter_reply(first.verb, reply, peer)
                         if reply.kind in ("result", "error"):
                             return

@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import Counter
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Generator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from manager.controller import Controller
@@ -75,6 +75,23 @@ class ImageRelay:
         self._semaphore = asyncio.Semaphore(MAX_TRANSFERS)
         self._distributions: dict[tuple[str, str], _Distribution] = {}
         """The transfers in progress, by image reference and architecture."""
+        self._allowed: set[tuple[str, str]] = set()
+        self.locations: Mapping[str, Sequence[str]] = {}
+        """The nodes that are known to have each image of a revision."""
+
+    @contextlib.contextmanager
+    def allowing(self, reference: str, node_id: str) -> Generator[None]:
+        """Let a node fetch an image that none of its tasks needs."""
+        self._allowed.add((reference, node_id))
+        try:
+            yield
+        finally:
+            self._allowed.discard((reference, node_id))
+
+    def _candidates(self, view: View, reference: str, node_id: str) -> list[str]:
+        likely = [] if (reference, node_id) in self._allowed else holders(view, reference, node_id)
+        known = [id for id in self.locations.get(reference, ()) if view.is_ready(id)]
+        return list(dict.fromkeys([*likely, *known[:MAX_CANDIDATES]]))
 
     async def copy(
         self, reference: str, node_id: str, have: tuple[str, ...] = (), token: str = ""
@@ -87,7 +104,7 @@ class ImageRelay:
 
         Raises PermissionDenied if no task on `node_id` needs the image, NotFound if none of the nodes that were asked
         provides it, and Unavailable if the transfer breaks."""
-        candidates = await self._controller.read(lambda view: holders(view, reference, node_id))
+        candidates = await self._controller.read(lambda view: self._candidates(view, reference, node_id))
         view = self._controller.state.view
         key = reference, _architecture(view, node_id)
         distribution, tried, started = (

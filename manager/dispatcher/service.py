@@ -161,7 +161,7 @@ class Dispatcher:
         self._managers = managers
         self._unseal = unseal
         self._probe_hosts = probe_hosts
-        self._relay = ImageRelay(controller, broker)
+        self.image_relay = ImageRelay(controller, broker)
         self._docker_socket = DockerSocket(controller, docker_socket)
         self._sessions: dict[str, Session] = {}
         self._streams: dict[str, asyncio.Queue[Assignments | None]] = {}
@@ -531,7 +531,7 @@ class Dispatcher:
         """Yield a copy of an image that one of the node's tasks needs, from a node that has it."""
         self._session(request.session_id, peer)
         async with contextlib.aclosing(
-            self._relay.copy(request.reference, peer.node_id, request.have, request.token)
+            self.image_relay.copy(request.reference, peer.node_id, request.have, request.token)
         ) as chunks:
             async for chunk in chunks:
                 yield chunk

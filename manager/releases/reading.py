@@ -10,6 +10,7 @@ from dataclasses import replace
 from manager.control.auth.rbac import Access
 from manager.control.auth.redaction import without_auth
 from manager.control.stacks import Builder
+from manager.release_images.plan import needed_images
 from manager.releases import content as contents
 from manager.releases.deploys import find
 from manager.state import View
@@ -98,8 +99,7 @@ def _with_payloads(view: View, builder: Builder, sources: StackSources, secrets:
 
 
 def keeping_images(view: View, command: NodeCommand) -> NodeCommand:
-    """Return the image prune command, extended so that it keeps the images of every revision in the stacks'
-    histories."""
+    """Return the image prune command, extended so that it keeps the images of all revisions and services."""
     request = read(PruneImages, command.args)
-    images = {image for each in view.all(StackRevision) for image in each.images}
+    images = needed_images(view)
     return replace(command, args=replace(request, keep=tuple(sorted({*request.keep, *images}))).arguments())

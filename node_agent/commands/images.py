@@ -72,6 +72,8 @@ class ImageCommands:
             **on(ask.TagImage, self._tag),
             **on(ask.RemoveImages, self._remove),
             **on(ask.PruneImages, self._prune),
+            **on(ask.LocateImages, self._locate),
+            **on(ask.CollectImages, self._collect),
             **on(ask.ResolveImage, self._resolve),
             **on(ask.EnsureImage, self._ensure),
             **on(ask.DescribeImage, self._describe),
@@ -95,6 +97,9 @@ class ImageCommands:
 
     async def _inspect(self, request: ask.InspectImage, exchange: Exchange) -> ask.Struct:
         return dict(await self._images.inspect(request.name))
+
+    async def _locate(self, request: ask.LocateImages, exchange: Exchange) -> ask.Located:
+        return await self._images.locate(request.references)
 
     async def _history(self, request: ask.ImageHistory, exchange: Exchange) -> list[ask.Struct]:
         return list(await self._images.history(request.name))
@@ -157,7 +162,9 @@ class ImageCommands:
     # ------------------------------------------------------------------------------ changing
 
     async def _tag(self, request: ask.TagImage, exchange: Exchange) -> ask.Nothing:
-        await self._images.tag(request.source, request.target)
+        async with self._images.ownership.adding():
+            await self._images.tag(request.source, request.target)
+            await self._images.ownership.give_to_user([request.target])
         return {}
 
     async def _remove(self, request: ask.RemoveImages, exchange: Exchange) -> list[dict[str, str]]:
@@ -182,8 +189,11 @@ class ImageCommands:
         )
         return {"deleted": list(deleted), "reclaimed": freed}
 
+    async def _collect(self, request: ask.CollectImages, exchange: Exchange) -> ask.Collected:
+        return {"remaining": await self._images.remove_obsolete(request.keep, self._in_use, self._release)}
+
     async def _build(self, request: ask.BuildImage, exchange: Exchange) -> ask.Built:
-        image = await self._run_build(request, exchange)
+        image = await self._images.ownership.record_build(request, lambda: self._run_build(request, exchange))
         return {"id": image, "digests": self._images.digests_of(image, request.tags)}
 
     async def _run_build(self, request: ask.BuildImage, exchange: Exchange) -> str:
@@ -247,9 +257,11 @@ class ImageCommands:
         return {}
 
     async def _load(self, request: ask.LoadImages, exchange: Exchange) -> ask.Loaded:
-        async with self._temporary_directory("load-") as work:
+        async with self._temporary_directory("load-") as work, self._images.ownership.adding():
             await exchange.save(work / "images.tar")
-            return {"loaded": list(await self._images.load(work / "images.tar", request.platforms))}
+            loaded = await self._images.load(work / "images.tar", request.platforms)
+            await self._images.ownership.give_to_user(loaded)
+            return {"loaded": list(loaded)}
 
     async def _import(self, request: ask.ImportImage, exchange: Exchange) -> ask.Identified:
         async with self._temporary_directory("import-") as work:

@@ -42,7 +42,7 @@ class Images:
         self.mount, self.release = self._holders.mount, self._holders.release
         lookups = Lookups(library)
         self.resolve, self.described, self.built_here = lookups.resolve, lookups.described, lookups.built_here
-        self.digests_of = lookups.digests_of
+        self.digests_of, self.locate = lookups.digests_of, lookups.locate
         self.pin, self.platforms = lookups.pin, lookups.platforms
         self.search, self.tags, self.check_login = lookups.search, lookups.tags, lookups.check_login
         listing = Listing(library, self._holders)
@@ -52,6 +52,7 @@ class Images:
         self.mirrors = Mirrors(paths.state / "build-contexts", library.clock)
         cleaner = Cleaner(library, self._holders, self._pulls, self.mirrors)
         self.remove, self.prune, self.collect = cleaner.remove, cleaner.prune, cleaner.collect
+        self.ownership, self.remove_obsolete = library.ownership, cleaner.remove_obsolete
         builder = Builder(library)
         self.build, self.commit, self.take = builder.build, builder.commit, builder.take
         archives = Archives(library)

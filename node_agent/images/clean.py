@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import math
 import shutil
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 
 from node_agent.images.library import Library
 from node_agent.images.mirrors import Mirrors
@@ -14,7 +14,7 @@ from node_agent.images.naming import matching_names
 from node_agent.images.pull import Pulls
 from node_agent.images.store import StoredImage
 from pyswarm.docker.pruning import Chosen
-from pyswarm.errors import Conflict, Invalid
+from pyswarm.errors import Conflict, Fatal, Invalid
 from pyswarm.images.references import familiar, parse
 
 _MIN_AGE = 3600.0
@@ -57,22 +57,28 @@ class Cleaner:
             )
         if not names and len(image.names) > 1 and not force:
             raise Conflict(f"cannot remove image {reference}: it has several names; use --force")
-        gone = await self._delete(image, parents=parents)
+        ancestors = () if parents else self._library.store.ancestors(image)
+        gone = await self._delete(image, {ancestor.id for ancestor in ancestors})
         return [
             *(f"Untagged: {familiar(name)}" for name in image.names),
             *(f"Deleted: sha256:{id}" for id in gone),
         ]
 
-    async def _delete(self, image: StoredImage, *, parents: bool) -> Sequence[str]:
+    async def _delete(self, image: StoredImage, keep: Collection[str]) -> Sequence[str]:
         """Delete an image and return the ids of all deleted images.
 
-        buildah also deletes the image's parent unless the parent has a name. So if `parents` is false, an unnamed
-        parent is given a temporary name to protect it.
+        buildah also deletes the image's ancestors, up to the first that has a name. So an unnamed ancestor whose id is
+        in `keep` is given a temporary name to protect it.
         """
-        ancestors = self._library.store.ancestors(image)
-        spare = "" if parents or not ancestors or ancestors[0].names else f"localhost/spared:{image.id}"
-        if spare:
-            await self._library.buildah.run("tag", ancestors[0].id, spare)
+        try:
+            ancestors = self._library.store.ancestors(image)
+        except Fatal:  # a damaged image must stay removable
+            ancestors = ()
+        kept = next((ancestor for ancestor in ancestors if ancestor.names or ancestor.id in keep), None)
+        spare = ""
+        if kept is not None and not kept.names:
+            spare = f"localhost/spared:{image.id}"
+            await self._library.buildah.run("tag", kept.id, spare)
         try:
             await self._library.buildah.run("rmi", *(image.names or (image.id,)))
         finally:
@@ -113,17 +119,40 @@ class Cleaner:
             and (before is None or image.created < before)
             and self._matches_labels(image, labels, without)
         ]
-        gone = [image.id for image in candidates if await self._try_remove(image)]
+        gone = [image.id for image in candidates if await self._try_remove(image, used)]
         if not labels:
             await self._mirrors.prune(
                 min(math.inf if all_images else old, math.inf if before is None else before)
             )
         return gone, max(0, size - self._library.disk_use())
 
+    async def remove_obsolete(
+        self, keep: Sequence[str], in_use: Callable[[], Sequence[str]], unmount: Callable[[], Awaitable[None]]
+    ) -> int:
+        """Remove the images that deploys built and `keep` does not name. Returns how many of them must stay for now.
+
+        `in_use` returns the images of this node's tasks, and `unmount` unmounts all others."""
+        store, ownership = self._library.store, self._library.ownership
+        kept = self._ids(keep)
+        due = [id for id in ownership.obsolete(kept) if not ownership.in_grace(id)]
+        if due:
+            await unmount()
+        for id in due:
+            async with ownership.removal:
+                used = await self._needed(in_use())
+                if ownership.additions:
+                    break
+                if id in ownership.obsolete(used) and not ownership.in_grace(id):
+                    others = (i.id for i in store.images() if not i.cache or ownership.has_owner(i.id))
+                    await self._try_remove(self._library.get(id), {*kept, *used, *others})
+        return len(ownership.obsolete(kept))
+
+    def _ids(self, references: Sequence[str]) -> set[str]:
+        return {image.id for image in map(self._library.store.find, references) if image is not None}
+
     async def _needed(self, keep: Sequence[str]) -> Collection[str]:
         """Return the ids of the images that tasks on this node use or that `keep` names."""
-        kept = {image.id for image in map(self._library.store.find, keep) if image is not None}
-        return kept.union(await self._holders.used())
+        return self._ids(keep).union(await self._holders.used())
 
     def _matches_labels(self, image: StoredImage, wanted: Sequence[str], unwanted: Sequence[str]) -> bool:
         if not wanted and not unwanted:
@@ -149,7 +178,7 @@ class Cleaner:
         for image in self._collectable(used):
             if full() < LOW_THRESHOLD:
                 break
-            if await self._try_remove(image):
+            if await self._try_remove(image, used):
                 gone.append(image.id)
         return gone
 
@@ -174,14 +203,14 @@ class Cleaner:
         found = shutil.disk_usage(self._library.buildah.root if self._library.buildah.root.exists() else "/")
         return found.used / (found.used + found.free)
 
-    async def _try_remove(self, image: StoredImage) -> bool:
+    async def _try_remove(self, image: StoredImage, keep: Collection[str]) -> bool:
         """Try to delete an image by removing all its names, and return whether that succeeded.
 
         `buildah rmi --force` is never used, because it would also remove the buildah working container that keeps the
         image mounted for tasks.
         """
         try:
-            await self._library.buildah.run("rmi", *(image.names or (image.id,)))
+            await self._delete(image, keep)
         except Invalid:
             return False
         return True

@@ -14,7 +14,7 @@ from functools import cache
 
 from node_agent.images.library import Library
 from node_agent.images.store import Layer
-from node_agent.images.transfer import CHUNK, PROOF, Piece, directory_files, partial_layers
+from node_agent.images.transfer import CHUNK, FROM_DEPLOY, PROOF, Piece, directory_files, partial_layers
 from pyswarm.errors import Fatal
 
 _FILE_ENTRY = 1
@@ -39,7 +39,8 @@ class Copies:
         Raises NotFound if the image is not on this node."""
         store, image = self._library.store, self._library.get(reference)
         layers, offsets = store.layers_of(image), partial_layers(have)
-        for number, manifest in enumerate(store.manifests(image).values()):
+        marks = [FROM_DEPLOY] if self._library.ownership.is_from_deploy(image.id) else []
+        for number, manifest in enumerate([*store.manifests(image).values(), *marks]):
             yield f"{PROOF}{number}", manifest
         for name, data in directory_files(store.config_bytes(image), layers).items():
             for start in range(0, len(data), CHUNK):

@@ -7,6 +7,7 @@ from collections.abc import Collection, Sequence
 from node_agent.images.auth import Credentials
 from node_agent.images.naming import Names
 from node_agent.images.origins import Origins
+from node_agent.images.ownership import Ownership
 from node_agent.images.program import Buildah
 from node_agent.images.registry import Registry
 from node_agent.images.store import ImageStore, StoredImage
@@ -28,6 +29,7 @@ class Library:
         self.store = ImageStore(self.buildah.root, self.buildah.conf / "manifests")
         self.names = Names(self.buildah, self.store, clock, self.buildah.conf / "named.json")
         self.origins = Origins(self.buildah.conf / "origins.json", self.store)
+        self.ownership = Ownership(self.buildah.conf / "owners.json", self.store, clock)
 
     def get(self, reference: str) -> StoredImage:
         """Return an image of the store. Raises NotFound."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -14,6 +15,7 @@ from node_agent.images.manifests import is_from_registry, members_of
 from node_agent.images.naming import made_here
 from node_agent.images.platforms import known_platforms, node_platforms
 from node_agent.images.registry import MANIFEST_TYPES, Manifest, Registry
+from pyswarm.api.node_commands import Located
 from pyswarm.errors import NoSuchObject, PyswarmError
 from pyswarm.images.references import HUB_INDEX, Reference, parse, tagged
 
@@ -126,6 +128,21 @@ class Lookups:
         if wanted.digest:
             return wanted.digest, built.created
         return self._library.origins.digest(built, wanted), self._library.names.since(built, wanted.made_name)
+
+    async def locate(self, references: Sequence[str]) -> Located:
+        """Return which of these images of revisions are in the store."""
+        store, ownership = self._library.store, self._library.ownership
+        present = {reference: image for reference in references if (image := store.find(reference))}
+        local = [
+            reference
+            for reference, image in present.items()
+            if ownership.has_owner(image.id)
+            or made_here(image, parse(reference))
+            or self.built_here(reference)
+        ]
+        with suppress(OSError):  # a node with a full disk can still supply its images
+            await ownership.end_grace(image.id for image in present.values())
+        return {"present": list(present), "local": local}
 
     def digests_of(self, image_id: str, names: Sequence[str]) -> dict[str, str]:
         """Return the digest that pins each name to this image, even if the name has moved to another image."""

@@ -21,7 +21,7 @@ from node_agent.images.manifests import members_of, proven
 from node_agent.images.platforms import node_architecture
 from node_agent.images.program import Progress
 from node_agent.images.store import StoredImage
-from node_agent.images.transfer import Download, Piece
+from node_agent.images.transfer import FROM_DEPLOY, Download, Piece
 from node_agent.interfaces import ImageConfig
 from pyswarm.concurrency import SingleFlight
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
@@ -141,7 +141,8 @@ class Pulls:
                 ) from error
 
     async def _fetch_once(self, reference: str) -> None:
-        await self._pulls.do(f"fetch {reference}", lambda: self._fetch(reference))
+        async with self._library.ownership.adding():
+            await self._pulls.do(f"fetch {reference}", lambda: self._fetch(reference))
 
     async def pull(
         self,
@@ -201,6 +202,7 @@ class Pulls:
         wanted = parse(reference)
         with self._library.buildah.scratch("fetch") as work:
             manifests = await self._download(reference, Download(work))
+            existing = {image.id for image in self._library.store.images()}
             image_id = await self._library.buildah.make_image("pull", "--policy=always", f"dir:{work}")
         try:
             proofs = proven(wanted.digest, image_id, manifests)
@@ -210,6 +212,8 @@ class Pulls:
             with suppress(PyswarmError):
                 await self._library.buildah.run("rmi", image_id)
             raise
+        if FROM_DEPLOY in manifests.values() and image_id not in existing:
+            await self._library.ownership.record_copy(image_id)
         await self._library.names.arrived(image_id, wanted, proofs[wanted.digest])
         await self._library.origins.note(image_id, wanted.repository, wanted.digest)
 

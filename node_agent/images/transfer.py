@@ -38,6 +38,8 @@ PROOF = "proof-"
 """The prefix of the file names under which an image's original manifests are sent. They prove that the image has the
 requested digest.
 """
+FROM_DEPLOY = b'{"pyswarm":"built by a deploy"}'
+"""Sent after the manifests, as one more of them, if a deploy built the image. Nodes before 0.4.0 ignore it."""
 _DOCKER = "application/vnd.docker."
 MAX_FILES = 1_000
 _FILE = re.compile(r"[0-9a-f]{64}(?:@([0-9]{1,15}))?|manifest\.json|version|proof-[0-9]{1,3}")

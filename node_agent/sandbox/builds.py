@@ -77,6 +77,12 @@ class SandboxedBuilds:
         return on(BuildInSandbox, self._build)
 
     async def _build(self, request: BuildInSandbox, exchange: Exchange) -> Built:
+        image = await self._images.ownership.record_build(
+            request, lambda: self._build_and_load(request, exchange)
+        )
+        return {"id": image, "digests": self._images.digests_of(image, request.tags)}
+
+    async def _build_and_load(self, request: BuildInSandbox, exchange: Exchange) -> str:
         if not request.owner.isalnum():
             raise Invalid(f"the build's owner {request.owner!r} is not a valid user id")
         await self._delete_old()
@@ -95,7 +101,7 @@ class SandboxedBuilds:
                 bases.note_copied(directory / _COPIED, copied | bases.local(self._images, request.tags))
             finally:
                 await asyncio.to_thread(_clean, directory)
-        return {"id": image.removeprefix("sha256:"), "digests": self._images.digests_of(image, request.tags)}
+        return image.removeprefix("sha256:")
 
     async def _copy_bases(self, request: BuildInSandbox, directory: Path) -> dict[str, str]:
         """Export base images from the node's image store into an archive, which the build sandbox loads later. The

@@ -146,11 +146,14 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
         *notice,
     )
     waits_for_volume = any(each.find(Code.WAITING_FOR_VOLUME_NODE) for each in state.reasons)
+    image_lost = last is not None and _lacks_built_image(last, found)
     todo = (
-        advice(*state.reasons, _canary(found), task_error(last.status) if last else None, name=name),
+        _REBUILD
+        if image_lost
+        else advice(*state.reasons, _canary(found), task_error(last.status) if last else None, name=name),
         _dependency_advice(state),
         *(_restore_advice(each, cluster) for each in volumes),
-        "" if waits_for_volume else _rollback_advice(found),
+        "" if waits_for_volume or image_lost else _rollback_advice(found),
     )
     return Answer(
         about=name,
@@ -233,6 +236,15 @@ def can_roll_back(found: Service) -> bool:
     """Return whether the service was updated, and could go back to its previous version."""
     status = found.update_status
     return found.previous_spec is not None and status is not None and not status.state.startswith("rollback")
+
+
+_REBUILD = "Its image was built in the cluster. Bring back a node that has it, or deploy again to rebuild it."
+
+
+def _lacks_built_image(failed: Task, service: Service) -> bool:
+    error, template = task_error(failed.status), service.spec.task
+    built = template.pull_policy == "build" and failed.spec.container.image == template.container.image
+    return built and error is not None and bool(error.find(Code.IMAGE_UNAVAILABLE))
 
 
 def _rollback_advice(found: Service) -> str:

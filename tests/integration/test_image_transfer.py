@@ -13,13 +13,14 @@ from pathlib import Path
 
 import pytest
 
+from deployer.builds.submit import build_on
 from node_agent.images.buildah import Images
 from node_agent.images.direct import DirectImages
 from node_agent.images.pull import Fetch
 from node_agent.images.transfer import Piece
-from pyswarm.api.node_commands import BuildImage, SendImage
+from pyswarm.api.node_commands import BuildImage, CollectImages, LocateImages, SendImage, TagImage
 from pyswarm.errors import Invalid, NotFound, Unavailable
-from pyswarm.remote.node_client import named_pieces
+from pyswarm.remote.node_client import ask, named_pieces
 from tests.integration.image_lab import Lab, LocalRegistry, built, images, lab, registry
 from tests.integration.test_volume_direct import Pair
 from tests.unit.node_link import NodeLink
@@ -218,3 +219,37 @@ async def test_a_large_image_goes_directly_to_the_node_or_else_through_the_manag
     async with another(lab, 2, partial(DirectImages(pair.ends["two"]).fetch, relay)) as second:
         assert (await second.ensure(f"a@{await images.resolve('a')}", "build", "")).id == image_id
     assert (link.bytes > 500_000) if fault else (link.bytes == 0)
+
+
+async def test_only_the_obsolete_images_of_deploys_are_collected(lab: Lab, images: Images) -> None:
+    builder, output = NodeLink(images, lab.directory / "scratch").client, list[str]()
+
+    async def build(tag: str, steps: str, *, for_deploy: bool = True) -> str:
+        text = "FROM scratch\nCOPY Dockerfile /\n" + "".join(f"ENV {step}=1\n" for step in steps)
+        request = BuildImage(
+            context=str(lab.context), dockerfile_inline=text, tags=(tag,), for_deploy=for_deploy
+        )
+        return f"{tag}@{(await build_on(builder, request, '', output.append))['digests'][tag]}"
+
+    async def collect(node, *keep: str) -> set[str]:
+        await ask(node, LocateImages(references=released))
+        await ask(node, CollectImages(keep=keep))
+        return set((await ask(node, LocateImages(references=released)))["local"])
+
+    manual = await build("app:1", "a", for_deploy=False)
+    assert await build("app:1", "a") == manual
+    on_manual, kept, on_kept, tagged, unsent = [await build("app:1", s) for s in ("ab", "c", "cd", "e", "f")]
+    named, newest = await build("app:2", "g"), await build("app:3", "h")
+    released = (manual, on_manual, kept, on_kept, tagged, named, newest)
+    await ask(builder, TagImage(source=tagged, target="mine"))
+    async with another(lab, 2, images.export) as second:
+        for image in (manual, kept, newest):
+            await second.ensure(image, "build", "")
+        assert await collect(NodeLink(second, lab.directory / "scratch").client, kept) == {manual, kept}
+    async with images.ownership.adding():
+        assert await collect(builder) == set(released)
+    assert await collect(builder, kept) == {manual, kept, tagged, newest}
+    assert images.find(unsent), "its deploy may still be running"
+    output.clear()
+    await build("app:4", "hi")
+    assert sum("Using cache" in line for line in output) == 2

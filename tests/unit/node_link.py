@@ -36,3 +36,10 @@ class NodeLink:
             async for reply in replies:
                 self.bytes += len(reply.data)
                 yield reply
+
+
+class NoOwnership:
+    """Runs the builds of a fake image store, which has no images to record."""
+
+    async def record_build(self, request, build):
+        return await build()

@@ -78,6 +78,8 @@ class BuildImage(NodeRequest[Built]):
     pinned_images: Mapping[str, str] = field(default_factory=dict[str, str])
     """The ids of the images that the same deploy has built, by name. The build uses them even if the names have moved
     to other images. Nodes before 0.4.0 refuse this argument."""
+    for_deploy: bool = False
+    """Whether the image is removed once no release needs it. Nodes before 0.4.0 refuse this argument."""
     stack: str = ""
     """If the build is part of an automatic deploy from a git repository: the stack that is being deployed. The leader
     has such a build run in a sandbox (see `BuildInSandbox`), unless the user connected the stack to the repository with

@@ -98,6 +98,33 @@ class ImageHistory(NodeRequest[Sequence[Struct]]):
     name: str
 
 
+class Located(TypedDict):
+    present: list[str]
+    local: list[str]
+    """The present images that did not come from a registry."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LocateImages(NodeRequest[Located]):
+    """Report which of these images of revisions the node has. Requires agent version 0.4.0 or later."""
+
+    verb = "image.locate"
+    references: tuple[str, ...] = ()
+
+
+class Collected(TypedDict):
+    remaining: int
+    """The number of obsolete images that cannot be removed yet."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CollectImages(NodeRequest[Collected]):
+    """Remove the images that deploys built, except those in `keep`. Requires agent version 0.4.0 or later."""
+
+    verb = "image.collect"
+    keep: tuple[str, ...] = ()
+
+
 class Resolved(TypedDict):
     pinned: str
     """The image reference with its digest: `name:tag@sha256:...`."""

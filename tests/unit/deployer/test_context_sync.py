@@ -23,7 +23,7 @@ from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.images.context_listing import Entry, hash_file, part_of, sources_digest
-from tests.unit.node_link import NodeLink
+from tests.unit.node_link import NodeLink, NoOwnership
 
 
 class Node:
@@ -46,6 +46,8 @@ class Node:
         if files := options.get("files"):
             assert await files.digest(request.context, ["."]) == sources_digest(self.seen[-1], "", ["."])
         return "id"
+
+    ownership = NoOwnership()
 
     def digests_of(self, image, names):
         return {}

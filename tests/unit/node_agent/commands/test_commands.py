@@ -17,6 +17,7 @@ from node_agent.images.lookup import Pin
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import NotFound
+from tests.unit.node_link import NoOwnership
 
 
 class Images:
@@ -30,6 +31,8 @@ class Images:
         files = {p.name: p.read_bytes() for p in Path(request.context).rglob("*") if p.is_file()}
         self.built.append((request, files))
         return "id"
+
+    ownership = NoOwnership()
 
     def digests_of(self, image, names):
         return {}

@@ -1,0 +1,115 @@
+"""Asks the nodes which images they have."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass
+from typing import TypeVar
+
+from manager.control.images import BUILT_TIMEOUT, RESOLVE_TIMEOUT, Images
+from manager.controller import Controller
+from manager.planner import Transaction
+from manager.release_images.plan import added_images, refuse_lost_images
+from pyswarm.api.node_commands import DescribeImage, InspectImage, Located, LocateImages, ResolveImage
+from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.specs import ServiceSpec
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class Survey:
+    locations: Mapping[str, Sequence[str]]
+    """The ready nodes that have each image."""
+    local: set[str]
+    """The images that did not come from a registry."""
+    silent: Collection[str]
+    """The ready nodes that did not answer."""
+
+
+class Inventory:
+    def __init__(self, controller: Controller, images: Images) -> None:
+        self._controller = controller
+        self.ask = images.ask_node
+
+    def ready_nodes(self) -> list[str]:
+        view = self._controller.state.view
+        return sorted(node.id for node in view.nodes() if view.is_ready(node.id))
+
+    def tracks_images(self, node_id: str) -> bool:
+        """Return whether a node knows `LocateImages` and `CollectImages`, which came with project files in 0.4.0."""
+        node = self._controller.state.view.node(node_id)
+        return node is not None and node.description.project_files
+
+    async def survey(self, images: Collection[str]) -> Survey:
+        nodes, references = self.ready_nodes() if images else [], tuple(sorted(images))
+        replies = await asyncio.gather(*(self._locate(id, references) for id in nodes))
+        answers = {id: reply for id, reply in zip(nodes, replies, strict=True) if reply}
+        locations: dict[str, list[str]] = {image: [] for image in images}
+        for id, answer in answers.items():
+            for image in locations.keys() & answer["present"]:
+                locations[image].append(id)
+        local = {image for answer in answers.values() for image in answer["local"] if locations.get(image)}
+        return Survey(locations, local, set(nodes) - answers.keys())
+
+    async def _locate(self, node_id: str, references: tuple[str, ...]) -> Located | None:
+        if self.tracks_images(node_id):
+            answer = await self.ask(node_id, LocateImages(references=references), BUILT_TIMEOUT)
+            return None if isinstance(answer, PyswarmError) else answer
+        located = Located(present=[], local=[])
+        for image in references:
+            details = await self.ask(node_id, InspectImage(name=image), BUILT_TIMEOUT)
+            if isinstance(details, NotFound):
+                continue
+            if isinstance(details, PyswarmError):
+                return None
+            located["present"].append(image)
+            build = await self.ask(node_id, ResolveImage(reference=image, built=True), BUILT_TIMEOUT)
+            if not isinstance(build, PyswarmError):
+                located["local"].append(image)
+        return located
+
+    async def guarded(self, rollback: Callable[[Transaction], T]) -> Callable[[Transaction], T]:
+        """Return the rollback as a mutation that raises Invalid if one of its images is lost."""
+        lost = await self.lost_images(rollback)
+
+        def checked(tx: Transaction) -> T:
+            result = rollback(tx)
+            refuse_lost_images(tx.changes, lost)
+            return result
+
+        return checked
+
+    async def lost_images(self, rollback: Callable[[Transaction], object]) -> set[str]:
+        """Return the images that a rollback needs, and that neither a ready node nor a registry can supply.
+
+        If a node does not answer, no image counts as lost, so that doubt never prevents a rollback."""
+
+        def rehearse(tx: Transaction) -> dict[str, ServiceSpec]:
+            try:
+                rollback(tx)
+                return added_images(tx.changes)
+            except PyswarmError:  # the real attempt reports it
+                return {}
+            finally:
+                tx.undo()
+
+        users = await self._controller.submit(rehearse)
+        survey = await self.survey(users)
+        if survey.silent or not self.ready_nodes():
+            return set()
+        absent = [image for image, nodes in survey.locations.items() if not nodes]
+        pullable = await asyncio.gather(*(self._can_pull(image, users[image]) for image in absent))
+        return {image for image, can_pull in zip(absent, pullable, strict=True) if not can_pull}
+
+    async def _can_pull(self, image: str, spec: ServiceSpec) -> bool:
+        """Ask the registry, through a node of the service: the leader may have no route to it."""
+        if image == spec.task.container.image and spec.task.pull_policy in ("build", "never"):
+            return False
+        view = self._controller.state.view
+        service = view.service_named(spec.name)
+        tasks = view.tasks_of_service(service.id) if service else ()
+        node_id = next((task.node_id for task in tasks if view.is_ready(task.node_id)), "")
+        request = DescribeImage(reference=image, auth=spec.task.registry_auth)
+        return not isinstance(await self.ask(node_id, request, RESOLVE_TIMEOUT), PyswarmError)

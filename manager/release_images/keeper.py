@@ -1,0 +1,117 @@
+"""Copies and removes the images of releases. Runs on the leader.
+
+Nothing is stored: after each relevant change, the nodes are asked which images they have."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import Counter, defaultdict
+from collections.abc import Awaitable, Callable, Sequence
+
+from manager.controller import Controller
+from manager.dispatcher.images import ImageRelay
+from manager.release_images import plan
+from manager.release_images.inventory import Inventory
+from manager.state import Changed
+from pyswarm.api.node_commands import CollectImages, EnsureImage
+from pyswarm.concurrency import within
+from pyswarm.errors import PyswarmError
+
+log = logging.getLogger(__name__)
+
+FIRST_RETRY, LAST_RETRY = 2.0, 600.0
+"""The range of the seconds between attempts at unfinished work."""
+COLLECT_DELAY = 3.0
+"""Seconds between a change and the removal of images, so that a deploy starts its tasks first."""
+COPY_TIMEOUT, COLLECT_TIMEOUT = 3600.0, 120.0
+MAX_CONCURRENT_COPIES = 4
+NODES_PER_SECOND = 50
+"""Limits how often the nodes of a large cluster are asked."""
+
+
+class ImageKeeper:
+    def __init__(self, controller: Controller, inventory: Inventory, relay: ImageRelay) -> None:
+        self._controller = controller
+        self._inventory = inventory
+        self._relay = relay
+        self._copy_due, self._collect_due = asyncio.Event(), asyncio.Event()
+        self._copy_slots = asyncio.Semaphore(MAX_CONCURRENT_COPIES)
+        self._copying: set[str] = set()
+        self._failures = defaultdict[str, Counter[str]](Counter)
+        """The number of failed copies, by image and node."""
+        self._has_built_images = False
+
+    async def run(self) -> None:
+        self._controller.observe(self._observe)
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self._repeat(self._copy_due, lambda: self._start_copies(group)))
+                group.create_task(self._repeat(self._collect_due, self._collect))
+        finally:
+            self._controller.unobserve(self._observe)
+
+    def recheck(self) -> None:
+        """Have the nodes' images checked again."""
+        self._copy_due.set()
+        self._collect_due.set()
+
+    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
+        del revision
+        if any(map(plan.affects_images, changes)):
+            self.recheck()
+
+    async def _repeat(self, due: asyncio.Event, work: Callable[[], Awaitable[bool]]) -> None:
+        """Run `work` whenever it is due, and at growing intervals until it returns True."""
+        delay = FIRST_RETRY
+        while True:
+            due.clear()
+            finished = False
+            try:
+                finished = await work()
+            except Exception:  # a bug here must not stop the leader
+                log.exception("the images of releases could not be checked")
+            await asyncio.sleep(len(self._inventory.ready_nodes()) / NODES_PER_SECOND)
+            await (due.wait() if finished else within(delay, due.wait()))
+            delay = FIRST_RETRY if due.is_set() else min(2 * delay, LAST_RETRY)
+
+    async def _start_copies(self, group: asyncio.TaskGroup) -> bool:
+        """Start a copy of each image that is on too few nodes. Returns whether there was nothing to do."""
+        survey = await self._inventory.survey(await self._controller.read(plan.recorded_images))
+        self._relay.locations = survey.locations
+        if survey.local and not self._has_built_images:
+            self._has_built_images = True
+            self._collect_due.set()
+        protected = survey.local & await self._controller.read(plan.protected_images)
+        scarce = {image for image in protected if len(survey.locations[image]) < plan.COPIES}
+        for image in self._failures.keys() - scarce:
+            del self._failures[image]
+        for image in sorted(scarce - self._copying):
+            targets = plan.copy_targets(self._controller.state.view, image, survey.locations)
+            if targets := [id for id in targets if id not in survey.silent]:
+                self._copying.add(image)
+                group.create_task(self._copy(image, min(targets, key=self._failures[image].__getitem__)))
+        return not self._copying and not survey.silent
+
+    async def _copy(self, image: str, node_id: str) -> None:
+        async with self._copy_slots:
+            with self._relay.allowing(image, node_id):
+                request = EnsureImage(reference=image, policy="build")
+                answer = await self._inventory.ask(node_id, request, COPY_TIMEOUT)
+        self._copying.remove(image)
+        if isinstance(answer, PyswarmError):
+            self._failures[image][node_id] += 1
+            log.warning("node %s could not take a copy of the image %s: %s", node_id, image, answer)
+
+    async def _collect(self) -> bool:
+        """Have the nodes remove obsolete images. Returns whether none is left."""
+        if not self._has_built_images:
+            return True
+        await asyncio.sleep(COLLECT_DELAY)
+        request = CollectImages(keep=tuple(sorted(await self._controller.read_latest(plan.needed_images))))
+        nodes = filter(self._inventory.tracks_images, self._inventory.ready_nodes())
+        return all(await asyncio.gather(*(self._collect_on(id, request) for id in nodes)))
+
+    async def _collect_on(self, node_id: str, request: CollectImages) -> bool:
+        answer = await self._inventory.ask(node_id, request, COLLECT_TIMEOUT)
+        return not isinstance(answer, PyswarmError) and not answer["remaining"]

@@ -1,0 +1,88 @@
+"""The images of releases stay on two nodes, and a rollback is refused without them."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from manager.release_images import keeper
+from pyswarm.api.node_commands import CollectImages, EnsureImage
+from pyswarm.errors import Unavailable
+from pyswarm.objects import Finding, NodeState, TaskState
+from pyswarm.specs import ContainerSpec
+from pyswarm.status import diagnosis
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_error
+from pyswarm.status.up_to_date import Known
+from tests.unit import rounds
+from tests.unit.leader_parts import eventually, part
+from tests.unit.stack_releases import NODES, history, pinned, project, service, specs, swarm, write  # noqa: F401
+
+# ruff: noqa: F811 - the imported fixtures
+
+
+def release(swarm, project, *versions: int) -> None:
+    for version in versions:
+        write(project, {"web": service(version)})
+        swarm("stack", "deploy", "--atomic", "shop")
+
+
+def test_copies_are_made_and_replaced(swarm, project, monkeypatch):
+    monkeypatch.setattr(keeper, "FIRST_RETRY", 0.01)
+    monkeypatch.setattr(keeper, "COLLECT_DELAY", 0.0)
+    swarm("swarm", "update", "--stack-history-limit", "3")
+    release(swarm, project, 1, 2, 3, 4)
+    stores: dict[str, set[str]] = {}
+
+    def join(id: str, *findings: Finding):
+        node, stores[id] = rounds.node(id), set()
+        node = replace(node, description=replace(node.description, project_files=True, findings=findings))
+        swarm._call(lambda tx: tx.put(node))
+        return node
+
+    async def ask(node_id, request, seconds):
+        if isinstance(request, EnsureImage):
+            if node_id == "broken":
+                return Unavailable("cannot unpack")
+            stores[node_id].add(request.reference)
+            return {}
+        if isinstance(request, CollectImages):
+            stores[node_id] &= set(request.keep)
+            return {"remaining": 0}
+        return dict.fromkeys(("present", "local"), stores[node_id] & set(request.references))
+
+    monkeypatch.setattr(swarm.control._inventory, "ask", ask)
+    for node in NODES:
+        swarm.note(node, status=replace(node.status, state=NodeState.DOWN))
+    builder = join("builder")
+    stores["builder"] = set(map(pinned, (1, 2, 3, 4)))
+    join("full", Finding(check="disk", text="nearly full"))
+    join("broken")
+    with part(swarm, swarm.control.image_keeper.run):
+        eventually(lambda: stores["builder"] == set(map(pinned, (2, 3, 4))))
+        join("second")
+        eventually(lambda: stores["second"] == {pinned(3), pinned(4)})
+        join("third")
+        swarm.note(builder, status=replace(builder.status, state=NodeState.DOWN))
+        eventually(lambda: stores["third"] == stores["second"])
+    assert not stores["full"]
+
+
+@pytest.mark.parametrize("command", ["stack rollback shop", "service rollback -d shop_web"])
+def test_a_rollback_needs_its_image_on_a_node_or_in_a_registry(swarm, project, command):
+    release(swarm, project, 1, 2)
+    swarm.played.answers["image.locate"] = {"present": [], "local": []}
+    assert "no ready node or registry has its image" in swarm(*command.split(), code=1).stderr
+    assert (len(history(swarm)), specs(swarm)["shop_web"].task.container.image) == (2, pinned(2))
+    swarm.played.answers["image.describe"] = {}
+    swarm(*command.split())
+    assert specs(swarm)["shop_web"].task.container.image == pinned(1)
+
+
+def test_why_advises_rebuilding_a_lost_image():
+    web = rounds.service("web", container=ContainerSpec(image=pinned(1), pull_policy="build"))
+    (task,) = rounds.tasks_of(web, 1, state=TaskState.REJECTED)
+    task = replace(task, status=with_error(task.status, reason(Code.IMAGE_UNAVAILABLE, detail="gone"), 1.0))
+    (advice,) = diagnosis.service(web, diagnosis.Cluster(known=Known({}, {}), tasks=[task], now=2.0)).todo
+    assert "deploy again to rebuild it" in advice
