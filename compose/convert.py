@@ -251,7 +251,9 @@ class _Converter:
         if extra.schedule is not None and not kind.endswith("-job"):
             kind = f"{kind}-job"
         if kind == "replicated-job":
-            return ServiceMode(kind="replicated-job", max_concurrent=count, total_completions=count)
+            return ServiceMode(
+                kind="replicated-job", max_concurrent=extra.max_concurrent or count, total_completions=count
+            )
         if kind == "replicated":
             return ServiceMode(kind="replicated", replicas=count)
         return ServiceMode(kind="global" if kind == "global" else "global-job")

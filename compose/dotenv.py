@@ -16,6 +16,8 @@ Lookup = Callable[[str], "str | None"]
 _SPACES = "\t\v\f\r \x85\xa0"
 _EXPORT = re.compile(r"export[\t\v\f\r \x85\xa0]+")
 _ESCAPE = re.compile(r"""\\(?:([abcfnrtv$"\\])|(0\d{0,3}))""")
+_PLAIN = re.compile(r"[\w.,:/@%+=-]*")
+_QUOTING = str.maketrans({"\\": "\\\\", '"': '\\"', "$": "\\$", "\n": "\\n", "\r": "\\r"})
 _ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v", '"': '"', "\\": "\\"}
 
 
@@ -42,13 +44,27 @@ class _Environment(Mapping[str, str]):
         return len(self._earlier)
 
 
-def parse(source: Source, lookup: Lookup = nothing, above: Mapping[str, str] | None = None) -> dict[str, str]:
+def parse(
+    source: Source,
+    lookup: Lookup = nothing,
+    above: Mapping[str, str] | None = None,
+    blank: set[str] | None = None,
+) -> dict[str, str]:
     """Parse an environment file, and return its variables. Raises ComposeErrors with the line number.
 
     A `${NAME}` in a value is looked up in the surrounding environment (`lookup`) first. `above` holds the variables of
-    the env files that were read before this one, which values may also refer to.
+    the env files that were read before this one, which values may also refer to. The names of unset variables
+    that values refer to are added to `blank`.
     """
-    return _Parser(source, lookup, above or {}).parse()
+    return _Parser(source, lookup, above or {}, set() if blank is None else blank).parse()
+
+
+def render(values: Mapping[str, str]) -> str:
+    """Return an environment file that `parse` reads as `values`."""
+    return "".join(
+        f"{name}={value}\n" if _PLAIN.fullmatch(value) else f'{name}="{value.translate(_QUOTING)}"\n'
+        for name, value in values.items()
+    )
 
 
 def parse_raw(source: Source, lookup: Lookup = nothing) -> dict[str, str]:
@@ -84,7 +100,8 @@ def _error(source: Source, line: int, message: str) -> ComposeErrors:
 
 
 class _Parser:
-    def __init__(self, source: Source, lookup: Lookup, above: Mapping[str, str]) -> None:
+    def __init__(self, source: Source, lookup: Lookup, above: Mapping[str, str], blank: set[str]) -> None:
+        self._blank = blank
         self._source = source
         self._text = source.text
         self._lookup = lookup
@@ -195,10 +212,13 @@ class _Parser:
     def _expand(self, value: str, environment: Mapping[str, str], start: int) -> str:
         if "$" not in value:
             return value
+        substitution = Substitution(environment)
         try:
-            return Substitution(environment).fill(value)
+            filled = substitution.fill(value)
         except TemplateError as error:
             raise _error(self._source, self._line(start), str(error)) from None
+        self._blank |= substitution.blank
+        return filled
 
 
 def _unescape(value: str) -> str:

@@ -105,6 +105,8 @@ class Report:
     def __init__(self) -> None:
         self.problems: list[Problem] = []
         self.warnings: list[Problem] = []
+        self.blank_variables: set[str] = set()
+        """The variables that were used while they had neither a value nor a default."""
         self.templates = False
         """Whether variables were left uninterpolated, so that values containing one cannot be validated yet."""
         self.passed_over = 0

@@ -41,6 +41,8 @@ class Substitution:
     def __init__(self, environment: Mapping[str, str]) -> None:
         self.environment = environment
         self.unset: list[str] = []
+        self.blank: set[str] = set()
+        """The `unset` variables, and the unset ones whose default is empty."""
         self.used: list[str] = []
 
     def fill(self, template: str, depth: int = 0) -> str:
@@ -77,6 +79,7 @@ class Substitution:
         value = self.environment.get(name)
         if value is None:
             self.unset.append(name)
+            self.blank.add(name)
             return ""
         return value
 
@@ -95,6 +98,8 @@ class Substitution:
         if present:
             return value or ""
         if kind == "-":
+            if value is None and not rest:
+                self.blank.add(name)
             return self.fill(rest, depth + 1)
         reason = self.fill(rest, depth + 1)
         raise TemplateError(
@@ -170,6 +175,7 @@ class _Interpolation:
         except TemplateError as error:
             self._report.lose(str(error), path, node.pos)
             return Node("", node.pos, None, node.tag)
+        self._report.blank_variables |= substitution.blank
         for name in substitution.unset:
             if name not in self._warned:
                 self._warned.add(name)

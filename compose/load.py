@@ -110,6 +110,20 @@ def load_template(
         return loader.template(project_name, profiles)
 
 
+def load_name(
+    files: Sequence[Path | str],
+    *,
+    project_directory: Path | None = None,
+    env_files: Sequence[Path] = (),
+    environ: Mapping[str, str],
+    stdin: Callable[[], str] | None = None,
+    disk: Files = DISK,
+) -> tuple[str, bool]:
+    """Return the project's name, and whether it was set instead of taken from the directory. The files need only be
+    parseable."""
+    return _Loader(files, project_directory, env_files, environ, stdin, ALL_PASSES, disk).name()
+
+
 def list_variables(
     files: Sequence[Path | str],
     *,
@@ -155,6 +169,17 @@ def _with_fallbacks(service: Node, key: str, entries: Mapping[str, Node]) -> Nod
     """
     declared = service.get(key) or Node({}, service.pos)
     return service.having({key: Node({**entries, **mapping(declared)}, declared.pos, declared.keys)})
+
+
+def _passed_through(root: Node) -> set[str]:
+    """Return the variables that the services and their builds list without a value."""
+    return {
+        name
+        for service in mapping(root.get("services")).values()
+        for listed in (service.get("environment"), below(service, "build", "args"))
+        for name, node in mapping(listed).items()
+        if node.value is None
+    }
 
 
 class _Layer:
@@ -208,6 +233,7 @@ class _Loader:
         root, disabled = self._profiles(root, profiles)
         if self._passes.env_files:
             root = self._environment_files(root)
+        self._report.blank_variables |= _passed_through(root) - self._environment.keys()
         root = self._normalize(root, name, self._environment)
         disabled_node = mapping(
             self._normalize(Node({"services": Node(disabled)}), name, self._environment).get("services")
@@ -237,6 +263,10 @@ class _Loader:
         self._report.templates = True
         self._merged(name)
         return tuple(self._variables.values())
+
+    def name(self) -> tuple[str, bool]:
+        name = self._name(None, [document for path in self._files for document in self._documents(path)])
+        return name, self._has_own_name
 
     def _merged(self, name: str | None) -> tuple[Node, str]:
         """Merge all files into one tree, and return it with the project's name."""
@@ -574,7 +604,11 @@ class _Loader:
             with self._reported(f"{path}.env_file[{index}]", file):
                 source = read_env_file(name, None, self._disk)
                 raw = form is not None and form.value == "raw"
-                values |= dotenv.parse_raw(source, lookup) if raw else dotenv.parse(source, lookup, values)
+                values |= (
+                    dotenv.parse_raw(source, lookup)
+                    if raw
+                    else dotenv.parse(source, lookup, values, self._report.blank_variables)
+                )
             found = {name: Node(value, file.pos) for name, value in values.items()}
         return found
 
@@ -641,6 +675,7 @@ class _Loader:
             has_own_name=self._has_own_name,
             relative_binds=self._relative_binds,
             variables=tuple(self._variables.values()),
+            blank_variables=frozenset(self._report.blank_variables),
             contents={
                 (kind, key): self._content(node)
                 for kind in ("secret", "config")

@@ -448,6 +448,8 @@ class Pyswarm(Part, extensions=False):
     """Tries each new version on a share of the requests to `domains` before the update continues."""
     schedule = maybe(short_or("a cron expression or a mapping", "schedule", of(Schedule)))
     """Runs the service as a scheduled job."""
+    max_concurrent = maybe(Int(1))
+    """How many of a replicated job's `replicas` run at once. Default: all."""
     autoscale = maybe(of(AutoscaleRule))
     """Adjusts the number of replicas to the load."""
     volumes_per_slot = BOOL

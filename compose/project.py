@@ -53,6 +53,8 @@ class Project:
     given_files: tuple[str, ...] = ()
     """The files that were named or found, in order; `-` is standard input."""
     variables: tuple[Variable, ...] = ()
+    blank_variables: frozenset[str] = frozenset()
+    """The variables that the files use, and that have neither a value nor a default."""
     relative_binds: Mapping[str, str] = field(default_factory=dict[str, str])
     """Maps the resolved source of each bind that was written as a relative path, or with `~`, `$PWD` or `$HOME`, to
     its written form."""

@@ -7,7 +7,7 @@ import base64
 import json
 import os
 import subprocess
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, cast
@@ -180,6 +180,17 @@ def with_login(spec: ServiceSpec, logins: Mapping[str, str] | None = None) -> Se
     else:
         login = logins.get(key(registry), "") if (registry := registry_of(image)) else ""
     return replace(spec, task=replace(spec.task, registry_auth=login))
+
+
+def expiry_warnings(services: Sequence[ServiceSpec]) -> list[str]:
+    """Return a warning for each registry whose login, as the services store it, is known to be short-lived."""
+    servers = {registry_of(spec.task.container.image) for spec in services if spec.task.registry_auth}
+    return [
+        f"the login for {server} expires within 12 hours: after that, pulls, auto_update and deploys from git need "
+        "another deploy with --with-registry-auth"
+        for server in sorted(servers)
+        if ".dkr.ecr" in server or ".dkr-ecr" in server or server == "public.ecr.aws"
+    ]
 
 
 def _header(server: str) -> str:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from compose import deployment as requests
 from compose.plan import plan_stack
-from deployer import credentials, defaults, ownership
+from deployer import credentials, defaults, ownership, target, variables
 from deployer.binds import bundles, nodes, project_files
 from deployer.binds.copying import copied
 from deployer.builds.images import build_images, log_line, with_built_images
@@ -18,7 +18,7 @@ from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, i
 from deployer.loading import Stack
 from deployer.rollout import Rollout
 from pyswarm.api import DeployRequest, DeployResponse, Release
-from pyswarm.errors import PyswarmError
+from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL
@@ -81,6 +81,10 @@ class Deployment:
     ) -> Deployment:
         """Fit the stack to what the cluster runs under its name. Raises Invalid if that is another project."""
         options = options or Options()
+        stack = await variables.applied(client, stack)
+        await target.check_cluster(client, stack.project)
+        for notice in stack.notices:
+            on_event(notice)
         services = await client.services([("label", f"{STACK_LABEL}={stack.name}")])
         running = [s.spec for s in services if ONE_OFF_LABEL not in s.spec.labels and not s.pending_delete]
         await ownership.check(client, stack, running, on_event)
@@ -93,17 +97,22 @@ class Deployment:
             specs = replace(
                 specs, services=tuple(credentials.with_login(s, options.logins) for s in specs.services)
             )
+            for text in credentials.expiry_warnings(specs.services):
+                on_event(Notice(text))
         return cls(client, replace(stack, specs=specs), options, on_event, files)
 
     async def plan(self) -> requests.Planned:
         """Return what the deploy would change. Before `build`, the plan uses the images that were last built."""
         planner = partial(asyncio.to_thread, plan_stack)
-        return await requests.planned(
+        planned = await requests.planned(
             self.client, self.stack.specs, self.options.prune, planner, self.request
         )
+        return replace(planned, refused=await variables.refusal(self.client, self.stack) or planned.refused)
 
     async def check(self) -> None:
         """Raise the error with which the managers would refuse the deploy."""
+        if refusal := await variables.refusal(self.client, self.stack):
+            raise Invalid(refusal)
         await requests.check(self.client, self.request, self.stack.specs.external_volumes)
 
     async def build(self) -> None:

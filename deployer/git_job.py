@@ -13,6 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from compose.errors import ComposeErrors
+from compose.load import load_name
 from compose.start import shown_path
 from deployer.binds.content import DiskReader
 from deployer.builds.images import log_line
@@ -21,6 +22,7 @@ from deployer.deployment import Deployment, Options
 from deployer.events import BindDecided, Event, Notice
 from deployer.loading import Stack, load
 from deployer.plan_report import plan_report
+from deployer.variables import git_env_files
 from pyswarm.api import (
     PLAN_ATTEMPT,
     PRIVILEGED_PLAN_ATTEMPT,
@@ -38,7 +40,7 @@ from pyswarm.transport.wire import from_bytes, to_bytes
 
 async def run(job: GitJob) -> GitJobResult:
     source = job.source
-    checkout = Checkout(Path(job.checkout), {file.name: file.data for file in job.inputs.env_files})
+    checkout = Checkout(Path(job.checkout), git_env_files(job.inputs))
     author = Peer("user", source.author_id) if source.author_id else Peer("admin", by=source.author)
     try:
         async with Client(job.control) as client:
@@ -71,17 +73,18 @@ def _env_file_advice(error: PyswarmError, job: GitJob, checkout: Checkout) -> li
     ]
 
 
-def _load(job: GitJob, checkout: Checkout, *, named: bool = True) -> Stack:
+def _load(job: GitJob, checkout: Checkout) -> Stack:
     """Load the commit's project. It sees neither this process's environment nor files outside the checkout."""
     settings = job.source.settings
     directory = checkout.root / settings.path
     stack = load(
         *(directory / name for name in checkout.compose_files(settings)),
         stack_name=job.source.id,
-        project_name=job.source.id if named and settings.compose_defaults else "",
+        project_name=job.source.id if settings.compose_defaults else "",
         environ={"PWD": str(directory), **job.inputs.variables},
         profiles=settings.profiles,
         disk=checkout,
+        stored=job.inputs.variables,
     )
     if not stack.specs.services:
         raise Invalid("the Compose file has no services")
@@ -143,12 +146,15 @@ async def _deploy(client: Client, job: GitJob, checkout: Checkout) -> GitJobResu
 
 
 async def _plan(client: Client, job: GitJob, checkout: Checkout, request: PlanGitRequest) -> PlanReport:
-    stack = _load(job, checkout, named=not request.name_only)
     if request.name_only:
-        assert stack.project is not None
-        return PlanReport(
-            stack=stack.project.name if stack.project.has_own_name else request.connection.stack
+        directory = checkout.root / job.source.settings.path
+        files = [directory / name for name in checkout.compose_files(job.source.settings)]
+        given = request.connection.inputs  # the stored inputs may be another stack's
+        name, is_set = load_name(
+            files, environ=given.variables, disk=Checkout(checkout.root, git_env_files(given))
         )
+        return PlanReport(stack=name if is_set else request.connection.stack)
+    stack = _load(job, checkout)
     messages = _Messages(job, checkout, stack)
     attempt = PRIVILEGED_PLAN_ATTEMPT if job.source.settings.privileged else PLAN_ATTEMPT
     deployment = await Deployment.prepare(client, stack, _options(job, attempt), messages.collect)

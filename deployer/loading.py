@@ -3,18 +3,31 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import cache
 from pathlib import Path
+from typing import Literal
 
+from compose import dotenv
 from compose.convert import StackSpecs
 from compose.deployment import specs_of
 from compose.errors import ComposeErrors, refusal
-from compose.load import load_project
+from compose.load import load_name, load_project
 from compose.project import Project
 from compose.sources import Recorder
-from compose.start import DEFAULT_FILES, DISK, OVERRIDE_FILES, Files, find_files, load_environment
+from compose.start import (
+    DEFAULT_FILES,
+    DISK,
+    OVERRIDE_FILES,
+    Files,
+    find_files,
+    load_environment,
+    read_env_file,
+)
 from deployer.binds.content import DiskReader, Reader
+from deployer.events import Notice
 from pyswarm.api import StackSources
 from pyswarm.validation.stacks import check_name
 
@@ -33,6 +46,10 @@ class Stack:
     """Whether the stack gets Compose's defaults instead of Swarm's, if this deploy creates it."""
     reader: Reader | None = None
     """Reads what the project's relative binds refer to."""
+    loader: Loader | None = field(default=None, compare=False, repr=False)
+    """Loads the stack again with its stored variables. None once they have been applied."""
+    notices: tuple[Notice, ...] = ()
+    """Which stored variables override local values, are overridden by them, or are not used."""
 
     @property
     def name(self) -> str:
@@ -50,55 +67,171 @@ def load(
     strict: bool = False,
     stdin: Callable[[], str] | None = None,
     disk: Files = DISK,
+    stored: Mapping[str, str] | None = None,
 ) -> Stack:
     """Load Compose files, or a project's directory. Without `paths`, search from the working directory upwards.
 
     The stack is named as Compose names a project: by `project_name`, the file's `name:`, or the directory. Passing
     `stack_name` instead selects the behavior of `docker stack deploy`, with Swarm's defaults.
 
+    A deploy adds the stack's stored variables by itself. Pass them as `stored` if the files are invalid without them.
+
     Raises ComposeErrors with every problem found. With `strict`, warnings are problems too.
     """
-    if stack_name is not None:
-        check_name(stack_name)
-    environ = os.environ if environ is None else environ
-    if project_name:  # as a variable, it is recorded if the files use it
-        environ = {**environ, "COMPOSE_PROJECT_NAME": project_name}
-    env_paths = [Path(path).absolute() for path in env_files]
-    if disk is DISK and len(paths) == 1 and Path(paths[0]).is_dir():
-        environ = {**environ, "PWD": os.path.normpath(Path(paths[0]).absolute())}
-        paths = _files_in(Path(paths[0]), env_paths, environ)
-
-    def convert(project: Project) -> StackSpecs:
-        return specs_of(project, stack_name or project.name)
-
-    recorder = Recorder(disk)
-    project = load_project(
+    loader = Loader(
         paths,
+        project_name=project_name,
+        stack_name=stack_name,
         project_directory=project_directory,
-        env_files=env_paths,
+        env_files=env_files,
         profiles=profiles,
         environ=environ,
         strict=strict,
-        stdin=stdin and (lambda: recorder.stdin(stdin())),
-        disk=recorder,
-        use=convert,
+        stdin=stdin,
+        disk=disk,
     )
-    specs = convert(project)
-    if strict and specs.warnings:
-        raise ComposeErrors(specs.warnings)
-    return Stack(
-        specs,
-        project,
-        recorder.sources(project, specs, environ, [str(path) for path in env_paths], profiles),
-        derived_name=not (stack_name or environ.get("COMPOSE_PROJECT_NAME")),
-        compose_defaults=stack_name is None,
-        reader=DiskReader(Path(project.directory)) if disk is DISK else None,
-    )
+    return loader.load(stored)
 
 
-def _files_in(directory: Path, env_files: Sequence[Path], environ: Mapping[str, str]) -> tuple[Path, ...]:
+class Loader:
+    """Loads one project, before and after its stored variables are known. See `load` for the arguments."""
+
+    def __init__(
+        self,
+        paths: Sequence[str | Path],
+        *,
+        project_name: str = "",
+        stack_name: str | None = None,
+        project_directory: Path | None = None,
+        env_files: Sequence[str | Path] = (),
+        profiles: Sequence[str] = (),
+        environ: Mapping[str, str] | None = None,
+        strict: bool = False,
+        stdin: Callable[[], str] | None = None,
+        disk: Files = DISK,
+    ) -> None:
+        if stack_name is not None:
+            check_name(stack_name)
+        self._environ = dict(os.environ if environ is None else environ)
+        if project_name:  # as a variable, it is recorded if the files use it
+            self._environ["COMPOSE_PROJECT_NAME"] = project_name
+        self._env_files = [Path(path).absolute() for path in env_files]
+        self._local, self._disk = disk is DISK, _ReadOnce(disk)
+        if self._local and len(paths) == 1 and Path(paths[0]).is_dir():
+            self._environ["PWD"] = os.path.normpath(Path(paths[0]).absolute())
+            paths = _files_in(Path(paths[0]), self._env_files, self._environ, self._disk)
+        self._paths = paths
+        self._stack_name = stack_name
+        self._directory = project_directory
+        self._profiles = profiles
+        self._strict = strict
+        self._stdin = stdin and cache(stdin)
+
+    def name(self) -> str:
+        """Return the stack's name, which never depends on stored variables."""
+        if self._stack_name:
+            return self._stack_name
+        return load_name(
+            self._paths,
+            project_directory=self._directory,
+            env_files=self._env_files,
+            environ=self._environ,
+            stdin=self._stdin,
+            disk=self._disk,
+        )[0]
+
+    def load(self, stored: Mapping[str, str] | None = None) -> Stack:
+        """Load the stack. A variable comes from the first of: the shell, the named env files, `stored`, `.env`."""
+        if not stored:
+            return replace(
+                self._load(self._environ, self._stack_name), loader=self if stored is None else None
+            )
+        usable = {name: value for name, value in stored.items() if not _locates_project(name)}
+        explicit = self._read_variables(self._env_files, usable | self._environ) | self._environ
+        winning = {name: value for name, value in usable.items() if explicit.get(name, value) == value}
+        stack = self._load(winning | self._environ, self.name())
+        assert stack.project is not None and stack.sources is not None
+        used = {*stack.sources.variables, *stack.sources.secret_variables}
+        applied = used & winning.keys()
+        defaults = self._read_defaults(stack.project)
+        shadowed = {name for name in applied if defaults.get(name, stored[name]) != stored[name]}
+        notices = (
+            *_notice("local values override stored variables", usable.keys() - winning.keys(), "warning"),
+            *_notice("stored variables override .env", shadowed, "note"),
+            *_notice("stored variables that the files do not use", winning.keys() - used, "note"),
+        )
+        sources = replace(stack.sources, stored_variables=tuple(sorted(applied)))
+        return replace(stack, sources=sources, notices=notices)
+
+    def _read_defaults(self, project: Project) -> dict[str, str]:
+        path = Path(project.directory, ".env")
+        if not self._env_files and self._disk.is_file(str(path)):
+            with suppress(ComposeErrors):  # COMPOSE_DISABLE_ENV_FILE lets a project load despite a broken one
+                return self._read_variables([path], project.environment)
+        return {}
+
+    def _read_variables(self, paths: Sequence[Path], environ: Mapping[str, str]) -> dict[str, str]:
+        values: dict[str, str] = {}
+        for path in paths:
+            values |= dotenv.parse(read_env_file(str(path), None, self._disk), environ.get, values)
+        return values
+
+    def _load(self, environ: Mapping[str, str], name: str | None) -> Stack:
+        def convert(project: Project) -> StackSpecs:
+            return specs_of(project, name or project.name)
+
+        recorder, stdin = Recorder(self._disk), self._stdin
+        project = load_project(
+            self._paths,
+            project_directory=self._directory,
+            env_files=self._env_files,
+            profiles=self._profiles,
+            environ=environ,
+            strict=self._strict,
+            stdin=stdin and (lambda: recorder.stdin(stdin())),
+            disk=recorder,
+            use=convert,
+        )
+        specs = convert(project)
+        if self._strict and specs.warnings:
+            raise ComposeErrors(specs.warnings)
+        return Stack(
+            specs,
+            project,
+            recorder.sources(
+                project, specs, environ, [str(path) for path in self._env_files], self._profiles
+            ),
+            derived_name=not (self._stack_name or environ.get("COMPOSE_PROJECT_NAME")),
+            compose_defaults=self._stack_name is None,
+            reader=DiskReader(Path(project.directory)) if self._local else None,
+        )
+
+
+class _ReadOnce:
+    """Gives every load the same content of a file, even if the file is a pipe."""
+
+    def __init__(self, disk: Files) -> None:
+        self._read = cache(disk.read)
+        self.has, self.is_file = disk.has, disk.is_file
+
+    def read(self, path: str, most: int) -> bytes:
+        return self._read(path, most)
+
+
+def _locates_project(name: str) -> bool:
+    """Return whether the variable selects a project's files or name, which only the deploying machine may do."""
+    return name in ("PWD", "HOME") or (name.startswith("COMPOSE_") and name != "COMPOSE_PROFILES")
+
+
+def _notice(text: str, names: Collection[str], level: Literal["note", "warning"]) -> list[Notice]:
+    return [Notice(f"{text}: {', '.join(sorted(names))}", level)] if names else []
+
+
+def _files_in(
+    directory: Path, env_files: Sequence[Path], environ: Mapping[str, str], disk: Files
+) -> tuple[Path, ...]:
     """Return the Compose files of the project in `directory`, without searching its parents."""
-    variables = load_environment(directory.absolute(), env_files, environ)
+    variables = load_environment(directory.absolute(), env_files, environ, disk)
     if not variables.get("COMPOSE_FILE") and not any((directory / name).is_file() for name in DEFAULT_FILES):
         raise refusal(f"no Compose file in {directory}: name the file, or create {DEFAULT_FILES[0]}")
     return find_files(os.path.normpath(directory.absolute()), variables)

@@ -127,6 +127,10 @@ class Removed(PermissionDenied):
         super().__init__(text)
 
 
+class UnknownRequest(PyswarmError):
+    """The manager or node runs an older version, which lacks the method."""
+
+
 class Fatal(PyswarmError):
     """This process cannot continue, because of corrupt state, a missing program or an unusable machine."""
 
@@ -214,7 +218,7 @@ def of_status(
             "the request timed out: the manager or node is overloaded or unreachable, try again"
         )
     if code == UNIMPLEMENTED:
-        return PyswarmError(
+        return UnknownRequest(
             f"the manager or node does not know this request ({text}), because it runs an older version: run "
             "`pyswarm upgrade` first"
         )

@@ -167,7 +167,7 @@ class Loaded:
         }
 
 
-def load(given: Submission) -> Loaded:
+def load(given: Submission, stored: Mapping[str, str] | None = None) -> Loaded:
     """Load the uploaded files the same way as `pyswarm stack deploy`."""
     from compose import start
     from compose.errors import ComposeErrors
@@ -192,6 +192,9 @@ def load(given: Submission) -> Loaded:
     origin = given.origin or StackSources(
         directory=posixpath.dirname(given.main), compose_files=(given.main,)
     )
+    stored = stored or {}
+    # The page cannot edit the earlier deploy's shell variables, so stored ones replace them.
+    shell = {name: value for name, value in origin.variables.items() if name not in stored}
     try:
         stack = loading.load(
             *map(path, origin.compose_files),
@@ -199,7 +202,8 @@ def load(given: Submission) -> Loaded:
             project_directory=Path(path(origin.directory)),
             env_files=[path(name) for name in origin.env_files],
             profiles=origin.profiles,
-            environ={"HOME": f"{UPLOAD_DIR}/~", "PWD": given.root, **origin.variables},
+            environ={"HOME": f"{UPLOAD_DIR}/~", "PWD": given.root, **shell},
+            stored=stored,
             disk=Sent(files),
         )
     except ComposeErrors as errors:
@@ -251,10 +255,17 @@ def _serialize_problem(problem: Problem, root: str) -> dict[str, Any]:
 # ------------------------------------------------------------------------------------------- requests
 
 
+async def _load_with_variables(call: Call, given: Submission) -> Loaded:
+    from deployer import variables
+
+    stored = await variables.stored(call.client, given.stack) if given.stack else None
+    return await asyncio.to_thread(load, given, stored)
+
+
 async def check(call: Call) -> web.StreamResponse:
     """Validate the uploaded Compose files, and return their errors and warnings with line numbers. The browser calls
     this while the user types."""
-    found = await asyncio.to_thread(load, read(await call.body()))
+    found = await _load_with_variables(call, read(await call.body()))
     return json_response(found.serialized)
 
 
@@ -268,7 +279,7 @@ async def _prepare(call: Call) -> tuple[Loaded, Deployment]:
 
     given = read(await call.body())
     check_name(given.stack)
-    found = await asyncio.to_thread(load, given)
+    found = await _load_with_variables(call, given)
     if found.problems or found.stack is None:
         raise Invalid("\n".join(_strip_upload_dir(str(problem)) for problem in found.problems))
     options = Options(

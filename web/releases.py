@@ -137,7 +137,9 @@ async def files(call: Call) -> web.StreamResponse:
         "compose_files": sources.compose_files,
         "env_files": sources.env_files,
         "profiles": sources.profiles,
-        "variables": dict(sources.variables),
+        "variables": {
+            name: value for name, value in sources.variables.items() if name not in sources.stored_variables
+        },
     }
     return json_response(
         {

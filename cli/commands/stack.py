@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -9,6 +10,7 @@ import click
 
 from cli.app import (
     connected,
+    current_app,
     filter_option,
     format_option,
     quiet_option,
@@ -22,7 +24,7 @@ from cli.output.table import Layout, formatted, row
 from cli.parsing.parameters import DURATION
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import NotFound
+from pyswarm.errors import NotFound, UnknownRequest
 from pyswarm.specs import STACK_LABEL
 from pyswarm.validation.stacks import action_line, check_name
 
@@ -42,6 +44,7 @@ ENTRIES = {
         "cli.releases.logs:deploy_log", "Show the build and pre_deploy output of a revision."
     ),
     "diff": Entry("cli.releases.history:diff", "Show what changed between two revisions of a stack."),
+    "env": Entry("cli.releases.env:env", "Manage the variables that are stored with a stack."),
     "export": Entry("cli.releases.export:export", "Print or save the files of a stack's revision."),
     "git": Entry("cli.releases.git:git", "Manage the git repositories that stacks are deployed from."),
     "history": Entry("cli.releases.history:history", "List the revisions of a stack, newest first."),
@@ -147,9 +150,13 @@ async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: 
         except NotFound:
             warn(f"Nothing found in stack: {name}{await suggestion(client, name)}")
             continue
+        warn(f"Removing stack {name} on {current_app().cluster_description}")
         for action in response.actions:
             click.echo(action_line(replace(action, action="remove")))
         removed.append(name)
+        with suppress(UnknownRequest):
+            if await client.variables(name):
+                warn(f"note: its variables are kept: remove them with `pyswarm stack env unset --all {name}`")
     if not detach:
         for name in removed:
             await wait_until_gone(client, name, timeout)

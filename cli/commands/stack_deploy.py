@@ -202,16 +202,17 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
     _refuse_options(_GIT_ONLY, "needs --git")
     from deployer import deployment
 
-    stack = project.load(sources, name)
+    loaded = project.load(sources, name)
     settings = replace(
         _options(options),
         build=not options["no_build"],
-        release=_release(stack, options),
+        release=_release(loaded, options),
         wait=not options["detach"],
         timeout=options["timeout"],
     )
 
     async def work(client: Client) -> None:
+        stack = await project.with_stored_variables(client, loaded)
         await project.refuse_foreign_file(client, sources, stack)
         async with deploy_display(quiet=options["quiet"]) as show:
             if options["dry_run"]:
@@ -280,11 +281,14 @@ def plan(
         click.get_current_context().exit(3)
 
 
-def _plan_from_files(stack: Stack, options: Mapping[str, Any], format: str, *, unchanged: bool) -> PlanReport:
+def _plan_from_files(
+    loaded: Stack, options: Mapping[str, Any], format: str, *, unchanged: bool
+) -> PlanReport:
     from deployer.deployment import Deployment
     from deployer.plan_report import plan_report
 
     async def work(client: Client) -> PlanReport:
+        stack = await project.with_stored_variables(client, loaded)
         async with deploy_display() as show:
             deployment = await Deployment.prepare(client, stack, _options(options), show)
             if options["build"]:

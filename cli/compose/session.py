@@ -224,6 +224,9 @@ def in_project(
             app = current_app()
 
             async def work(client: Client) -> int | None:
+                from deployer.target import check_cluster
+
+                await check_cluster(client, project)
                 scope = Scope(client, app, name, project)
                 await scope.refresh()
                 return await command(scope, *args, **kwargs)

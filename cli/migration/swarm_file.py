@@ -64,7 +64,19 @@ def service(spec: Json) -> Entry:
         healthcheck=healthcheck(container.get("Healthcheck") or {}),
         logging=present(driver=log.get("Name"), options=log.get("Options")),
         deploy=_deploy(spec),
+        **{"x-pyswarm": extension(spec)},
     )
+
+
+def extension(spec: Json) -> Entry:
+    """Return the `x-pyswarm` keys for the Swarm settings that the Compose Specification lacks."""
+    job = (spec.get("Mode") or {}).get("ReplicatedJob") or {}
+    concurrent = job.get("MaxConcurrent", 1)
+    return {"max_concurrent": concurrent} if 0 < concurrent < _completions(job) else {}
+
+
+def _completions(job: Json) -> int:
+    return job.get("TotalCompletions", job.get("MaxConcurrent", 1))
 
 
 def ulimits(found: Json) -> Entry:
@@ -159,7 +171,7 @@ def _mode(mode: Json) -> Entry:
         replicas = mode["Replicated"].get("Replicas", 1)
         return {} if replicas == 1 else {"replicas": replicas}
     if "ReplicatedJob" in mode:
-        return {"mode": "replicated-job", "replicas": mode["ReplicatedJob"].get("TotalCompletions", 1)}
+        return {"mode": "replicated-job", "replicas": _completions(mode["ReplicatedJob"])}
     return {"mode": "global" if "Global" in mode else "global-job"}
 
 

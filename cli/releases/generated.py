@@ -104,7 +104,7 @@ class _Writer:
         )
         networks = dict(self._network(each, spec) for each in spec.task.networks)
         cron = spec.cron
-        extension = present(
+        extension = swarm_file.extension(docker) | present(
             schedule=cron
             and present(cron=cron.schedule, time_zone=cron.time_zone, concurrency=cron.concurrency),
             volumes_per_slot=spec.volumes_per_slot,

@@ -49,19 +49,12 @@ stack_argument = click.argument("name", metavar="STACK", shell_complete=complete
 def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
     """Connect the stack to a git repository, and show the progress while the repository's current commit is
     deployed."""
-    request = _request(stack_name, options)
-    settings = replace(
-        request.settings,
-        follow=options["follow"],
-        poll=GitSettings().poll if options["poll"] is None else options["poll"],
-        timeout=options["timeout"] or 0.0,
-    )
-    check_settings(settings)
 
     async def work(client: Client) -> None:
-        name = await _stack_name(client, request)
+        request = await _connection(client, stack_name, options)
+        name, settings = request.stack, request.settings
         previous = await _source(client, name)
-        await client.connect_git(replace(request, stack=name, settings=settings))
+        await client.connect_git(request)
         if settings.follow:
             click.echo(f"Stack {name} follows {settings.ref or 'the default branch'} of {settings.url}")
         elif previous is not None and previous.settings.follow:
@@ -77,11 +70,9 @@ def plan_from_git(
     stack_name: str | None, options: Mapping[str, Any], format: str = "text", *, unchanged: bool = False
 ) -> PlanReport:
     """Have the managers plan the repository's current commit, without connecting the stack to it."""
-    request = _request(stack_name, options)
-    check_settings(request.settings)
 
     async def work(client: Client) -> PlanReport:
-        connection = replace(request, stack=await _stack_name(client, request))
+        connection = await _connection(client, stack_name, options)
         return await client.plan_git(
             PlanGitRequest(connection=connection, format=format, unchanged=unchanged)
         )
@@ -89,9 +80,11 @@ def plan_from_git(
     return current_app().run(work)
 
 
-def _request(stack_name: str | None, options: Mapping[str, Any]) -> ConnectGitRequest:
-    """Return the request for the options that `deploy` and `plan` share. Its stack is "" unless the user named it."""
-    from cli.releases.git_inputs import read_env_files
+async def _connection(
+    client: Client, stack_name: str | None, options: Mapping[str, Any]
+) -> ConnectGitRequest:
+    """Return the request for the options that `deploy` and `plan` share."""
+    from cli.releases.git_inputs import read_env_files, with_kept_settings
 
     settings = GitSettings(
         url=options["git"],
@@ -100,6 +93,9 @@ def _request(stack_name: str | None, options: Mapping[str, Any]) -> ConnectGitRe
         files=tuple(options["files"]),
         profiles=tuple(options["profiles"]),
         secret=options["git_secret"],
+        follow=options.get("follow", False),
+        poll=GitSettings().poll if options.get("poll") is None else options["poll"],
+        timeout=options.get("timeout") or 0.0,
         prune=options["prune"],
         privileged=options["privileged"],
         compose_defaults=stack_name is None,
@@ -107,9 +103,14 @@ def _request(stack_name: str | None, options: Mapping[str, Any]) -> ConnectGitRe
     name = stack_name or options["project_name"]
     if name or stack_name is not None:
         check_name(name)
+        settings = with_kept_settings(settings, await _source(client, name))
+    check_settings(settings)
     logins = credentials.registry_auths(show_warning) if options["with_registry_auth"] else {}
     inputs = replace(read_env_files(options["env_files"], settings.path), logins=logins)
-    return ConnectGitRequest(stack=name, settings=settings, inputs=inputs)
+    stack = await _stack_name(client, ConnectGitRequest(stack=name, settings=settings, inputs=inputs))
+    if not name:
+        settings = with_kept_settings(settings, await _source(client, stack))
+    return ConnectGitRequest(stack=stack, settings=settings, inputs=inputs)
 
 
 async def _stack_name(client: Client, request: ConnectGitRequest) -> str:
@@ -293,6 +294,10 @@ async def resume(client: Client, name: str) -> None:
 @connected
 async def deploy(client: Client, name: str, **options: Any) -> None:
     """Deploy the latest commit now, even if it failed or was rolled back before."""
+    await deploy_latest(client, name, options)
+
+
+async def deploy_latest(client: Client, name: str, options: Mapping[str, Any]) -> None:
     before = await _source(client, name)
     await client.change_git(ChangeGitRequest(stack=name, action="deploy"))
     await _show_deploy(client, name, {**options, "paused": before is not None and before.paused})

@@ -1,17 +1,51 @@
-"""Reads the `--env-file` options of a deploy from git."""
+"""Collects the inputs of a deploy from git: its `--env-file` options, and the settings that the stack already has."""
 
 from __future__ import annotations
 
 import os
 import posixpath
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path, PurePosixPath
 
+import click
+
+from cli.app import warn
 from cli.compose.files import explained
 from compose import dotenv
 from compose.start import read_env_file
 from pyswarm.api import GitInputs, SourceFile
 from pyswarm.errors import Invalid
+from pyswarm.objects import GitSettings, GitSource
+
+_KEPT_SETTINGS = {
+    "ref": "ref",
+    "path": "path",
+    "files": "files",
+    "profiles": "profiles",
+    "secret": "git_secret",
+    "poll": "poll",
+    "timeout": "timeout",
+}
+"""Maps fields of `GitSettings` to the command's parameters."""
+
+
+def with_kept_settings(settings: GitSettings, previous: GitSource | None) -> GitSettings:
+    """If the stack follows this repository, take the settings that the command omits from that connection."""
+    if previous is None or not previous.settings.follow or previous.settings.url != settings.url:
+        return settings
+    context = click.get_current_context()
+    kept = {
+        field: getattr(previous.settings, field)
+        for field, parameter in _KEPT_SETTINGS.items()
+        if context.get_parameter_source(parameter) == click.core.ParameterSource.DEFAULT
+        and getattr(previous.settings, field) != getattr(settings, field)
+    }
+    if settings.files or kept.get("path", settings.path) != previous.settings.path:
+        kept.pop("files", None)
+    if kept:
+        warn(f"note: stack {previous.id} keeps these git settings: {', '.join(kept)}")
+    return replace(settings, **kept)
 
 
 def read_env_files(arguments: Sequence[str], project_path: str) -> GitInputs:
@@ -22,6 +56,7 @@ def read_env_files(arguments: Sequence[str], project_path: str) -> GitInputs:
     variables: dict[str, str] = {}
     from_shell: dict[str, str] = {}
     files: dict[str, bytes] = {}
+    variable_files: list[str] = []
 
     def look_up(name: str) -> str | None:
         if name in os.environ:  # the leader parses the file again, and needs the same values
@@ -39,6 +74,7 @@ def read_env_files(arguments: Sequence[str], project_path: str) -> GitInputs:
         with explained():
             source = read_env_file(path, None)
             if not renamed:
+                variable_files.append(name)
                 variables.update(dotenv.parse(source, look_up, variables))
         files[name] = source.text.encode(errors="surrogateescape")
     variables = from_shell | variables
@@ -46,7 +82,9 @@ def read_env_files(arguments: Sequence[str], project_path: str) -> GitInputs:
         if value != value.encode(errors="replace").decode():
             raise Invalid(f"the value of {key} is not UTF-8: save the environment file as UTF-8")
     return GitInputs(
-        variables=variables, env_files=tuple(SourceFile(name=name, data=data) for name, data in files.items())
+        variables=variables,
+        variable_files=tuple(variable_files),
+        env_files=tuple(SourceFile(name=name, data=data) for name, data in files.items()),
     )
 
 

@@ -150,8 +150,8 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
 
     await history_of(client, name)
     target = _revision_of(await client.rollback_stack(name, number or 0, dry_run=True)).restores
+    warn(f"Rolling {name} back to revision {target} on {current_app().cluster_description}")
     if dry_run or not options["quiet"]:
-        warn(f"Rolling {name} back to revision {target}")
         running = (await client.revision(name)).content
         wanted = restored(running, (await client.revision(name, target)).content)
         _show_changes(name, running, wanted, ("running", f"revision {target}"))

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -12,12 +13,12 @@ import click
 
 from cli.app import current_app, warn
 from cli.compose.files import Sources, explained, show_warnings
-from pyswarm.errors import Invalid
+from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL
 
 if TYPE_CHECKING:
-    from deployer.loading import Stack
+    from deployer.loading import Loader, Stack
     from pyswarm.client import Client
 
 
@@ -49,15 +50,15 @@ def _is_path(argument: str) -> bool:
 
 
 def load(sources: Sources, name: str | None) -> Stack:
-    """Load the stack, and print what is used and any warnings. Raises Invalid with all errors found."""
+    """Load the stack, and print what is used. Raises Invalid with all errors found."""
     from compose.start import DEFAULT_FILES, shown_path
     from deployer import loading
 
     if name and not sources.files and any(Path(name, file).is_file() for file in DEFAULT_FILES):
         warn(f"note: {name} is taken as the stack's name: write ./{name} for the project in that directory")
     with explained():
-        stack = loading.load(
-            *sources.files,
+        loader = loading.Loader(
+            sources.files,
             stack_name=name,
             project_name=sources.project_name,
             project_directory=sources.directory,
@@ -66,11 +67,38 @@ def load(sources: Sources, name: str | None) -> Stack:
             strict=sources.strict,
             stdin=sys.stdin.read,
         )
+        stack = _load_or_ask_cluster(loader)
     assert stack.project is not None
     files = ("standard input" if file == "-" else shown_path(file) for file in stack.project.given_files)
     show_target(" and ".join(files), stack.name)
     if override := loading.unused_override(stack.project):
         warn(f"note: {override} is not used, because you named the files: name it too, or only the directory")
+    return stack
+
+
+def _load_or_ask_cluster(loader: Loader) -> Stack:
+    """Load the stack without the cluster if possible. Its files may be valid only with its stored variables."""
+    from compose.errors import ComposeErrors
+    from deployer import variables
+
+    try:
+        return loader.load()
+    except ComposeErrors:
+        stored: Mapping[str, str] = {}
+        with suppress(PyswarmError):  # errors in the files are reported even without a cluster
+            name = loader.name()
+            stored = current_app().run(lambda client: variables.stored(client, name))
+        if not stored:
+            raise
+    return loader.load(stored)
+
+
+async def with_stored_variables(client: Client, stack: Stack) -> Stack:
+    """Apply the stack's stored variables, and print the warnings that remain."""
+    from deployer import variables
+
+    with explained():
+        stack = await variables.applied(client, stack)
     show_warnings(list(dict.fromkeys(stack.specs.warnings)))
     return stack
 

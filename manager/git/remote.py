@@ -12,7 +12,7 @@ from collections.abc import Generator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from urllib.parse import quote, urlsplit
+from urllib.parse import quote, unquote, urlsplit
 
 from manager import child_process
 from pyswarm.errors import Invalid, PyswarmError
@@ -100,11 +100,16 @@ def _http(settings: GitSettings, text: str, home: Path) -> Mapping[str, str]:
         return {}
     if not text or "\n" in text:
         raise Invalid(f"secret {settings.secret} must be one line, TOKEN or USER:TOKEN, for {settings.url}")
-    user, _, token = text.partition(":") if ":" in text else ("git", "", text)
     url = urlsplit(settings.url)
-    (home / "login").write_text(
-        f"{url.scheme}://{quote(user, safe='')}:{quote(token, safe='')}@{url.netloc}\n"
-    )
+    url_user = unquote(url.username or "")
+    default_user = url_user or ("x-token-auth" if url.hostname == "bitbucket.org" else "git")
+    user, _, token = text.partition(":") if ":" in text else (default_user, "", text)
+    if url_user not in ("", user):
+        raise Invalid(
+            f"secret {settings.secret} names another user than {settings.url}: remove the user from the URL"
+        )
+    server = url.netloc.rpartition("@")[2]
+    (home / "login").write_text(f"{url.scheme}://{quote(user, safe='')}:{quote(token, safe='')}@{server}\n")
     return {"credential.helper": shlex.join(["store", f"--file={home}/login"])}
 
 

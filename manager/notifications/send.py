@@ -10,7 +10,7 @@ import json
 import logging
 import sys
 from collections.abc import Mapping
-from urllib.parse import parse_qsl, urlencode, urlsplit
+from urllib.parse import urlsplit
 
 import apprise
 
@@ -35,18 +35,22 @@ class _Warnings(logging.Handler):
         self.texts.append(record.getMessage())
 
 
-def _as_json_webhook(url: str) -> str:
-    """Convert an http(s) URL into the Apprise URL that posts JSON to it."""
+def _json_webhook(url: str) -> apprise.NotifyBase | None:
+    """Return the service that posts JSON to an http(s) URL."""
     parts = urlsplit(url)
-    # Apprise reads query parameters as its own options, except that it forwards those whose name starts with `-`.
-    query = urlencode([(f"-{name}", value) for name, value in parse_qsl(parts.query, keep_blank_values=True)])
-    return parts._replace(scheme=parts.scheme.replace("http", "json"), query=query).geturl()
+    service = apprise.Apprise.instantiate(
+        f"{parts.scheme.replace('http', 'json')}://{parts.netloc}", asset=_ASSET
+    )
+    if service is not None:
+        # Apprise would decode the path and the query, and take the query for its own options.
+        service.fullpath = f"{parts.path}?{parts.query}" if parts.query else parts.path
+    return service
 
 
 def _service(url: str) -> apprise.NotifyBase | None:
     found = apprise.Apprise.instantiate(url, asset=_ASSET)
     if found is None and url.startswith(("http://", "https://")):
-        return apprise.Apprise.instantiate(_as_json_webhook(url), asset=_ASSET)
+        return _json_webhook(url)
     return found
 
 

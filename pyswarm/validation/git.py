@@ -31,7 +31,7 @@ def check_settings(settings: GitSettings) -> None:
             f"the git URL, ref, paths, secret name and profiles must be printable text, "
             f"and at most {MAX_TEXT} characters in total"
         )
-    _check_url(settings.url)
+    _check_url(settings.url, has_secret=bool(settings.secret))
     if uses_ssh(settings.url) and not settings.secret:
         raise Invalid(
             f"{settings.url} needs an SSH key: store a deploy key with `pyswarm secret create NAME FILE`, and pass "
@@ -46,7 +46,7 @@ def check_settings(settings: GitSettings) -> None:
         raise Invalid(f"--poll must be at least {MIN_POLL:g}s, or 0 to rely on the webhook")
 
 
-def _check_url(url: str) -> None:
+def _check_url(url: str, *, has_secret: bool) -> None:
     if "://" not in url and _SCP.fullmatch(url):
         return
     try:
@@ -54,7 +54,8 @@ def _check_url(url: str) -> None:
         valid = url.startswith(tuple(f"{each}://" for each in PROTOCOLS)) and parts.port != 0
     except ValueError:
         parts, valid = urlsplit(""), False
-    if parts.password is not None or (parts.username and parts.scheme != "ssh"):
+    # Without a secret, the user name can only be a token.
+    if parts.password is not None or (parts.username and parts.scheme != "ssh" and not has_secret):
         raise Invalid(
             "the repository's URL contains credentials, which everyone who can view the stack would see: put "
             "USER:TOKEN in a secret, and pass --git-secret NAME"

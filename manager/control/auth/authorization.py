@@ -73,9 +73,9 @@ class Guard:
     async def _admit(self, method: Method, peer: Peer) -> Access:
         access = await self._controller.read(lambda view: access_of(view, peer, self._clock.now()))
         try:
-            access.need(REQUIRED_ROLES.get(method.name, "admin"), f"call the API method {method.name}")
+            access.need(REQUIRED_ROLES.get(method.name, "admin"), "do this")
         except PermissionDenied as error:
-            log.warning("refused an API request: %s", error)
+            log.warning("refused the API request %s: %s", method.name, error)
             raise
         return access
 

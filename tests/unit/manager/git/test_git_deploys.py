@@ -489,3 +489,26 @@ def test_a_supplied_env_file_can_be_bound(swarm, repository):
     repository.push("First", compose(1, volumes=["./.env:/app/.env:ro"]))
     Path(".env").write_text("A=1\n")
     assert "./.env: shipped read-only (1 file" in connect(swarm, repository, "--env-file", ".env").output
+
+
+def test_changing_one_setting_or_variable_keeps_the_other_inputs(swarm, repository):
+    def environment() -> list[str]:
+        return sorted(specs(swarm)["shop_web"].task.container.env)
+
+    text = compose(1, env_file=".env", environment=["EARLY=${EARLY:?}", "COPY=$KEY"])["compose.yml"]
+    repository.push("First", {"deploy/compose.yml": text})
+    repository.login, repository.url = "ann:token", repository.url.replace("://", "://ann@")
+    swarm("secret", "create", "token", "-", input="token")
+    Path(".env").write_text("KEY=old\nEXTRA=1\n")
+    swarm("stack", "env", "set", "shop", "EARLY=1")
+    connect(swarm, repository, "--env-file", ".env", "--path", "deploy", "--git-secret", "token")
+    connect(swarm, repository, "--poll", "30s")
+    assert environment() == ["COPY=old", "EARLY=1", "EXTRA=1", "KEY=old"]
+
+    value = 'a$b \\" #\n\\'
+    swarm("stack", "env", "unset", "shop", "EXTRA")
+    swarm("stack", "env", "set", "shop", f"KEY={value}", "--deploy")
+    assert environment() == [f"COPY={value}", "EARLY=1", f"KEY={value}"]
+    assert "would blank KEY" in swarm("stack", "env", "unset", "shop", "KEY", "--deploy", code=1).stderr
+    swarm("stack", "rm", "-d", "shop")
+    assert swarm("stack", "env", "ls", "-q", "shop").stdout == "EARLY\n"

@@ -178,9 +178,7 @@ async def test_each_role_calls_what_the_table_allows_and_nothing_else():
             peer = await c.user(f"one-{role}", Grant(role=role))
             for method in CONTROL:
                 error = await try_call(c.api, method, peer)
-                refused = isinstance(
-                    error, PermissionDenied
-                ) and f"may not call the API method {method.name}:" in str(error)
+                refused = isinstance(error, PermissionDenied) and "may not do this:" in str(error)
                 assert refused == (RANK[role] < RANK[REQUIRED_ROLES[method.name]]), (role, method.name, error)
 
 

@@ -1,0 +1,146 @@
+"""`pyswarm stack env`: the variables that are stored with a stack."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
+from cli.commands.completion import complete_stacks
+from cli.compose.files import explained
+from cli.lazy import LazyGroup
+from cli.output.table import Layout, formatted, row
+from pyswarm.errors import Invalid
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+LAYOUT = Layout(columns=("Name", "Value"), quiet="Name")
+stack_argument = click.argument("stack", shell_complete=complete_stacks())
+deploy_option = click.option(
+    "--deploy", is_flag=True, help="Then deploy the latest commit of a stack from git."
+)
+
+
+@click.group(cls=LazyGroup, entries={})
+def env() -> None:
+    """Manage the variables that are stored with a stack."""
+
+
+@env.command("ls")
+@stack_argument
+@click.option("--reveal", is_flag=True, help="Show the values. Needs the operator role.")
+@format_option
+@quiet_option("Only display names.")
+@read_only
+async def list_variables(client: Client, stack: str, reveal: bool, format: str, quiet: bool) -> None:
+    """List a stack's variables."""
+
+    def shown(value: str) -> str:
+        if not reveal:
+            return "(hidden)"
+        return value if value.isprintable() or format not in ("", "table", None) else repr(value)
+
+    values = await client.variables(stack, reveal=reveal)
+    rows = [row(Name=name, Value=shown(values[name])) for name in sorted(values)]
+    click.echo(formatted(rows, LAYOUT, format, quiet), nl=False)
+
+
+@env.command("set")
+@stack_argument
+@click.argument("assignments", nargs=-1, metavar="[NAME=VALUE | NAME]...")
+@click.option(
+    "--env-file", "files", multiple=True, metavar="FILE", help="Read variables from a file, or - for stdin."
+)
+@click.option("--stdin", "stdin_name", metavar="NAME", help="Read this variable's value from stdin.")
+@deploy_option
+def set_variables(
+    stack: str, assignments: Sequence[str], files: Sequence[str], stdin_name: str | None, deploy: bool
+) -> None:
+    """Store variables for a stack's next deploys. A NAME alone takes its value from your shell."""
+    if stdin_name is not None and "-" in files:
+        raise click.UsageError("--stdin and --env-file - cannot both read standard input")
+    values = _read_files(files) | dict(map(_parse_assignment, assignments))
+    if stdin_name is not None:
+        values[stdin_name] = _read_value(stdin_name)
+    if not values:
+        raise click.UsageError("no variables were given: pass NAME=VALUE, --env-file FILE or --stdin NAME")
+    current_app().run(lambda client: _change(client, stack, values, (), deploy=deploy))
+
+
+@env.command()
+@stack_argument
+@click.argument("names", nargs=-1, metavar="[NAME]...")
+@click.option("--all", "everything", is_flag=True, help="Remove all the stack's variables.")
+@deploy_option
+@connected
+async def unset(client: Client, stack: str, names: Sequence[str], everything: bool, deploy: bool) -> None:
+    """Remove stored variables."""
+    if bool(names) == everything:
+        raise click.UsageError("either name the variables to remove, or pass --all")
+    await _change(client, stack, {}, names or sorted(await client.variables(stack)), deploy=deploy)
+
+
+async def _change(
+    client: Client, stack: str, values: Mapping[str, str], removed: Sequence[str], *, deploy: bool
+) -> None:
+    from_git = any(source.id == stack for source in await client.git_sources())
+    if deploy and not from_git:
+        raise Invalid(f"stack {stack} has no repository: omit --deploy, and then run `pyswarm stack deploy`")
+    await client.change_variables(stack, values, unset=removed)
+    for name in (*values, *removed):
+        click.echo(name)
+    warn(f"Changed the variables of stack {stack} on {current_app().cluster_description}")
+    if deploy:
+        from cli.releases.git import deploy_latest
+
+        await deploy_latest(client, stack, {"detach": False, "quiet": False})
+    elif from_git:
+        warn(f"This takes effect with the next commit, or with `pyswarm stack git deploy {stack}`")
+    else:
+        warn("This takes effect with the stack's next deploy")
+
+
+def _parse_assignment(argument: str) -> tuple[str, str]:
+    name, equals, value = argument.partition("=")
+    if not equals and name not in os.environ:
+        raise Invalid(f"{name} is not set in your shell: write NAME=VALUE, --stdin NAME or --env-file FILE")
+    return name, value if equals else os.environ[name]
+
+
+def _read_files(paths: Sequence[str]) -> dict[str, str]:
+    from compose import dotenv
+    from compose.read import decode
+    from compose.start import read_env_file
+
+    values: dict[str, str] = {}
+    blank: set[str] = set()
+    with explained():
+        for path in paths:
+            source = decode(_read_stdin(), "<stdin>", "") if path == "-" else read_env_file(path, None)
+            values |= dotenv.parse(source, os.environ.get, values, blank)
+    if blank:
+        warn("warning: a value refers to an unset variable: put values with a literal $ in single quotes")
+    return values
+
+
+def _read_value(name: str) -> str:
+    if sys.stdin.isatty():
+        return click.prompt(name, hide_input=True, err=True)
+    value = _read_stdin().decode("utf-8-sig", "surrogateescape").removesuffix("\n").removesuffix("\r")
+    if not value:
+        raise Invalid(f"standard input is empty: to store an empty value, write {name}=")
+    return value
+
+
+def _read_stdin() -> bytes:
+    from compose.start import MAX_ENV_BYTES
+
+    data = sys.stdin.buffer.read(MAX_ENV_BYTES + 1)
+    if len(data) > MAX_ENV_BYTES:
+        raise Invalid("standard input is too large for a stack's variables: use secrets for large values")
+    return data

@@ -1,0 +1,99 @@
+"""Applies a stack's stored variables to a deploy, and keeps a deploy from blanking a variable."""
+
+from __future__ import annotations
+
+import asyncio
+import posixpath
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from compose import dotenv
+from compose.errors import ComposeErrors
+from compose.read import decode
+from deployer.loading import Stack
+from pyswarm.api import GitInputs, SourceFile, StackSources
+from pyswarm.errors import Invalid, PermissionDenied, UnknownRequest
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+async def stored(client: Client, stack: str) -> Mapping[str, str]:
+    """Return the stack's stored variables. Managers before 0.4.0 have none, and a viewer's plan does without them."""
+    try:
+        return await client.variables(stack, reveal=True)
+    except (UnknownRequest, PermissionDenied):
+        return {}
+
+
+async def applied(client: Client, stack: Stack) -> Stack:
+    """Return the stack as loaded with its stored variables. Raises ComposeErrors."""
+    if stack.loader is None:
+        return stack
+    values = await stored(client, stack.name)
+    if not values:
+        return replace(stack, loader=None)
+    if (await asyncio.to_thread(stack.loader.load)).specs != stack.specs:
+        raise Invalid(
+            f"stack {stack.name} has stored variables, and its specs changed after loading: pass the variables to "
+            "`load` as `stored`"
+        )
+    return await asyncio.to_thread(stack.loader.load, values)
+
+
+async def refusal(client: Client, stack: Stack) -> str:
+    """Return an error message if the files use an unset variable that had a value in the current revision, or ""."""
+    if stack.project is None or not stack.project.blank_variables:
+        return ""
+    try:
+        history = await client.revisions(stack.name)
+    except UnknownRequest:
+        return ""
+    revision = next((r for r in reversed(history) if r.applied_at and r.has_sources), None)
+    if revision is None:
+        return ""
+    sources = (await client.revision(stack.name, revision.number)).content.sources or StackSources()
+    values = _values_in(sources)
+    lost = sorted(name for name in stack.project.blank_variables if values.get(name))
+    if not lost:
+        return ""
+    return (
+        f"stack {stack.name}: this deploy would blank {', '.join(lost)}, which had a value in revision "
+        f"{revision.number}: store it with `pyswarm stack env set {stack.name} {lost[0]}=VALUE`, or pass --env-file. "
+        f"To blank it on purpose, give it an empty value: `{lost[0]}=`"
+    )
+
+
+def _values_in(sources: StackSources) -> dict[str, str]:
+    """Return the variables with which a revision's files were interpolated."""
+    files = {file.name: file for file in sources.files}
+    # A `.env` elsewhere may be only a service's `env_file`, unless an included Compose file is beside it.
+    directories = [posixpath.dirname(name) for name in files if name.endswith((".yml", ".yaml"))]
+    defaults = [
+        posixpath.normpath(posixpath.join(path, ".env")) for path in (*directories, sources.directory)
+    ]
+    values: dict[str, str] = {}
+    for name in sources.env_files or defaults:
+        if name in files:
+            values |= _parsed(files[name], {**values, **sources.variables})
+    return {**values, **sources.variables}
+
+
+def git_env_files(inputs: GitInputs) -> dict[str, bytes]:
+    """Return a git connection's env files, updated with the variables that were changed after their upload."""
+    files = {file.name: file.data for file in inputs.env_files}
+    for file in inputs.env_files:
+        values = _parsed(file, inputs.variables) if file.name in inputs.variable_files else {}
+        if edited := values.keys() & set(inputs.edited):
+            kept = {name: value for name, value in values.items() if name not in edited}
+            changed = {name: inputs.variables[name] for name in sorted(edited & inputs.variables.keys())}
+            files[file.name] = dotenv.render(kept | changed).encode()
+    return files
+
+
+def _parsed(file: SourceFile, environment: Mapping[str, str]) -> dict[str, str]:
+    with suppress(ComposeErrors):  # the loader reports this if the project uses the file
+        return dotenv.parse(decode(file.data, file.name, "", errors="surrogateescape"), environment.get)
+    return {}

@@ -1,0 +1,126 @@
+"""Variables that are stored with a stack, and the checks that keep a deploy to its variables and its cluster."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from deployer.deployment import Options, deploy
+from deployer.loading import load
+from pyswarm.api import ChangeVariablesRequest, GitInputs, SaveUserRequest, VariablesRequest
+from pyswarm.client import Client
+from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.objects import GitSource, Grant
+from pyswarm.transport.rpc import Peer
+from pyswarm.transport.wire import to_bytes
+from tests.unit.leader_parts import call
+from tests.unit.stack_releases import project, service, specs, swarm, write  # noqa: F401
+
+# ruff: noqa: F811
+
+
+def environment(manager) -> list[str]:
+    return sorted(specs(manager)["shop_web"].task.container.env)
+
+
+def stored(manager) -> list[str]:
+    return manager(
+        "stack", "env", "ls", "shop", "--reveal", "--format", "{{.Name}}={{.Value}}"
+    ).stdout.split()
+
+
+def test_variables_are_set_hidden_and_removed_and_bad_input_changes_nothing(swarm):
+    swarm("stack", "env", "set", "shop", "A=x=y", "--env-file", "-", input="\ufeffA=0\r\n\r\nB='$2'\r\n")
+    swarm("stack", "env", "set", "shop", "--stdin", "C", input="sesame\n")
+    for bad in ("1A=1", "=1", "A B=1", "A=\0", "A=\udcff", "NOT_IN_SHELL", "A=" + "x" * 2**18, "--deploy"):
+        swarm("stack", "env", "set", "shop", "D=1", bad, code=1)
+    swarm("stack", "env", "unset", "shop", "A", "TYPO", code=1)
+    assert stored(swarm) == ["A=x=y", "B=$2", "C=sesame"]
+    assert "sesame" not in swarm("stack", "env", "ls", "shop", "--format", "json").stdout
+    swarm("stack", "env", "unset", "shop", "--all")
+    assert not stored(swarm)
+
+
+@pytest.mark.parametrize("form", [("-c", "-", "shop"), ()])
+@pytest.mark.parametrize("reference", ["$A", "${A:?}"])
+def test_precedence(swarm, project, monkeypatch, form, reference):
+    write(project, {"web": service(environment=[f"A={reference}", "B"])}, name="shop")
+    text = (project / "compose.yml").read_text()
+    (project / ".env").write_text("B=default\n")
+    swarm("stack", "env", "set", "shop", "A=stored", "B=stored")
+    output = swarm("stack", "deploy", *form, input=text).stderr
+    assert "override .env: B" in output and "not set" not in output
+    assert environment(swarm) == ["A=stored", "B=stored"]
+    swarm("stack", "plan", "--detailed-exitcode", *form, input=text)
+
+    monkeypatch.setenv("A", "shell")
+    output = swarm("stack", "deploy", "--env-file", ".env", *form, input=text).stderr
+    assert "override stored variables: A, B" in output
+    assert environment(swarm) == ["A=shell", "B=default"]
+
+
+@pytest.mark.parametrize(
+    "use", [*({"environment": [entry]} for entry in ("A=$A", "A=${A:-}", "A")), {"env_file": "web.env"}]
+)
+def test_a_deploy_blanks_a_variable_only_on_purpose(swarm, project, use):
+    write(project, {"web": service(**use)})
+    (project / "web.env").write_text("A=$A\n")
+    (project / ".env").write_text("A=sesame\n")
+    swarm("stack", "deploy", "shop")
+    (project / ".env").unlink()
+    assert "stack env set shop A=" in swarm("stack", "deploy", "shop", code=1).stderr
+    assert "would blank A" in swarm("stack", "plan", "shop").output
+    assert environment(swarm) == ["A=sesame"]
+    swarm("stack", "env", "set", "shop", "A=")
+    swarm("stack", "deploy", "shop")
+    assert environment(swarm) == ["A="]
+
+
+async def test_concurrent_changes_both_reach_a_deploy_from_python(swarm, project):
+    write(project, {"web": service(environment=["A", "B"])}, name="shop")
+    async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
+        await asyncio.gather(*(client.change_variables("shop", {name: "1"}) for name in "AB"))
+        stack = load(project)
+        await deploy(client, stack, Options(wait=False))
+        with pytest.raises(Invalid, match="changed after loading"):
+            await deploy(client, replace(stack, specs=replace(stack.specs, services=())))
+    assert environment(swarm) == ["A=1", "B=1"]
+
+
+def test_a_git_connections_variables_are_the_stacks_and_outlast_it(swarm):
+    swarm._call(lambda tx: tx.put(GitSource(id="shop", inputs=to_bytes(GitInputs(variables={"A": "1"})))))
+    swarm("stack", "env", "set", "shop", "B=2")
+    swarm("stack", "git", "disconnect", "shop")
+    assert stored(swarm) == ["A=1", "B=2"]
+
+
+def test_a_stacks_viewer_sees_only_names(swarm):
+    control, grants = (
+        swarm.control,
+        (Grant(role="viewer", stack="shop"), Grant(role="operator", stack="blog")),
+    )
+    user = call(
+        swarm, control.save_user(SaveUserRequest(name="ann", grants=grants, create=True), Peer("admin"))
+    )
+    ann = Peer("user", user.id)
+    swarm("stack", "env", "set", "shop", "A=1")
+    assert call(swarm, control.variables(VariablesRequest(stack="shop"), ann)).values == {"A": ""}
+    for method, request in (
+        (control.variables, VariablesRequest(stack="shop", reveal=True)),
+        (control.variables, VariablesRequest(stack="other")),
+        (control.change_variables, ChangeVariablesRequest(stack="shop", unset=("A",))),
+    ):
+        with pytest.raises(PermissionDenied):
+            call(swarm, method(request, ann))
+
+
+def test_a_file_is_deployed_only_to_the_cluster_that_it_names(swarm, project):
+    write(project, {"web": service()}, **{"x-pyswarm": {"cluster": "other"}})
+    for command in (("stack", "deploy", "shop"), ("compose", "up", "-d")):
+        assert "is for cluster other" in swarm(*command, code=1).stderr
+    assert not specs(swarm)
+    write(project, {"web": service()}, **{"x-pyswarm": {"cluster": ["other", "c" * 25]}})
+    swarm("stack", "deploy", "shop")
+    assert "stack shop on this machine's cluster" in swarm("stack", "rm", "-d", "shop").stderr
