@@ -6,7 +6,7 @@ import os
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from functools import cache
+from functools import cache, cached_property
 from pathlib import Path
 from typing import Literal
 
@@ -143,9 +143,7 @@ class Loader:
     def load(self, stored: Mapping[str, str] | None = None) -> Stack:
         """Load the stack. A variable comes from the first of: the shell, the named env files, `stored`, `.env`."""
         if not stored:
-            return replace(
-                self._load(self._environ, self._stack_name), loader=self if stored is None else None
-            )
+            return replace(self._without_stored, loader=self if stored is None else None)
         usable = {name: value for name, value in stored.items() if not _locates_project(name)}
         explicit = self._read_variables(self._env_files, usable | self._environ) | self._environ
         winning = {name: value for name, value in usable.items() if explicit.get(name, value) == value}
@@ -162,6 +160,10 @@ class Loader:
         )
         sources = replace(stack.sources, stored_variables=tuple(sorted(applied)))
         return replace(stack, sources=sources, notices=notices)
+
+    @cached_property
+    def _without_stored(self) -> Stack:
+        return self._load(self._environ, self._stack_name)
 
     def _read_defaults(self, project: Project) -> dict[str, str]:
         path = Path(project.directory, ".env")

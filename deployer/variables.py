@@ -35,7 +35,7 @@ async def applied(client: Client, stack: Stack) -> Stack:
     values = await stored(client, stack.name)
     if not values:
         return replace(stack, loader=None)
-    if (await asyncio.to_thread(stack.loader.load)).specs != stack.specs:
+    if stack.loader.load().specs != stack.specs:
         raise Invalid(
             f"stack {stack.name} has stored variables, and its specs changed after loading: pass the variables to "
             "`load` as `stored`"

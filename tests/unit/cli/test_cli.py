@@ -433,7 +433,10 @@ def test_a_stack_is_planned_deployed_and_removed(swarm: CliManager, tmp_path: Pa
     assert 'user: "7"' in swarm("stack", "config", "-c", f"{file},{override}").stdout
     piped = swarm("stack", "deploy", "-d", "-c", "-", "shop2", input="services: {a: {image: b}}")
     assert "Creating service shop2_a" in piped.stdout
-    assert swarm("stack", "rm", "-d", "shop2", "none").stderr == "Nothing found in stack: none\n"
+    assert swarm("stack", "rm", "-d", "shop2", "none").stderr.splitlines() == [
+        "Removing stack shop2 on this machine's cluster",
+        "Nothing found in stack: none",
+    ]
 
 
 def test_a_bad_compose_file_changes_nothing(swarm: CliManager, tmp_path: Path) -> None:

@@ -73,3 +73,14 @@ async def test_a_repository_shows_what_became_of_its_last_commit(tmp_path, proje
         assert await after("rollback", "-d", "-q", "shop", "1") == "rolled back"
         assert await after("deploy", "-d", "shop") == "replaced"
         await ui("POST", "/api/stacks/shop/repository/disconnect", {}, status=404)
+
+
+async def test_edited_files_use_the_variables_that_are_stored_now(tmp_path, project):
+    write(project, {"web": service(environment=["A=${A:?}", "B=${B:-default}"])})
+    async with web_client_over(tmp_path, *NODES, live=True) as ui:
+        for command in ("env set shop A=1 B=1", "deploy -d shop", "env set shop A=2", "env unset shop B"):
+            await asyncio.to_thread(ui.manager, "stack", *command.split())
+        await ui(
+            "POST", "/api/compose/deploy", {**await ui("GET", "/api/stacks/shop/files"), "stack": "shop"}
+        )
+        assert specs(ui.manager)["shop_web"].task.container.env == ("A=2", "B=default")

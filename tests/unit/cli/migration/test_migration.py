@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import stat
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -12,10 +13,11 @@ import pytest
 from click.testing import CliRunner, Result
 
 from cli.compose.local import FILES_LABEL
-from cli.migration import desired, docker_side, planner, report
+from cli.migration import desired, docker_side, planner, report, swarm_file
 from cli.migration.inventory import SERVICE_ID_LABEL, Inventory, Target
 from cli.migration.journal import Journal, Phase, Record
 from cli.migration.plan import MIGRATED_LABEL, Stack, names
+from deployer.loading import load
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Conflict, Fatal
 from pyswarm.objects import Config, Node, NodeDescription, Secret, Service
@@ -618,3 +620,13 @@ def test_a_socket_that_is_not_dockers_is_refused(migrate: Manager, tmp_path: Pat
     assert "Docker does not answer at" in migrate(f"--docker-socket={tmp_path}/none", code=1).stderr
     migrate.responses["/version"] = {"Platform": {"Name": "pyswarm"}}
     assert "is pyswarm's own socket" in migrate(code=1).stderr
+
+
+def test_a_job_keeps_its_completions_and_its_concurrency(tmp_path):
+    job = {
+        "TaskTemplate": {"ContainerSpec": {"Image": "app"}},
+        "Mode": {"ReplicatedJob": {"TotalCompletions": 100, "MaxConcurrent": 2}},
+    }
+    (tmp_path / "compose.yml").write_text(json.dumps({"services": {"job": swarm_file.service(job)}}))
+    mode = load(tmp_path).specs.services[0].mode
+    assert (mode.total_completions, mode.max_concurrent) == (100, 2)

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from deployer.deployment import Options, deploy
+from deployer.deployment import Deployment, Options, deploy
 from deployer.loading import load
 from pyswarm.api import ChangeVariablesRequest, GitInputs, SaveUserRequest, VariablesRequest
 from pyswarm.client import Client
@@ -124,3 +124,13 @@ def test_a_file_is_deployed_only_to_the_cluster_that_it_names(swarm, project):
     write(project, {"web": service()}, **{"x-pyswarm": {"cluster": ["other", "c" * 25]}})
     swarm("stack", "deploy", "shop")
     assert "stack shop on this machine's cluster" in swarm("stack", "rm", "-d", "shop").stderr
+
+
+async def test_a_login_that_expires_gets_a_warning(swarm, project):
+    servers = {"web": "1.dkr.ecr.eu-west-1.example", "api": "registry.example"}
+    write(project, {name: service(image=f"{server}/app") for name, server in servers.items()})
+    options, events = Options(with_registry_auth=True, logins=dict.fromkeys(servers.values(), "login")), []
+    async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
+        await Deployment.prepare(client, load(project), options, events.append)
+    (warning,) = events
+    assert f"{servers['web']} expires" in warning.text

@@ -200,7 +200,7 @@ def test_a_dead_channel_keeps_its_messages_and_does_not_block_others(swarm):
         assert alive.titles == ["One", "Two"]
         assert (alive.messages[0]["message"], alive.messages[0]["path"]) == (
             "<b> & \\n",
-            "/hook?token=private",
+            "/hook?token=private&x=a+b&x=%2525&flag",
         )
         listed = swarm("notification", "ls").stdout
         assert "500" in listed and "private" not in listed
