@@ -116,7 +116,7 @@ async def planned(
     versions: Versions = {}
     answer, refused = DeployResponse(), ""
     try:
-        answer = await managers.deploy(replace(request, prune=False, dry_run=True))
+        answer = await managers.deploy(replace(request, prune=prune, dry_run=True))
         versions = versions_in(request, answer)
     except PyswarmError as error:
         refused = str(error)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import AsyncGenerator, Mapping
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -18,10 +19,13 @@ from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, i
 from deployer.loading import Stack
 from deployer.rollout import Rollout
 from pyswarm.api import DeployRequest, DeployResponse, Release
-from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.errors import Conflict, Invalid, PyswarmError, Unreachable
 from pyswarm.logs.bounded import BoundedLog
+from pyswarm.objects import DeployStart
 from pyswarm.one_off import ONE_OFF_LABEL
+from pyswarm.remote import releases
 from pyswarm.specs import STACK_LABEL
+from pyswarm.status.revisions import in_progress
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -53,15 +57,31 @@ async def deploy(
     client: Client, stack: Stack, options: Options | None = None, on_event: Listener = ignore
 ) -> DeployResponse:
     """Deploy a stack and wait until it runs. Raises NotConverged if the rollout fails."""
-    with if_interrupted(on_event, "Nothing was deployed."):
-        deployment = await Deployment.prepare(client, stack, options, on_event)
-        await deployment.check()
-        await deployment.build()
-    with if_interrupted(on_event, f"The deploy may have begun: see `pyswarm stack history {stack.name}`."):
-        response = await deployment.submit()
+    async with abandoned_on_error(client, stack.name):
+        with if_interrupted(on_event, "Nothing was deployed."):
+            deployment = await Deployment.prepare(client, stack, options, on_event)
+            await deployment.check()
+            await deployment.build()
+        with if_interrupted(
+            on_event, f"The deploy may have begun: see `pyswarm stack history {stack.name}`."
+        ):
+            response = await deployment.submit()
     if deployment.options.wait:
         await deployment.wait(response)
     return response
+
+
+@asynccontextmanager
+async def abandoned_on_error(client: Client, stack: str) -> AsyncGenerator[None]:
+    """Tell the managers if the deploy fails here, so that `deploy || rollback` does not undo the previous release."""
+    try:
+        yield
+    except Unreachable:
+        raise
+    except PyswarmError:
+        with suppress(PyswarmError):
+            await client.abandon_deploy(stack)
+        raise
 
 
 @dataclass(slots=True)
@@ -73,6 +93,7 @@ class Deployment:
     options: Options
     on_event: Listener
     files: project_files.ProjectFiles
+    start: DeployStart | None = field(default=None, kw_only=True)
     build_log: BoundedLog = field(default_factory=BoundedLog, kw_only=True)
 
     @classmethod
@@ -81,6 +102,7 @@ class Deployment:
     ) -> Deployment:
         """Fit the stack to what the cluster runs under its name. Raises Invalid if that is another project."""
         options = options or Options()
+        start = options.release.start or await client.deploy_start(stack.name)
         stack = await variables.applied(client, stack)
         await target.check_cluster(client, stack.project)
         for notice in stack.notices:
@@ -99,7 +121,7 @@ class Deployment:
             )
             for text in credentials.expiry_warnings(specs.services):
                 on_event(Notice(text))
-        return cls(client, replace(stack, specs=specs), options, on_event, files)
+        return cls(client, replace(stack, specs=specs), options, on_event, files, start=start)
 
     async def plan(self) -> requests.Planned:
         """Return what the deploy would change. Before `build`, the plan uses the images that were last built."""
@@ -146,12 +168,30 @@ class Deployment:
         """Send the stack and its files to the managers, which record it as a revision in one transaction."""
         await bundles.upload(self.client, self.stack.name, self.files.bundles)
         async with copied(self.client, self.stack.specs, self.files.copies, self.on_event):
-            response = await self.client.deploy(self.request)
+            response = await self._submit_in_turn()
         self.on_event(Accepted(self.stack.name, response.actions))
         for text in response.warnings:
             self.on_event(Notice(text))
         await self._rollout.announce(self.stack.name, response)
         return response
+
+    async def _submit_in_turn(self) -> DeployResponse:
+        """Submit the request. If a release that started earlier is in its way, wait for that release."""
+        while True:
+            try:
+                return await self.client.deploy(self.request)
+            except Conflict:
+                ahead = next(filter(in_progress, await self.client.revisions(self.stack.name)), None)
+                if ahead is None:  # it may just have ended
+                    return await self.client.deploy(self.request)
+                if self.start is None or (ahead.start and self.start.precedes(ahead.start)):
+                    raise
+                self.on_event(Notice(f"waiting for revision {ahead.number}, which is in progress", "note"))
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(self.options.timeout or None):
+                        await releases.outcome(self.client, ahead.stack, ahead.number)
+                    continue
+                raise
 
     async def wait(self, response: DeployResponse) -> None:
         """Wait for the `pre_deploy` commands and the rollout. Raises NotConverged if either fails."""
@@ -160,7 +200,9 @@ class Deployment:
     @property
     def request(self) -> DeployRequest:
         options = self.options
-        release = replace(options.release, sources=self.stack.sources, build_log=self.build_log.text)
+        release = replace(
+            options.release, start=self.start, sources=self.stack.sources, build_log=self.build_log.text
+        )
         if release.atomic and options.timeout:
             release = replace(release, timeout=options.timeout)
         elif options.timeout:

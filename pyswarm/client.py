@@ -77,7 +77,7 @@ from pyswarm.api import (
     UploadBundleResponse,
     VariablesRequest,
 )
-from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
+from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable, UnknownRequest
 from pyswarm.objects import (
     Channel,
     Cluster,
@@ -458,7 +458,10 @@ class Client:
 
     async def deploy_start(self, stack: str) -> DeployStart | None:
         """Return the `Release.start` of a deploy that begins now."""
-        return (await self._stub.unary("Control.Revisions", RevisionsRequest(stack=stack))).start
+        try:
+            return (await self._stub.unary("Control.Revisions", RevisionsRequest(stack=stack))).start
+        except UnknownRequest:
+            return None
 
     async def abandon_deploy(self, stack: str) -> None:
         """Report that a deploy failed without a revision, so that a rollback does not undo the release before it."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -19,6 +20,7 @@ from cli.output.domains import show_addresses
 from cli.parsing.parameters import DURATION
 from cli.releases import project
 from pyswarm.api import PlanReport, Release
+from pyswarm.errors import Invalid, PyswarmError
 
 if TYPE_CHECKING:
     from deployer.deployment import Deployment, Options
@@ -178,9 +180,7 @@ def _refuse_options(names: Sequence[str], problem: str) -> None:
 @click.option(
     "--no-build", is_flag=True, help="Do not build images, even for services that have a `build` section."
 )
-@click.option(
-    "--atomic", is_flag=True, help="Roll the whole stack back if any service fails or --timeout expires."
-)
+@click.option("--atomic", is_flag=True, help="Undo the deploy if it fails or --timeout expires.")
 @click.option("-m", "--message", default="", help="A description of this deploy, shown by `stack history`.")
 def deploy(arguments: Sequence[str], **options: Any) -> None:
     """Deploy a new stack or update an existing stack.
@@ -202,7 +202,13 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
     _refuse_options(_GIT_ONLY, "needs --git")
     from deployer import deployment
 
-    loaded = project.load(sources, name)
+    try:
+        loaded = project.load(sources, name)
+    except Invalid:
+        if name and not options["dry_run"]:
+            with suppress(PyswarmError):
+                current_app().run(lambda client: client.abandon_deploy(name))
+        raise
     settings = replace(
         _options(options),
         build=not options["no_build"],
@@ -212,8 +218,11 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
     )
 
     async def work(client: Client) -> None:
-        stack = await project.with_stored_variables(client, loaded)
-        await project.refuse_foreign_file(client, sources, stack)
+        async with (
+            nullcontext() if options["dry_run"] else deployment.abandoned_on_error(client, loaded.name)
+        ):
+            stack = await project.with_stored_variables(client, loaded)
+            await project.refuse_foreign_file(client, sources, stack)
         async with deploy_display(quiet=options["quiet"]) as show:
             if options["dry_run"]:
                 await _dry_run(await deployment.Deployment.prepare(client, stack, settings, show))

@@ -16,9 +16,16 @@ from cli.parsing.parameters import DURATION
 from pyswarm.api import DeployResponse, RevisionContent
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
-from pyswarm.errors import NoSuchObject, NotFound
+from pyswarm.errors import Invalid, NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
-from pyswarm.status.revisions import author_of, current, description, short_commit, with_broken_commits
+from pyswarm.status.revisions import (
+    author_of,
+    current,
+    description,
+    short_commit,
+    warnings,
+    with_broken_commits,
+)
 from pyswarm.validation.stacks import action_line, check_name
 
 if TYPE_CHECKING:
@@ -26,7 +33,7 @@ if TYPE_CHECKING:
 
 HISTORY = Layout(
     columns=("Revision", "Deployed", "Status", "Author", "Commit", "Description", "Error"),
-    others=("Current", "DeployedAt", "State", "Trigger", "Images", "Output"),
+    others=("Current", "DeployedAt", "State", "Trigger", "Images", "Output", "Warnings"),
     quiet="Revision",
 )
 REVISION = click.IntRange(1, 2**63 - 1)
@@ -85,6 +92,7 @@ def _row(revision: StackRevision, is_current: bool, full: bool) -> Row:
         Description=shorten(description(revision), 40),
         Error=shorten(str(revision.reason or ""), 60),
         Images=", ".join(revision.images),
+        Warnings="; ".join(warnings(revision)),
         Output=revision.output,
     )
 
@@ -136,6 +144,7 @@ def _show_changes(stack: str, old: RevisionContent, new: RevisionContent, labels
 @click.argument("number", metavar="[REVISION]", type=REVISION, required=False)
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the services to converge.")
 @click.option("--dry-run", is_flag=True, help="Show the plan without changing anything.")
+@click.option("--keep-secrets", is_flag=True, help="Keep the current values of secrets that have changed.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress the plan and progress output.")
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
 @connected
@@ -149,17 +158,21 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
     from deployer.rollout import Rollout
 
     await history_of(client, name)
-    target = _revision_of(await client.rollback_stack(name, number or 0, dry_run=True)).restores
+    keep_secrets = options["keep_secrets"]
+    planned = await client.rollback_stack(name, number or 0, dry_run=True, keep_secrets=keep_secrets)
+    if keep_secrets and planned.restored is None:
+        raise Invalid("--keep-secrets needs pyswarm 0.4.0 on the managers: run `pyswarm upgrade` first")
+    target = _revision_of(planned).restores
     warn(f"Rolling {name} back to revision {target} on {current_app().cluster_description}")
     if dry_run or not options["quiet"]:
         running = (await client.revision(name)).content
-        wanted = restored(running, (await client.revision(name, target)).content)
+        wanted = planned.restored or restored(running, (await client.revision(name, target)).content)
         _show_changes(name, running, wanted, ("running", f"revision {target}"))
-    if dry_run:
-        return
-    response = await client.rollback_stack(name, target)
+    response = planned if dry_run else await client.rollback_stack(name, target, keep_secrets=keep_secrets)
     for text in response.warnings:
         warn(f"warning: {text}")
+    if dry_run:
+        return
     for line in filter(None, map(action_line, response.actions)):
         click.echo(line)
     if not options["detach"]:

@@ -124,9 +124,9 @@ def _prefer_live(matches: list[Object]) -> list[Object]:
 def labels_of(obj: Object) -> Mapping[str, str]:
     if isinstance(obj, (StackRevision, StoredBundle)):
         return {STACK_LABEL: obj.stack}
-    if isinstance(obj, (GitSource, StackVariables)):
+    if isinstance(obj, (GitSource, StackOrder, StackVariables)):
         return {STACK_LABEL: obj.id}
-    if isinstance(obj, (Certificate, Issuer, ImageWatch, StackOrder, Channel, Incident, StoredChunk)):
+    if isinstance(obj, (Certificate, Issuer, ImageWatch, Channel, Incident, StoredChunk)):
         return {}
     return obj.service_labels if isinstance(obj, Task) else obj.spec.labels
 

@@ -43,7 +43,7 @@ from manager.git.follower import GitFollower, Workspace
 from manager.planner import Transaction
 from manager.release_images.inventory import Inventory
 from manager.release_images.keeper import ImageKeeper
-from manager.releases import deploys, history, order, reading, steps
+from manager.releases import deploys, edits, order, reading, rollbacks, steps
 from manager.releases.auto_update import ImageUpdater
 from manager.releases.supervisor import RevisionSupervisor
 from manager.state import View
@@ -250,7 +250,7 @@ class Control:
         def recorded(tx: Transaction) -> T:
             result = self._authorized(peer, mutation)(tx)
             claim_bundles(tx)
-            history.record_changes(tx, self._builder)
+            edits.record_changes(tx, self._builder)
             return result
 
         return recorded
@@ -510,7 +510,14 @@ class Control:
         def roll_back(tx: Transaction) -> DeployResponse:
             access = self._access(tx.view, peer)
             access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
-            response = deploys.rollback(tx, self._builder, request.stack, request.number, access)
+            response = rollbacks.rollback(
+                tx, self._builder, request.stack, request.number, access, keep_secrets=request.keep_secrets
+            )
+            if request.dry_run and response.stack_revision is not None:
+                staged = GetRevisionRequest(stack=request.stack, number=response.stack_revision.number)
+                response = replace(
+                    response, restored=reading.revision(tx.view, self._builder, staged, access).content
+                )
             return git_sources.pause_after_rollback(tx, request.stack, response)
 
         await self.supervisor.advance(request.stack)
@@ -559,7 +566,9 @@ class Control:
     async def remove_stack(self, request: RemoveStackRequest, peer: Peer) -> DeployResponse:
         def remove(tx: Transaction) -> DeployResponse:
             variables.detach(tx, self._builder, request.stack)
-            return stacks.remove_stack(tx, request.stack)
+            response = stacks.remove_stack(tx, request.stack)
+            order.note_removal(tx, request.stack)
+            return response
 
         return await self._controller.submit(self._authorized(peer, remove))
 

@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from manager.control import query
+from manager.control import leftovers, query
 from manager.control.data_warnings import data_warnings
 from manager.control.desired import (
     RemovalPending,
@@ -136,6 +136,8 @@ class Builder:
             )
         deployed = [tx.view.get(Service, action.id) for action in actions if action.kind == "service"]
         existing = [service for service in deployed if service is not None]
+        if request.prune:  # first, so that a renamed service can keep its ports and domains
+            actions += self._prune(tx, request, names, warnings)
         problems += _port_problems(tx.view, existing)
         unprotected = volume_groups.problems(request.volumes, request.services)
         problems += [f"volume {problem.volume}: {problem.text}" for problem in unprotected]
@@ -145,8 +147,7 @@ class Builder:
         warnings += notes_on_protection(tx.view, request.volumes)
         changed = {action.id for action in actions if action.action != "unchanged"}
         warnings += data_warnings(tx.view, (service for service in existing if service.id in changed))
-        if request.prune:
-            actions += self._prune(tx, request, names, warnings)
+        leftovers.start_after_removed(tx, (service.id for service in existing if service.id in changed))
         return DeployResponse(actions=tuple(actions), warnings=tuple(warnings))
 
     def _deploy_network(self, tx: Transaction, spec: NetworkSpec) -> DeployAction:

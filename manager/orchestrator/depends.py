@@ -20,13 +20,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from manager.orchestrator.jobs_state import job_complete, tasks_of_iteration
-from manager.orchestrator.tasks import paused
+from manager.orchestrator.tasks import node_lost, paused
 from manager.state import View
 from pyswarm.objects import Reason, Service, Task, TaskState
 from pyswarm.specs import Dependency
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.status.tasks import age_order, is_job, iteration_of, running, slot_key, wanted
+from pyswarm.status.tasks import age_order, holds_resources, is_job, iteration_of, running, slot_key, wanted
 from pyswarm.status.up_to_date import Matcher
 
 _CONDITIONS = {
@@ -37,7 +37,12 @@ _CONDITIONS = {
 
 
 def unmet(view: View, service: Service) -> Reason | None:
-    """Return a reason that lists the service's unmet `depends_on` conditions, or None if its tasks may start."""
+    """Return a reason that lists the service's unmet `depends_on` conditions, or None if its tasks may start.
+
+    A renamed service first waits for the tasks that it had under its old name."""
+    replaced = (task for id in service.replaces for task in view.tasks_of_service(id))
+    if any(holds_resources(task) and not node_lost(view, task.node_id) for task in replaced):
+        return reason(Code.WAITING_FOR_PREVIOUS_TASK)
     causes = [cause for dep in service.spec.depends_on if (cause := _unmet(view, dep))]
     return reason(Code.WAITING_FOR_DEPENDENCIES, *causes) if causes else None
 

@@ -121,11 +121,16 @@ def _dependents(view: View, name: str) -> list[Key]:
     return [("service", service.id) for service in view.services_depending_on(name)]
 
 
+def _successors(view: View, removed_id: str) -> list[Key]:
+    return [("service", service.id) for service in view.services() if removed_id in service.replaces]
+
+
 def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
     before, after = change.of(Task)
     service = view.get(Service, task.service_id)
     if service is None or service.pending_delete:
-        return []
+        ended = before is not None and holds_resources(before) and not (after and holds_resources(after))
+        return _successors(view, task.service_id) if ended and task.spec.container.mounts else []
     if before is not None and after is not None and not _moved(before, after):
         return [("service", service.id)] if updating(service) and _became_unschedulable(before, after) else []
     keys = _dependents(view, service.spec.name)
@@ -158,7 +163,9 @@ def _keys_of_node(change: Changed, view: View, node: Node) -> list[Key]:
         return []
     keys: list[Key] = []
     for service in view.services():
-        if is_job(service):
+        if any(view.get(Service, id) for id in service.replaces):
+            keys.append(("service", service.id))
+        elif is_job(service):
             if is_global(service):
                 keys.append(("service", service.id))
         elif is_global(service):

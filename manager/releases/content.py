@@ -5,8 +5,9 @@ memory. It refers to secrets and configs by id instead of copying their data."""
 
 from __future__ import annotations
 
+import hashlib
 import zlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
@@ -14,10 +15,10 @@ from manager.control.stacks import Builder
 from manager.state import View
 from pyswarm.api import DeployAction, DeployRequest, RevisionContent, SourceFile, StackSources
 from pyswarm.errors import Invalid
-from pyswarm.objects import SLOT_OF_LABEL, Config, Meta, Network, Secret, Service
+from pyswarm.objects import SLOT_OF_LABEL, Config, Meta, Network, Secret, Service, ServiceCount
 from pyswarm.specs import STACK_LABEL, ServiceSpec, domain_secrets
 from pyswarm.status.revisions import recorded_stack
-from pyswarm.transport.wire import from_bytes, to_bytes
+from pyswarm.transport.wire import canonical_bytes, from_bytes, to_bytes
 
 MAX_SOURCES = 1 << 20
 """The most bytes of Compose files, environment files and variables that a revision keeps."""
@@ -40,7 +41,7 @@ def snapshot(view: View, stack: str) -> RevisionContent:
     networks = (each.spec for each in view.networks() if not each.pending_delete)
     volumes = (each.spec for each in view.volumes() if SLOT_OF_LABEL not in each.spec.labels)
     return RevisionContent(
-        services=tuple(_with_network_names(view, spec) for spec in services),
+        services=tuple(with_network_names(view, spec) for spec in services),
         networks=tuple(
             sorted((n for n in networks if n.labels.get(STACK_LABEL) == stack), key=lambda n: n.name)
         ),
@@ -52,7 +53,7 @@ def snapshot(view: View, stack: str) -> RevisionContent:
     )
 
 
-def _with_network_names(view: View, spec: ServiceSpec) -> ServiceSpec:
+def with_network_names(view: View, spec: ServiceSpec) -> ServiceSpec:
     """Refer to networks by name, because a network that is removed and restored gets a new id."""
     found = ((each, view.get(Network, each.target)) for each in spec.task.networks)
     networks = tuple(replace(each, target=network.spec.name) if network else each for each, network in found)
@@ -62,6 +63,39 @@ def _with_network_names(view: View, spec: ServiceSpec) -> ServiceSpec:
 def _without_data(view: View, cls: type[_File], ids: Iterable[str]) -> tuple[_File, ...]:
     found = sorted(filter(None, (view.get(cls, id) for id in set(ids))), key=lambda each: each.spec.name)
     return tuple(replace(each, meta=Meta(), spec=replace(each.spec, data=b"")) for each in found)
+
+
+def specs_by_name(content: RevisionContent) -> dict[str, ServiceSpec]:
+    return {spec.name: spec for spec in content.services}
+
+
+def replica_counts(specs: Iterable[ServiceSpec]) -> tuple[ServiceCount, ...]:
+    by_name = sorted(specs, key=lambda spec: spec.name)
+    return tuple(ServiceCount(service=spec.name, count=spec.mode.replicas) for spec in by_name)
+
+
+def with_replicas(spec: ServiceSpec, count: int) -> ServiceSpec:
+    return replace(spec, mode=replace(spec.mode, replicas=count))
+
+
+def with_current_scale(
+    view: View, specs: Iterable[ServiceSpec], names: Collection[str]
+) -> tuple[ServiceSpec, ...]:
+    """Return the specs, with those in `names` scaled and stopped as their services are now."""
+
+    def scaled(spec: ServiceSpec) -> ServiceSpec:
+        service = view.service_named(spec.name)
+        if service is None or spec.name not in names:
+            return spec
+        return replace(with_replicas(spec, service.spec.mode.replicas), stopped=service.spec.stopped)
+
+    return tuple(map(scaled, specs))
+
+
+def digest(content: RevisionContent) -> str:
+    """Return a digest of the services. Viewers see it, so it does not cover registry logins."""
+    specs = (replace(s, task=replace(s.task, force_update=0, registry_auth="")) for s in content.services)
+    return hashlib.sha256(canonical_bytes(RevisionContent(services=tuple(specs)))).hexdigest()
 
 
 def comparable_spec(spec: ServiceSpec) -> ServiceSpec:

@@ -1,45 +1,33 @@
-"""Deploys and rolls back stacks. Each deploy or rollback is recorded, with its outcome, as a revision in the stack's
-history. Each step of a deploy is one store transaction."""
+"""Accepts a deploy: checks its order, stages its changes, and records it as a revision, in one store transaction."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Iterable, Sequence, Set
 from dataclasses import replace
 
+from manager.control import leftovers
 from manager.control.auth.rbac import Access, stack_of
-from manager.control.desired import RemovalPending, with_login
-from manager.control.stacks import Builder, remove_unused_networks
+from manager.control.stacks import Builder
 from manager.orchestrator.config_gc import versions
 from manager.planner import Transaction
 from manager.releases import content as contents
-from manager.releases import history, logs, pre_deploy
-from manager.releases.outcome import Outcome
+from manager.releases import history, logs, order, pre_deploy, scope
+from manager.releases.scope import Baseline
 from manager.state import View
-from pyswarm.api import KEPT_SECRET, DeployAction, DeployRequest, DeployResponse, RevisionContent
-from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound, PyswarmError
-from pyswarm.objects import Config, Network, Reason, Secret, Service, StackRevision, UpdateStatus, Volume
-from pyswarm.specs import STACK_LABEL, SecretSpec, ServiceSpec
-from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason, with_update_reason
-from pyswarm.status.revisions import current, recorded_stack, rollback_target
+from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse, Release, RevisionContent
+from pyswarm.errors import Conflict, Invalid
+from pyswarm.objects import Config, Network, Secret, StackRevision, Volume
+from pyswarm.specs import STACK_LABEL, SecretSpec
+from pyswarm.status.revisions import (
+    current,
+    in_progress,
+    live_commit,
+    recorded_stack,
+    warnings,
+)
 
 MAX_MESSAGE = 200
 """The maximum length of a revision's commit id and of its description."""
-
-
-def find(view: View, stack: str, number: int) -> StackRevision:
-    """Return a revision by its number. Raises NotFound."""
-    revisions = view.revisions(stack)
-    if not revisions:
-        raise NoSuchObject("stack", stack)
-    for revision in revisions:
-        if revision.number == number:
-            return revision
-    kept = ", ".join(str(each.number) for each in revisions)
-    raise NotFound(f"stack {stack} has no revision {number}: its history has {kept}")
-
-
-# ---------------------------------------------------------------------------------------------- deploy
 
 
 def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Access) -> DeployResponse:
@@ -52,21 +40,45 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
     request = replace(request, secrets=tuple(_with_kept_value(tx.view, builder, s) for s in request.secrets))
     if not names and not (request.prune and tx.view.revisions(stack)):
         return builder.deploy(tx, request)
-    _refuse_during_pre_deploy(tx.view, stack)
+    order.check(order.of_stack(tx.view, stack), release)
+    order.refuse_during_pre_deploy(tx.view, stack)
     if release.sources is not None:
         contents.check_names(release.sources)
     if not request.dry_run and not tx.view.revisions(stack):
         history.adopt(tx, builder, stack)
+    before = history.baseline(tx, builder, stack)
     mark = len(tx.changes)
-    response = builder.deploy(tx, request)
+    response = _stage(tx, builder, request, before)
+    content, response = _deployed(tx.view, builder, request, response)
+    commands = pre_deploy.due(tx.changes[mark:], content.services)
+    response = _with_warnings(response, _check_leftovers(request, before, commands))
     if request.dry_run:
         return response
-    content, response = _deployed(tx.view, builder, request, response)
-    if (same := _repeated(tx.view, builder, request, response, content)) is not None:
-        return replace(response, stack_revision=_summary(same))
-    revision = StackRevision(
+    revision = _new_revision(tx.view, builder, request, access)
+    if (same := _repeated(builder, before, release, response, content)) is not None:
+        same = replace(same, declared_replicas=revision.declared_replicas)
+        tx.put(same)
+        order.note_change(tx, replace(revision, number=same.number))
+        revision = same if in_progress(same) else _excusing(same, before.health.failing)
+    elif commands:
+        _refuse_unjudged_atomic(before)
+        access.authorize(tx.view, tx.changes[mark:])
+        _keep_only_new_resources(tx, mark)
+        revision = replace(revision, state="pre_deploy", pre_deploy=commands)
+        revision = pre_deploy.start(
+            tx, history.record(tx, builder, revision, before, content), content.services
+        )
+        tx.put(revision)
+    else:
+        revision = history.record(tx, builder, replace(revision, applied_at=tx.now), before, content)
+    return _with_warnings(replace(response, stack_revision=history.summary(revision)), warnings(revision))
+
+
+def _new_revision(view: View, builder: Builder, request: DeployRequest, access: Access) -> StackRevision:
+    release = request.release
+    return StackRevision(
         id="",
-        stack=stack,
+        stack=request.stack,
         author=access.name,
         author_id=access.user_id,
         trigger=release.trigger,
@@ -77,19 +89,106 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
         min_wait=max(0.0, release.min_wait),
         atomic=release.atomic,
         timeout=max(0.0, release.timeout),
-        services=names,
-        changed=_changed(response),
-        pre_deploy=pre_deploy.due(tx.changes[mark:], content.services),
+        start=order.effective_start(order.of_stack(view, request.stack), release.start),
+        declared_replicas=contents.replica_counts(request.services),
     )
-    if revision.pre_deploy:
-        access.authorize(tx.view, tx.changes[mark:])
-        _keep_only_new_resources(tx, mark)
-        revision = history.record(tx, builder, replace(revision, state="pre_deploy"), content)
-        revision = pre_deploy.start(tx, revision, content.services)
-        tx.put(revision)
-    else:
-        revision = history.record(tx, builder, replace(revision, applied_at=tx.now), content)
-    return replace(response, stack_revision=_summary(revision))
+
+
+def _stage(tx: Transaction, builder: Builder, request: DeployRequest, before: Baseline) -> DeployResponse:
+    """Stage the deploy's changes. Manual scaling stays if it followed the deploy's start, or if the deploy is a commit
+    that changes nothing else."""
+    live, mark = before.revision, len(tx.changes)
+    as_scaled = contents.with_current_scale(tx.view, request.services, before.running)
+    if (
+        live is not None
+        and as_scaled != request.services
+        and _is_new_commit(request.release, live)
+        and live.declared_replicas == contents.replica_counts(request.services)
+    ):
+        response = builder.deploy(tx, replace(request, services=as_scaled))
+        if _changes_nothing(before, response, contents.snapshot(tx.view, request.stack)):
+            return response
+        tx.undo(mark)
+    scaled = order.scaled_since(order.of_stack(tx.view, request.stack), request.release.start)
+    services = contents.with_current_scale(tx.view, request.services, scaled)
+    notes = (
+        f"service {kept.name} was scaled after this deploy started, and keeps that scale"
+        for kept, requested in zip(services, request.services, strict=True)
+        if kept != requested
+    )
+    return _with_warnings(builder.deploy(tx, replace(request, services=services)), notes)
+
+
+def _check_leftovers(request: DeployRequest, before: Baseline, commands: Sequence[str]) -> list[str]:
+    """Return a warning for each service that stays although the deploy does not define it. Raises Invalid if such a
+    service would share a volume with a new one."""
+    if request.release.trigger == "image":
+        return []
+    defined = {spec.name for spec in request.services}
+    left = [spec for name, spec in before.running.items() if name not in defined]
+    created = [spec for spec in request.services if spec.name not in before.running]
+    if not request.prune:
+        leftovers.refuse_shared_volumes(
+            left, created, "deploy with --prune, which stops the old service first"
+        )
+        return list(map(leftovers.warning, left))
+    early = pre_deploy.dependencies_of(commands, request.services)
+    advice = (
+        "a pre_deploy command needs the new service before the prune, "
+        "so first remove the old one with `pyswarm service rm`"
+    )
+    leftovers.refuse_shared_volumes(left, [spec for spec in created if spec.name in early], advice)
+    return []
+
+
+def _refuse_unjudged_atomic(before: Baseline) -> None:
+    """Keep `pre_deploy` commands from starting while an automatic rollback may still be needed."""
+    live = before.revision
+    if live is not None and in_progress(live) and scope.guarded(live):
+        raise Conflict(
+            f"stack {live.stack}: pre_deploy commands cannot start while revision {live.number} may still be rolled "
+            f"back: wait for it, or cancel it with `pyswarm stack cancel {live.stack}`"
+        )
+
+
+def _is_new_commit(release: Release, live: StackRevision) -> bool:
+    committed = bool(release.commit) and not release.commit.endswith("-dirty")
+    return committed and one_line(release.commit) != live_commit([live])
+
+
+def _changes_nothing(before: Baseline, response: DeployResponse, content: RevisionContent) -> bool:
+    return before.running == contents.specs_by_name(content) and all(
+        action.action == "unchanged" for action in response.actions if action.kind != "service"
+    )
+
+
+def _repeated(
+    builder: Builder, before: Baseline, release: Release, response: DeployResponse, content: RevisionContent
+) -> StackRevision | None:
+    """If the deploy is no new release, return the current revision with the deploy's commit and files noted."""
+    live = before.revision
+    if live is None or not _changes_nothing(before, response, content):
+        return None
+    if scope.same_versions(before.recorded, before.running) != set(before.running):
+        return None
+    same_wait = (live.state, live.atomic, live.timeout) == ("deploying", release.atomic, release.timeout)
+    if live.state != "succeeded" and not same_wait:
+        return None
+    recorded, sources = contents.unpack(builder, live.content), content.sources
+    if _is_new_commit(release, live):
+        live = history.with_content(builder, live, replace(recorded, sources=sources or recorded.sources))
+    elif sources and (not recorded.sources or replace(recorded.sources, root=sources.root) != sources):
+        return None
+    return replace(live, live_commit=one_line(release.commit) or live.live_commit)
+
+
+def _excusing(revision: StackRevision, failing: Set[str]) -> StackRevision:
+    services = tuple(name for name in revision.services if name not in failing)
+    return replace(revision, services=services, excused=tuple(sorted(failing)))
+
+
+def _with_warnings(response: DeployResponse, notes: Iterable[str]) -> DeployResponse:
+    return replace(response, warnings=(*response.warnings, *notes))
 
 
 def _with_kept_value(view: View, builder: Builder, spec: SecretSpec) -> SecretSpec:
@@ -111,17 +210,6 @@ def _with_kept_value(view: View, builder: Builder, spec: SecretSpec) -> SecretSp
             "this stack has no such secret to take the value from: put the secret's value in the file"
         )
     return replace(spec, data=builder.content(kept))
-
-
-def _refuse_during_pre_deploy(view: View, stack: str) -> None:
-    for revision in view.revisions(stack):
-        if revision.state == "pre_deploy" and (job := view.get(Service, revision.job)) is not None:
-            raise Conflict(
-                f"stack {stack}: the pre_deploy command of revision {revision.number} is still running: wait for it, "
-                f"or cancel that revision with `pyswarm service rm {job.spec.name}`"
-            )
-        if revision.state == "pre_deploy":
-            raise Conflict(f"stack {stack}: revision {revision.number} is being cancelled: try again")
 
 
 def _deployed(
@@ -147,28 +235,6 @@ def _deployed(
     return content, replace(response, warnings=(*response.warnings, warning))
 
 
-def _repeated(
-    view: View, builder: Builder, request: DeployRequest, response: DeployResponse, content: RevisionContent
-) -> StackRevision | None:
-    """Return the newest revision if the deploy is identical to it. Rerunning a CI job then adds no revision."""
-    revisions, release = view.revisions(request.stack), request.release
-    if not revisions or any(each.action != "unchanged" for each in response.actions):
-        return None
-    last = revisions[-1]
-    if last.state != "succeeded" and (last.state, last.atomic, last.timeout) != (
-        "deploying",
-        release.atomic,
-        release.timeout,
-    ):
-        return None
-    if release.commit and one_line(release.commit) != last.commit:
-        return None
-    recorded = contents.unpack(builder, last.content).sources
-    if content.sources is None or recorded is None:
-        return last if content.sources is None else None
-    return last if replace(recorded, root=content.sources.root) == content.sources else None
-
-
 def _keep_only_new_resources(tx: Transaction, mark: int) -> None:
     """Undo a staged deploy, but keep the networks, volumes, secrets and configs that it created. `mark` is the number
     of changes that the transaction had before the deploy.
@@ -182,188 +248,6 @@ def _keep_only_new_resources(tx: Transaction, mark: int) -> None:
             tx.put(obj)
 
 
-def _changed(response: DeployResponse) -> tuple[str, ...]:
-    return tuple(sorted(a.name for a in response.actions if a.kind == "service" and a.action != "unchanged"))
-
-
 def one_line(text: str) -> str:
     """Return the printable characters of the text's first line, at most `MAX_MESSAGE`."""
     return "".join(filter(str.isprintable, text.partition("\n")[0]))[:MAX_MESSAGE]
-
-
-def _summary(revision: StackRevision) -> StackRevision:
-    return replace(revision, content=b"", log=b"", output="")
-
-
-# ---------------------------------------------------------------------------------------------- rollback
-
-
-def rollback(tx: Transaction, builder: Builder, stack: str, number: int, access: Access) -> DeployResponse:
-    """Roll the stack back to the revision `number`, and record that as a new revision. If `number` is 0, the last
-    successful revision is used."""
-    _refuse_during_pre_deploy(tx.view, stack)
-    target = find(tx.view, stack, number) if number else _last_successful(tx.view, stack)
-    if not target.applied_at:
-        raise Invalid(
-            f"stack {stack}: revision {target.number} never ran, because its pre_deploy command failed: deploy its "
-            "files again, or choose another revision"
-        )
-    content = contents.unpack(builder, target.content)
-    _refuse_removed_files(tx.view, target, content)
-    kept = {spec.name for spec in content.services}
-    surplus = {each.spec.name for each in contents.services_of(tx.view, stack)} - kept
-    missing = tuple(spec for spec in content.volumes if tx.view.by_name(Volume, spec.name) is None)
-    services = tuple(_with_current_login(tx.view, spec) for spec in content.services)
-    response = _apply(tx, builder, stack, replace(content, services=services, volumes=missing), surplus)
-    _skip_canaries(tx, _changed(response))
-    revision = StackRevision(
-        id="",
-        stack=stack,
-        author=access.name,
-        author_id=access.user_id,
-        trigger="rollback",
-        commit=target.commit,
-        restores=target.number,
-        services=tuple(sorted(kept)),
-        changed=_changed(response),
-        applied_at=tx.now,
-    )
-    restored = replace(contents.snapshot(tx.view, stack), sources=content.sources)
-    return replace(response, stack_revision=_summary(history.record(tx, builder, revision, restored)))
-
-
-def _skip_canaries(tx: Transaction, names: Iterable[str]) -> None:
-    """Skip the canary phase of these services' updates. During a rollback, a canary phase would keep most traffic on
-    the bad release."""
-    for service in filter(None, [tx.view.service_named(name) for name in names]):
-        if (
-            service.spec.canary is not None
-            and service.update_status is None
-            and service.previous_spec is not None
-        ):
-            status = UpdateStatus(state="updating", started_at=tx.now, progressed_at=tx.now)
-            status = with_update_reason(status, reason(Code.UPDATING), None, tx.now)
-            tx.put(replace(service, in_canary=False, update_status=status))
-
-
-def _last_successful(view: View, stack: str) -> StackRevision:
-    revisions = view.revisions(stack)
-    if not revisions:
-        raise NoSuchObject("stack", stack)
-    target = rollback_target(revisions)
-    if target is None:
-        raise Invalid(
-            f"stack {stack} has no earlier revision that worked: see `pyswarm stack history {stack}`"
-        )
-    return target
-
-
-def _refuse_removed_files(view: View, target: StackRevision, content: RevisionContent) -> None:
-    """Raise Invalid if the revision `target` needs a secret or config that has been removed.
-
-    An external secret or config does not count as removed if it was recreated under the same name, because that is how
-    users change its value."""
-    removed_objects = [
-        f"{type(each).__name__.lower()} {each.spec.name}"
-        for each in (*content.secrets, *content.configs)
-        if view.get(type(each), each.id) is None
-        and (STACK_LABEL in each.spec.labels or view.by_name(type(each), each.spec.name) is None)
-    ]
-    if removed_objects:
-        raise Invalid(
-            f"stack {target.stack}: revision {target.number} cannot be restored, because it needs the removed "
-            f"{', '.join(removed_objects)}: choose another revision, or deploy its files again"
-        )
-
-
-def _with_current_login(view: View, spec: ServiceSpec) -> ServiceSpec:
-    """Return `spec` with the deployed service's registry credentials, if that service has any. The credentials in
-    `spec` may have expired, because `spec` comes from a stored revision of the stack."""
-    service = view.service_named(spec.name)
-    login = with_login(replace(spec, task=replace(spec.task, registry_auth="")), service)
-    return login if login.task.registry_auth else spec
-
-
-def _apply(
-    tx: Transaction, builder: Builder, stack: str, content: RevisionContent, surplus: Collection[str]
-) -> DeployResponse:
-    """Deploy a revision's stored specs, and remove the `surplus` services."""
-    removed: list[DeployAction] = []
-    for service in filter(None, map(tx.view.service_named, sorted(surplus))):
-        tx.put(replace(service, pending_delete=True))
-        removed.append(DeployAction(kind="service", name=service.spec.name, id=service.id, action="remove"))
-    request = DeployRequest(
-        stack=stack, services=content.services, networks=content.networks, volumes=content.volumes
-    )
-    response = builder.deploy(tx, request)
-    removed += remove_unused_networks(tx, stack, {each.name for each in content.networks})
-    return replace(response, actions=(*response.actions, *removed))
-
-
-# ---------------------------------------------------------------------------------------------- outcome
-
-
-def conclude(
-    tx: Transaction, builder: Builder, revision: StackRevision, outcome: Outcome, author: Callable[[], Access]
-) -> None:
-    """Record the outcome of the current step of a stack deploy (`revision`), and start the next step.
-
-    A deploy runs each `pre_deploy` command and then the rollout. A failed rollout may be followed by an automatic
-    rollback.
-
-    The next step runs with the current permissions of the user who started the deploy. The callback `author` returns
-    those permissions. Raises RemovalPending if the step would create an object while an old one of the same name is
-    still being removed."""
-    if revision.state == "pre_deploy":
-        pre_deploy.remove(tx, [revision.job])
-        revision = replace(revision, job="")
-        failure = outcome.failure or _attempt(tx, author, lambda _: _continue(tx, builder, revision))
-        if failure is not None:
-            pre_deploy.remove(tx, revision.started_early)
-            tx.put(replace(revision, state="failed", reason=failure, finished_at=tx.now))
-        return
-    state = "succeeded" if outcome.failure is None else "failed"
-    ended = replace(revision, state=state, reason=outcome.failure, finished_at=tx.now)
-    tx.put(ended)
-    if outcome.failure is not None and revision.atomic:
-        refusal = _attempt(tx, author, lambda access: rollback(tx, builder, revision.stack, 0, access))
-        if refusal is not None:
-            tx.put(replace(ended, rollback_refusal=refusal))
-            return
-        rollback_revision = tx.view.revisions(revision.stack)[-1]
-        tx.put(replace(ended, rolled_back_by=rollback_revision.number))
-        tx.put(replace(rollback_revision, reported=True))  # the failed revision's notification covers it
-
-
-def _continue(tx: Transaction, builder: Builder, revision: StackRevision) -> None:
-    """Start the revision's next `pre_deploy` command or, after the last one, update its services."""
-    content = contents.unpack(builder, revision.content)
-    revision = replace(revision, pre_deploy=revision.pre_deploy[1:])
-    if revision.pre_deploy:
-        tx.put(pre_deploy.start(tx, revision, content.services))
-        return
-    deployed = tuple(spec for spec in content.services if spec.name in revision.services)
-    pruned = set(revision.changed) - set(revision.services)
-    _apply(tx, builder, revision.stack, replace(content, services=deployed), pruned)
-    revision = replace(revision, state="deploying", applied_at=tx.now, started_early=())
-    content = replace(contents.snapshot(tx.view, revision.stack), sources=content.sources)
-    tx.put(history.with_content(builder, revision, content))
-
-
-def _attempt(
-    tx: Transaction, author: Callable[[], Access], step: Callable[[Access], object]
-) -> Reason | None:
-    """Run one step of a deploy with the permissions of the user who started the deploy. The callback `author` returns
-    those permissions. If the step is refused, undo its changes and return the reason."""
-    mark = len(tx.changes)
-    try:
-        access = author()
-        tx.by = access.name
-        step(access)
-        access.authorize(tx.view, tx.changes[mark:])
-    except RemovalPending:
-        raise
-    except PyswarmError as error:
-        tx.undo(mark)
-        return reason(Code.ERROR, detail=str(error))
-    return None

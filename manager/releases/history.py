@@ -4,48 +4,125 @@ transaction on the cluster state."""
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from manager.bundles.references import mounted_bundles
 from manager.control.stacks import Builder
 from manager.planner import Transaction
 from manager.releases import content as contents
-from manager.releases.outcome import has_converged
-from manager.state import Changed
+from manager.releases import order, scope
+from manager.releases.outcome import health
+from manager.releases.scope import Baseline, Specs
+from manager.state import View
 from pyswarm.api import RevisionContent
-from pyswarm.objects import GitSource, Service, StackRevision
-from pyswarm.status.revisions import current, recorded_stack
+from pyswarm.errors import NoSuchObject, NotFound
+from pyswarm.objects import Service, ServiceCount, StackRevision
+from pyswarm.status.revisions import current, in_progress, last_good, live_commit
 
-SAME_DEPLOY_WINDOW = 30.0
-"""Changes by one user to different services of a stack are merged into one revision if they are at most this many
-seconds apart. This is needed because Docker's client deploys a stack one service at a time."""
+
+def find(view: View, stack: str, number: int) -> StackRevision:
+    """Return a revision by its number. Raises NotFound."""
+    revisions = view.revisions(stack)
+    if not revisions:
+        raise NoSuchObject("stack", stack)
+    for revision in revisions:
+        if revision.number == number:
+            return revision
+    kept = ", ".join(str(each.number) for each in revisions)
+    raise NotFound(f"stack {stack} has no revision {number}: its history has {kept}")
+
+
+def summary(revision: StackRevision) -> StackRevision:
+    return replace(revision, content=b"", log=b"", output="")
+
+
+def baseline(
+    tx: Transaction, builder: Builder, stack: str, services: Sequence[Service] | None = None
+) -> Baseline:
+    """Return the stack as it is before a change. If the change is already staged, pass the earlier `services`."""
+    complete_old_revisions(tx, builder, stack)
+    services = contents.services_of(tx.view, stack) if services is None else services
+    revision = current(tx.view.revisions(stack))
+    return Baseline(
+        revision=revision,
+        recorded=contents.specs_by_name(contents.unpack(builder, revision.content)) if revision else {},
+        running={
+            service.spec.name: contents.with_network_names(tx.view, service.spec) for service in services
+        },
+        health=health(tx.view, services, tx.now),
+    )
+
+
+def successor(
+    tx: Transaction, revision: StackRevision, before: Baseline, content: RevisionContent
+) -> StackRevision:
+    """End the current revision, and return the new one with its scope and with what it takes over."""
+    if not revision.automatic and revision.start is None:
+        revision = replace(
+            revision, start=order.effective_start(order.of_stack(tx.view, revision.stack), None)
+        )
+    previous = scope.closed(before, tx.now)
+    if previous is not None:
+        tx.put(previous)
+        if revision.trigger in ("service", "image", "existing"):
+            revision = replace(
+                revision, live_commit=live_commit([previous]), declared_replicas=previous.declared_replicas
+            )
+    return scope.scoped(revision, replace(before, revision=previous), contents.specs_by_name(content))
 
 
 def record(
-    tx: Transaction, builder: Builder, revision: StackRevision, content: RevisionContent
+    tx: Transaction, builder: Builder, revision: StackRevision, before: Baseline, content: RevisionContent
 ) -> StackRevision:
-    """Add the revision and its content to the stack's history, under the next revision number.
-
-    If an earlier revision is still rolling out, it is marked as succeeded if its services have converged, and as
-    superseded otherwise."""
+    """Add the revision and its content to the stack's history, under the next revision number."""
+    revision = successor(tx, revision, before, content)
     history = tx.view.revisions(revision.stack)
-    for earlier in history:
-        if earlier.state == "deploying":
-            state = "succeeded" if has_converged(tx.view, earlier, tx.now) else "superseded"
-            tx.put(replace(earlier, state=state, finished_at=tx.now))
     number = history[-1].number + 1 if history else 1
     id = f"{hashlib.sha256(revision.stack.encode()).hexdigest()[:24]}-{number}"
     revision = with_content(builder, replace(revision, id=id, number=number, started_at=tx.now), content)
     tx.put(revision)
+    if not revision.automatic and revision.trigger != "existing":
+        order.note_change(tx, revision)
     _trim(tx, revision.stack)
     return revision
+
+
+def complete_old_revisions(tx: Transaction, builder: Builder, stack: str) -> None:
+    """Derive the fields that 0.3.0 did not record from the revisions' content."""
+    history = tx.view.revisions(stack)
+    if all(revision.digest for revision in history):
+        return
+    automatic = {revision.rolled_back_by for revision in history}
+    before: Specs = {}
+    declared: tuple[ServiceCount, ...] = ()
+    for revision in history:
+        content = contents.unpack(builder, revision.content)
+        after = contents.specs_by_name(content)
+        if revision.applied_at and revision.trigger not in ("service", "image"):
+            declared = contents.replica_counts(content.services)
+        if not revision.digest:
+            changed = {name: spec for name, spec in after.items() if name in revision.changed}
+            tx.put(
+                replace(
+                    revision,
+                    digest=contents.digest(content),
+                    automatic=revision.number in automatic,
+                    created=tuple(sorted(changed.keys() - before.keys())),
+                    rescaled=()
+                    if revision.trigger in ("service", "image")
+                    else scope.rescalings(before, changed),
+                    declared_replicas=declared,
+                )
+            )
+        before = after if revision.applied_at else before
 
 
 def with_content(builder: Builder, revision: StackRevision, content: RevisionContent) -> StackRevision:
     return replace(
         revision,
         content=contents.pack(builder, content),
+        digest=contents.digest(content),
         images=contents.images(content),
         files=contents.file_ids(content),
         bundles=tuple(sorted(mounted_bundles(spec.task for spec in content.services))),
@@ -60,65 +137,25 @@ def trim_histories(tx: Transaction) -> None:
 
 
 def _trim(tx: Transaction, stack: str) -> None:
-    """Delete the stack's oldest revisions until no more than `stack_history_limit` remain. The current revision and the
-    last successful one are always kept, no matter how many failed deploys follow them."""
+    """Delete the stack's oldest revisions beyond `stack_history_limit`, except those that a rollback needs."""
     history = tx.view.revisions(stack)
-    last_successful = next((each for each in reversed(history) if each.state == "succeeded"), None)
-    kept = {each.id for each in (history[-1], current(history), last_successful) if each is not None}
+    kept = {revision.number for revision in _needed(history) if revision is not None}
     excess = max(0, len(history) - tx.view.settings.stack_history_limit)
-    for revision in [each for each in history if each.id not in kept][:excess]:
+    for revision in [revision for revision in history if revision.number not in kept][:excess]:
         tx.delete(revision)
 
 
-def record_changes(tx: Transaction, builder: Builder) -> None:
-    """Record a revision when a stack's service is changed outside a deploy, for example by `service update`."""
-    changed: dict[str, set[str]] = {}
-    for change in tuple(tx.changes):
-        for stack, service in _changed_services(change):
-            changed.setdefault(stack, set()).add(service)
-    for stack, services in sorted(changed.items()):
-        _record_change(tx, builder, stack, services)
-
-
-def _changed_services(change: Changed) -> Iterable[tuple[str, str]]:
-    """Return (stack, service name) for the old and the new version of a changed service. Returns nothing if the change
-    needs no stack revision, for example because the service was only scaled."""
-    specs = [each.spec for each in change.of(Service) if each is not None and not each.pending_delete]
-    found = [(stack, spec.name) for spec in specs if (stack := recorded_stack(spec))]
-    if found and len(specs) == 2 and contents.comparable_spec(specs[0]) == contents.comparable_spec(specs[1]):
-        return ()
-    return found
-
-
-def _record_change(tx: Transaction, builder: Builder, stack: str, services: set[str]) -> None:
-    history = tx.view.revisions(stack)
-    last = history[-1] if history else None
-    if last is not None and last.state == "pre_deploy":
-        return  # the pending revision is about to replace these specs
-    content = contents.snapshot(tx.view, stack)
-    if not content.services:
-        for revision in history:
-            tx.delete(revision)
-        if (source := tx.view.get(GitSource, stack)) is not None and source.settings.follow:
-            # Docker's client removes a stack one service at a time. The next git commit must not deploy it again.
-            tx.put(replace(source, paused=True, requested=False, attempt="", preparing=""))
-        return
-    revision = _revision_of_running(tx, stack, content)
-    revision = replace(revision, trigger="service", author=tx.by, changed=tuple(sorted(services)))
-    if last is None or not _continues(last, revision):
-        record(tx, builder, revision, content)
-        return
-    changed = tuple(sorted({*last.changed, *services}))
-    revision = replace(revision, id=last.id, meta=last.meta, number=last.number, started_at=last.started_at)
-    tx.put(with_content(builder, replace(revision, changed=changed), content))
-
-
-def _continues(last: StackRevision, new: StackRevision) -> bool:
-    return (
-        (last.trigger, last.author) == (new.trigger, new.author)
-        and new.applied_at - last.applied_at <= SAME_DEPLOY_WINDOW
-        and not set(last.changed) & set(new.changed)
-    )
+def _needed(history: Sequence[StackRevision]) -> Iterable[StackRevision | None]:
+    live = current(history) or history[-1]
+    yield from (history[-1], live)
+    yield next((revision for revision in reversed(history) if revision.state == "succeeded"), None)
+    earlier = history
+    if in_progress(live):
+        since = live.guard.since if live.guard else live.number
+        earlier = [revision for revision in history if revision.number < since]
+        yield from history[len(earlier) :]
+    for name in {*live.services, *live.excused, *live.changed, *scope.guarded(live)}:
+        yield last_good(earlier, name)
 
 
 def unrecorded(builder: Builder, history: list[StackRevision], running: RevisionContent) -> bool:
@@ -143,9 +180,5 @@ def adopt(tx: Transaction, builder: Builder, stack: str) -> None:
     See `unrecorded` for when that happens."""
     running = contents.snapshot(tx.view, stack)
     if unrecorded(builder, tx.view.revisions(stack), running):
-        record(tx, builder, _revision_of_running(tx, stack, running), running)
-
-
-def _revision_of_running(tx: Transaction, stack: str, running: RevisionContent) -> StackRevision:
-    services = tuple(spec.name for spec in running.services)
-    return StackRevision(id="", stack=stack, trigger="existing", services=services, applied_at=tx.now)
+        revision = StackRevision(id="", stack=stack, trigger="existing", applied_at=tx.now)
+        record(tx, builder, revision, baseline(tx, builder, stack), running)

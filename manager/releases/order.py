@@ -11,7 +11,7 @@ from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import Release
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.objects import DeployStart, Service, StackOrder, StackRevision
+from pyswarm.objects import DeployStart, Service, ServiceCount, StackOrder, StackRevision
 
 MAX_REMOVED = 1000
 """The number of removed stacks that are remembered."""
@@ -33,7 +33,7 @@ def effective_start(order: StackOrder, stated: DeployStart | None) -> DeployStar
 def check(order: StackOrder, release: Release) -> None:
     """Refuse a deploy that would replace a change which started after it."""
     started = effective_start(order, release.start)
-    if (started.changes, started.time) >= (order.latest.changes, order.latest.time):
+    if not started.precedes(order.latest):
         return
     author = order.author or ("an image update" if order.trigger == "image" else "another user")
     change = f"made revision {order.revision}" if order.revision else "removed the stack"
@@ -57,7 +57,7 @@ def refuse_during_pre_deploy(view: View, stack: str) -> None:
 
 
 def scaled_since(order: StackOrder, started: DeployStart | None) -> set[str]:
-    return {name for name, change in order.scaled.items() if started and change > started.changes}
+    return {scaling.service for scaling in order.scaled if started and scaling.count > started.changes}
 
 
 def note_change(tx: Transaction, revision: StackRevision) -> None:
@@ -72,7 +72,7 @@ def note_change(tx: Transaction, revision: StackRevision) -> None:
             revision=revision.number,
             author=revision.author,
             trigger=revision.trigger,
-            scaled={name: order.scaled[name] for name in sorted(scaled_since(order, started))},
+            scaled=tuple(scaling for scaling in order.scaled if scaling.count > started.changes),
             abandoned=False,
         )
     )
@@ -80,11 +80,14 @@ def note_change(tx: Transaction, revision: StackRevision) -> None:
 
 def note_scaling(tx: Transaction, stack: str, service: str) -> None:
     order = of_stack(tx.view, stack)
-    tx.put(replace(order, changes=order.changes + 1, scaled={**order.scaled, service: order.changes + 1}))
+    scaling = ServiceCount(service=service, count=order.changes + 1)
+    others = (other for other in order.scaled if other.service != service)
+    tx.put(replace(order, changes=scaling.count, scaled=(*others, scaling)))
 
 
 def note_removal(tx: Transaction, stack: str) -> None:
     note_change(tx, StackRevision(id="", stack=stack, author=tx.by))
+    _forget_old_removals(tx)
 
 
 def note_abandoned(tx: Transaction, stack: str) -> None:
@@ -92,7 +95,7 @@ def note_abandoned(tx: Transaction, stack: str) -> None:
         tx.put(replace(of_stack(tx.view, stack), abandoned=True))
 
 
-def forget_old_removals(tx: Transaction) -> None:
+def _forget_old_removals(tx: Transaction) -> None:
     removed = [order for order in tx.view.all(StackOrder) if not tx.view.revisions(order.id)]
     for order in sorted(removed, key=lambda order: (order.meta.updated_at, order.id))[:-MAX_REMOVED]:
         tx.delete(order)

@@ -5,13 +5,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from manager.releases.scope import Health
 from manager.state import View
 from pyswarm.objects import Reason, Service, StackRevision
+from pyswarm.specs import update_config
 from pyswarm.status.codes import Code
 from pyswarm.status.convergence.deadline import ProgressDeadline
 from pyswarm.status.convergence.progress import Progress, assess, monitor
 from pyswarm.status.reasons import reason
+from pyswarm.status.restarts import STABLE
+from pyswarm.status.tasks import running, running_since
 from pyswarm.status.up_to_date import Known
+
+PHASE_LIMIT = 3600.0
+"""The default number of seconds for a revision's `pre_deploy` commands, and again for its rollout."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,9 +38,23 @@ def decide(view: View, revision: StackRevision, now: float, deadline: ProgressDe
     return _rollout_outcome(view, revision, services, now, deadline)
 
 
-def has_converged(view: View, revision: StackRevision, now: float) -> bool:
-    """Return whether all of the revision's services are up to date and running, ignoring the monitor period."""
-    return all(each.verdict == "stable" for each in _progress(view, revision, _awaited(view, revision), now))
+def health(view: View, services: Sequence[Service], now: float) -> Health:
+    """Return the condition of a stack's services, which may be given as they were before a staged change."""
+    known = _known(view, services)
+    healthy, proven, failing = set[str](), set[str](), set[str]()
+    for service in services:
+        tasks = list(view.tasks_of_service(service.id))
+        progress = assess(service, tasks, now, known, rolling_back=True)
+        between_crashes = any(
+            task.backoff and running(task) and now < running_since(task) + STABLE for task in tasks
+        )
+        if between_crashes or progress.verdict == "failed" or any(lag.troubled for lag in progress.lagging):
+            failing.add(progress.name)
+        elif progress.verdict == "stable":
+            healthy.add(progress.name)
+            if not _monitored(progress, service, now):
+                proven.add(progress.name)
+    return Health(healthy, proven, failing)
 
 
 def size(view: View, revision: StackRevision) -> int:
@@ -68,20 +89,53 @@ def _command_outcome(
 def _rollout_outcome(
     view: View, revision: StackRevision, services: Sequence[Service], now: float, deadline: ProgressDeadline
 ) -> Outcome | None:
-    found = _progress(view, revision, services, now)
-    if failed := [each for each in found if each.verdict == "failed"]:
-        return _failure(failed[0], failed[0].failure or reason(Code.ERROR, detail=failed[0].why))
-    in_progress = [each for each in found if each.verdict == "going"]
-    given_up = deadline.over(found, services, now)
-    if not in_progress:
-        watched = any(_monitored(*each, now) for each in zip(found, services, strict=True))
-        return None if watched else Outcome()
-    if now < revision.started_at + revision.timeout or not (revision.timeout or given_up):
+    progress = _progress(view, revision, services, now)
+    stalled = deadline.over(progress, services, now)
+    unsettled = [
+        state
+        for state, service in zip(progress, services, strict=True)
+        if state.verdict != "stable" or _monitored(state, service, now)
+    ]
+    if not unsettled:
+        return Outcome()
+    # An inherited atomic change is judged first, so that another service's failure cannot leave it unjudged.
+    inherited = revision.guard.services if revision.guard else ()
+    unsettled = [state for state in unsettled if state.name in inherited] or unsettled
+    if failed := next((state for state in unsettled if state.verdict == "failed"), None):
+        return _failure(failed, failed.failure or reason(Code.ERROR, detail=failed.why))
+    lagging = [state for state in unsettled if state.verdict == "going"]
+    limit = _exceeded_limit(revision, services, now)
+    gives_up = stalled and not revision.timeout and now >= revision.started_at + revision.min_wait
+    if not lagging or not (limit or gives_up):
         return None
-    worst = max(in_progress, key=_blame_rank)
+    worst = max(lagging, key=_blame_rank)
     cause = next((lag.cause for lag in worst.lagging if lag.cause is not None), None)
-    seconds = f"{revision.timeout:g}" if revision.timeout else ""
-    return _failure(worst, reason(Code.NOT_CONVERGED, cause, seconds=seconds))
+    return _failure(worst, reason(Code.NOT_CONVERGED, cause, seconds=f"{limit:g}" if limit else ""))
+
+
+def _exceeded_limit(revision: StackRevision, services: Sequence[Service], now: float) -> float:
+    """Return the time limit in seconds that the revision has exceeded, or 0."""
+    began, limit = revision.started_at, revision.timeout
+    if not limit:
+        began = revision.applied_at or revision.started_at
+        planned = sum(map(_planned_time, services)) if revision.applied_at else 0.0
+        limit = max(PHASE_LIMIT + planned, revision.min_wait)
+    return limit if now >= began + limit else 0.0
+
+
+def _planned_time(service: Service) -> float:
+    """Return the seconds that the service's own settings allow its update to wait."""
+    config, canary = update_config(service.spec.update), service.spec.canary
+    slots = max(service.replicas, service.update_status.total if service.update_status else 1)
+    per_slot = config.delay + monitor(service) + (config.progress_deadline or 0.0)
+    return slots * per_slot + (canary.duration if canary else 0.0)
+
+
+def _known(view: View, services: Sequence[Service]) -> Known:
+    needed = filter(None, (view.service_named(dep.service) for s in services for dep in s.spec.depends_on))
+    return Known(
+        {node.id: node for node in view.nodes()}, {service.id: service for service in (*needed, *services)}
+    )
 
 
 def _blame_rank(progress: Progress) -> tuple[bool, bool]:
@@ -102,8 +156,7 @@ def _monitored(progress: Progress, service: Service, now: float) -> bool:
 
 
 def _progress(view: View, revision: StackRevision, services: Sequence[Service], now: float) -> list[Progress]:
-    needed = filter(None, (view.service_named(dep.service) for s in services for dep in s.spec.depends_on))
-    known = Known({node.id: node for node in view.nodes()}, {each.id: each for each in needed})
+    known = _known(view, services)
     return [
         assess(
             each, view.tasks_of_service(each.id), now, known, rolling_back=not _rolled_back(each, revision)

@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
+from manager.control import leftovers
 from manager.control.desired import new_service
 from manager.planner import Transaction
 from manager.state import Changed
@@ -46,6 +47,12 @@ def _dependencies(specs: Mapping[str, ServiceSpec], name: str) -> dict[str, Depe
     return found
 
 
+def dependencies_of(names: Iterable[str], specs: Sequence[ServiceSpec]) -> set[str]:
+    """Return the services that must run for these services' commands."""
+    by_name = {spec.name: spec for spec in specs}
+    return {dependency for name in names for dependency in _dependencies(by_name, name)}
+
+
 def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]) -> StackRevision:
     """Create the job that runs the revision's next `pre_deploy` command, and return the revision with that job
     recorded.
@@ -60,6 +67,7 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
     held = missing & set(revision.pre_deploy)
     early = sorted(name for name in missing - held if not held & _dependencies(by_name, name).keys())
     started = tuple(new_service(tx, by_name[name]).id for name in early)
+    leftovers.start_after_removed(tx, started)
     awaited = (each for each in dependencies.values() if tx.view.service_named(each.service) is not None)
     job = one_off(service, f"pre-deploy-{revision.number}-{len(revision.pre_deploy)}", service.pre_deploy)
     job = replace(job, depends_on=tuple(replace(each, restart=False) for each in awaited))

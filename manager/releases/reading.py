@@ -12,7 +12,7 @@ from manager.control.auth.redaction import without_auth
 from manager.control.stacks import Builder
 from manager.release_images.plan import needed_images
 from manager.releases import content as contents
-from manager.releases.deploys import find
+from manager.releases.history import find
 from manager.state import View
 from pyswarm.api import (
     KEPT_SECRET,

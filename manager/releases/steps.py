@@ -2,27 +2,97 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 
 from manager.control.auth.rbac import Access
+from manager.control.desired import RemovalPending
 from manager.control.stacks import Builder
 from manager.planner import Transaction
-from manager.releases.deploys import conclude
+from manager.releases import content as contents
+from manager.releases import history, order, pre_deploy, rollbacks, scope
 from manager.releases.outcome import Outcome
 from pyswarm.api import DeployResponse
-from pyswarm.errors import NotFound
-from pyswarm.objects import StackRevision
+from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.objects import Reason, StackRevision
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.status.revisions import in_progress
+from pyswarm.status.revisions import (
+    in_progress,
+)
 
 
 def cancel(tx: Transaction, builder: Builder, stack: str, access: Access) -> DeployResponse:
-    """Fail the stack's newest revision in progress and, unless it is a rollback, undo its changes."""
-    revision = next(filter(in_progress, reversed(tx.view.revisions(stack))), None)
+    """Fail the stack's revision in progress and, unless it is a rollback, undo its changes."""
+    revision = next(filter(in_progress, tx.view.revisions(stack)), None)
     if revision is None:
         raise NotFound(f"stack {stack} has no release in progress")
     outcome = Outcome(reason(Code.RELEASE_CANCELLED, user=access.name))
-    conclude(tx, builder, replace(revision, atomic=not revision.restores), outcome, lambda: access)
+    conclude(tx, builder, revision, outcome, lambda: access)
     cancelled = tx.view.get(StackRevision, revision.id)
-    return DeployResponse(stack_revision=cancelled and replace(cancelled, content=b""))
+    return DeployResponse(stack_revision=cancelled and history.summary(cancelled))
+
+
+def conclude(
+    tx: Transaction, builder: Builder, revision: StackRevision, outcome: Outcome, author: Callable[[], Access]
+) -> None:
+    """Record the outcome of the current step of a stack deploy (`revision`), and start the next step.
+
+    A deploy runs each `pre_deploy` command and then the rollout. A failed rollout may be followed by an automatic
+    rollback.
+
+    The next step runs with the current permissions of the user who started the deploy. The callback `author` returns
+    those permissions. Raises RemovalPending if the step would create an object while an old one of the same name is
+    still being removed."""
+    if revision.state == "pre_deploy":
+        pre_deploy.remove(tx, [revision.job])
+        revision = replace(revision, job="")
+        failure = outcome.failure or _attempt(tx, author, lambda _: _continue(tx, builder, revision))
+        if failure is not None:
+            pre_deploy.remove(tx, revision.started_early)
+            tx.put(replace(revision, state="failed", reason=failure, finished_at=tx.now))
+        return
+    state = "succeeded" if outcome.failure is None else "failed"
+    ended = replace(revision, state=state, reason=outcome.failure, finished_at=tx.now)
+    tx.put(ended)
+    if outcome.failure is not None and (names := scope.undone(ended, outcome.failure)):
+        refusal = _attempt(tx, author, lambda access: rollbacks.undo(tx, builder, ended, names, access))
+        if refusal is not None:
+            tx.put(replace(ended, rollback_refusal=refusal))
+
+
+def _continue(tx: Transaction, builder: Builder, revision: StackRevision) -> None:
+    """Start the revision's next `pre_deploy` command or, after the last one, update its services."""
+    content = contents.unpack(builder, revision.content)
+    revision = replace(revision, pre_deploy=revision.pre_deploy[1:])
+    if revision.pre_deploy:
+        tx.put(pre_deploy.start(tx, revision, content.services))
+        return
+    scaled = order.scaled_since(order.of_stack(tx.view, revision.stack), revision.start)
+    specs = (spec for spec in content.services if spec.name in revision.services)
+    deployed = contents.with_current_scale(tx.view, specs, scaled)
+    rescaled = tuple(change for change in revision.rescaled if change.service not in scaled)
+    pruned = set(revision.changed) - set(revision.services)
+    rollbacks.apply_stored(tx, builder, revision.stack, replace(content, services=deployed), pruned)
+    revision = replace(revision, state="deploying", applied_at=tx.now, started_early=(), rescaled=rescaled)
+    content = replace(contents.snapshot(tx.view, revision.stack), sources=content.sources)
+    tx.put(history.with_content(builder, revision, content))
+
+
+def _attempt(
+    tx: Transaction, author: Callable[[], Access], step: Callable[[Access], object]
+) -> Reason | None:
+    """Run one step of a deploy with the permissions of the user who started the deploy. The callback `author` returns
+    those permissions. If the step is refused, undo its changes and return the reason."""
+    mark = len(tx.changes)
+    try:
+        access = author()
+        tx.by = access.name
+        step(access)
+        access.authorize(tx.view, tx.changes[mark:])
+    except RemovalPending:
+        raise
+    except PyswarmError as error:
+        tx.undo(mark)
+        return reason(Code.ERROR, detail=str(error))
+    return None

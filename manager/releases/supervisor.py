@@ -19,7 +19,7 @@ from manager.control.desired import RemovalPending
 from manager.control.stacks import Builder
 from manager.controller import Controller
 from manager.planner import Transaction
-from manager.releases import content, deploys, history
+from manager.releases import content, history, steps
 from manager.releases import logs as release_logs
 from manager.releases.outcome import Outcome, decide, size
 from manager.state import Changed, View
@@ -138,10 +138,11 @@ class RevisionSupervisor:
         revision = tx.view.get(StackRevision, decided.id)
         if revision is None or _step(revision) != _step(decided):
             return
-        author = Peer("user", revision.author_id) if revision.author_id else Peer("admin", by=revision.author)
+        owner = revision.guard if revision.guard and not revision.atomic else revision
+        author = Peer("user", owner.author_id) if owner.author_id else Peer("admin", by=owner.author)
         for section in output:
             revision = release_logs.with_section(self._builder, revision, section)
-        deploys.conclude(tx, self._builder, revision, outcome, lambda: access_of(tx.view, author, tx.now))
+        steps.conclude(tx, self._builder, revision, outcome, lambda: access_of(tx.view, author, tx.now))
 
     async def _step_log(self, revision: StackRevision, outcome: Outcome) -> list[LogSection]:
         """Return the output of the step that has ended. The section that explains a failure comes last."""

@@ -67,7 +67,7 @@ class Release(Message):
     """One line for the history, such as the commit's subject."""
     sources: StackSources | None = None
     atomic: bool = False
-    """Roll the whole stack back if the revision fails."""
+    """Undo the revision's changes if it fails."""
     timeout: float = 0.0
     """Seconds after which the revision has failed if it has not converged; 0 selects the default limits."""
     git_attempt: str = ""

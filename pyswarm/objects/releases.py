@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import field
 from typing import Literal
 
@@ -28,6 +27,15 @@ class DeployStart(Message):
     time: float = 0.0
     """The leader's time. It only orders deploys that started with the same `changes`."""
 
+    def precedes(self, other: DeployStart) -> bool:
+        return (self.changes, self.time) < (other.changes, other.time)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServiceCount(Message):
+    service: str = ""
+    count: int = 0
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StackOrder(Message):
@@ -43,7 +51,7 @@ class StackOrder(Message):
     """That change's revision; 0 if it removed the stack."""
     author: str = ""
     trigger: RevisionTrigger = "deploy"
-    scaled: Mapping[str, int] = field(default_factory=dict[str, int])
+    scaled: tuple[ServiceCount, ...] = ()
     """By service: the value of `changes` after it was last scaled."""
     abandoned: bool = False
     """Whether a deploy has failed without a revision since the latest change."""
@@ -149,7 +157,7 @@ class StackRevision(Message):
     created: tuple[str, ...] = ()
     """The services in `changed` that did not exist before."""
     rescaled: tuple[Rescaling, ...] = ()
-    declared_replicas: Mapping[str, int] = field(default_factory=dict[str, int])
+    declared_replicas: tuple[ServiceCount, ...] = ()
     """By service: the replica count in the stack's Compose files."""
     guard: Guard | None = None
     automatic: bool = False

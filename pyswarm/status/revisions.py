@@ -55,6 +55,8 @@ def warnings(revision: StackRevision) -> tuple[str, ...]:
 
 def good_services(revision: StackRevision) -> set[str]:
     """Return the services whose version in this revision has worked."""
+    if not revision.applied_at:
+        return set()
     return {*revision.worked, *(revision.services if revision.state == "succeeded" else ())}
 
 
@@ -63,14 +65,22 @@ def last_good(history: Sequence[StackRevision], service: str) -> StackRevision |
     return next((revision for revision in reversed(history) if service in good_services(revision)), None)
 
 
+def failure_is_undone(history: Sequence[StackRevision]) -> bool:
+    """Return whether the newest release failed and left nothing to roll back."""
+    revision = current(history)
+    if revision is None or revision.state == "failed":
+        return False
+    return revision.automatic or (revision.state == "succeeded" and history[-1].state == "failed")
+
+
 def rollback_target(history: Sequence[StackRevision]) -> StackRevision | None:
     """Return the revision that a rollback restores by default: the last successful one before the current revision.
 
     If the current revision is itself a rollback to revision N, and has not failed, the result is the last successful
     revision before N. Repeated rollbacks thus go further back, instead of returning to the revision that the previous
-    rollback undid."""
+    rollback undid. Revisions with the same services as the current one are skipped."""
     now = current(history)
-    if now is None:
+    if now is None or failure_is_undone(history):
         return None
     by_number = {each.number: each for each in history}
     before = now.number
@@ -78,7 +88,10 @@ def rollback_target(history: Sequence[StackRevision]) -> StackRevision | None:
         while before in by_number and by_number[before].restores:
             before = by_number[before].restores
     succeeded = (each for each in reversed(history) if each.state == "succeeded")
-    return next((each for each in succeeded if each.number < before), None)
+    earlier = [revision for revision in succeeded if revision.number < before]
+    if now.state == "succeeded" and now.digest:
+        earlier = [revision for revision in earlier if revision.digest != now.digest]
+    return earlier[0] if earlier else None
 
 
 def with_broken_commits(

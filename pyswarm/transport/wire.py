@@ -456,6 +456,13 @@ def _plain_bytes(obj: Any) -> bytes:
     return message.SerializeToString()
 
 
+def canonical_bytes(obj: Any) -> bytes:
+    """Serialize with sorted maps, so that equal objects give equal bytes."""
+    message = _message_class(type(obj))()
+    _filler(type(obj))(message, obj)
+    return message.SerializeToString(deterministic=True)
+
+
 def from_bytes(cls: type[T], data: bytes) -> T:
     """Reverse `to_bytes`. Raises protobuf's DecodeError if the bytes are not such a message."""
     return cast("T", _read_list(data)) if cls is ListResponse else _read(cls, data)

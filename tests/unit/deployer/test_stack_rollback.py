@@ -49,7 +49,7 @@ def starts(swarm):
         ("ok", None),
         ("ok ok", 1),
         ("ok failed superseded failed", 1),
-        ("ok ok never", 1),
+        ("ok ok never", None),
         ("ok ok ok ok:2", 1),
         ("ok ok ok ok:2 ok", 4),
         ("ok ok ok ok:2 ok ok:4", 1),
@@ -216,7 +216,7 @@ def test_a_running_pre_deploy_blocks_the_next_deploy_until_it_is_cancelled(swarm
     write(project, {"web": hooked(1, "HANG")})
     swarm("stack", "deploy", "-d", "shop")
     write(project, {"web": service(2)})
-    assert "pyswarm service rm shop_web-pre-deploy-1-1" in swarm("stack", "deploy", "shop", code=1).stderr
+    assert "pyswarm stack cancel shop" in swarm("stack", "deploy", "shop", code=1).stderr
     swarm("service", "rm", "shop_web-pre-deploy-1-1")
     swarm("stack", "deploy", "shop")
     settled(swarm, (1, "failed"), (2, "succeeded"))

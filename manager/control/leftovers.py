@@ -1,0 +1,51 @@
+"""Finds the services that a deploy no longer defines, and keeps them off their successors' volumes. Does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
+
+from manager.planner import Transaction
+from pyswarm.errors import Invalid
+from pyswarm.objects import Service
+from pyswarm.specs import ServiceSpec
+from pyswarm.status.revisions import recorded_stack
+
+
+def _written(spec: ServiceSpec, types: Collection[str]) -> set[str]:
+    mounts = spec.task.container.mounts
+    return {mount.source for mount in mounts if mount.type in types and mount.source and not mount.read_only}
+
+
+def refuse_shared_volumes(
+    leftovers: Iterable[ServiceSpec], created: Sequence[ServiceSpec], advice: str
+) -> None:
+    """Raise Invalid if a new service would write to a volume beside a leftover, as it would after a rename."""
+    for old in leftovers:
+        if old.stopped or (old.mode.kind == "replicated" and not old.mode.replicas and not old.autoscale):
+            continue
+        for new in created:
+            if shared := _written(old, ["volume"]) & _written(new, ["volume"]):
+                raise Invalid(
+                    f"service {old.name} is no longer in the stack's files, and would write to volume {min(shared)} "
+                    f"together with the new service {new.name}: {advice}"
+                )
+
+
+def warning(spec: ServiceSpec) -> str:
+    return f"service {spec.name} is no longer in the stack's files, and keeps running: --prune removes it"
+
+
+def start_after_removed(tx: Transaction, ids: Iterable[str]) -> None:
+    """Make these services wait for their stack's removed services that write to the same volumes or directories."""
+    removed = [old for old in tx.view.services() if old.pending_delete and recorded_stack(old.spec)]
+    for service in filter(None, [tx.view.get(Service, id) for id in ids]):
+        written = _written(service.spec, ["volume", "bind"])
+        replaces = sorted(
+            old.id
+            for old in removed
+            if recorded_stack(old.spec) == recorded_stack(service.spec)
+            and written & _written(old.spec, ["volume", "bind"])
+        )
+        if replaces:
+            tx.put(replace(service, replaces=tuple(replaces)))

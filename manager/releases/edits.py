@@ -1,0 +1,100 @@
+"""Records changes to a stack's services that are made outside a deploy, for example by `service update`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from manager.control.stacks import Builder
+from manager.planner import Transaction
+from manager.releases import content as contents
+from manager.releases import history, order, scope
+from pyswarm.objects import (
+    GitSource,
+    Service,
+    StackRevision,
+)
+from pyswarm.status.revisions import (
+    recorded_stack,
+)
+
+SAME_DEPLOY_WINDOW = 30.0
+"""Changes by one user to different services of a stack are merged into one revision if they are at most this many
+seconds apart. This is needed because Docker's client deploys a stack one service at a time."""
+
+
+def record_changes(tx: Transaction, builder: Builder) -> None:
+    """Record the transaction's changes to services. Scaling, stopping and restarting make no revision."""
+    originals: dict[str, Service | None] = {}
+    edited: set[str] = set()
+    for change in tuple(tx.changes):
+        before, after = change.of(Service)
+        originals.setdefault(change.obj.id, before)
+        specs = [service.spec for service in (before, after) if service and not service.pending_delete]
+        for stack in set(map(recorded_stack, specs)) - {""}:
+            old, new = specs[0], specs[-1]
+            if len(specs) == 1 or contents.comparable_spec(old) != contents.comparable_spec(new):
+                edited.add(stack)
+            elif (old.mode.replicas, old.stopped) != (new.mode.replicas, new.stopped):
+                order.note_scaling(tx, stack, new.name)
+    for stack in sorted(edited):
+        untouched = [
+            service for service in contents.services_of(tx.view, stack) if service.id not in originals
+        ]
+        touched = [
+            service for service in originals.values() if service and recorded_stack(service.spec) == stack
+        ]
+        _record_edit(tx, builder, stack, [*untouched, *touched])
+
+
+def _record_edit(tx: Transaction, builder: Builder, stack: str, services_before: Sequence[Service]) -> None:
+    order.refuse_during_pre_deploy(tx.view, stack)
+    content = contents.snapshot(tx.view, stack)
+    if not content.services:
+        _record_removal(tx, stack)
+        return
+    before = history.baseline(tx, builder, stack, services_before)
+    changed = scope.changed_services(before.running, contents.specs_by_name(content))
+    revision = StackRevision(
+        id="", stack=stack, trigger="service", author=tx.by, changed=tuple(changed), applied_at=tx.now
+    )
+    revisions = tx.view.revisions(stack)
+    if not revisions or not _continues(revisions[-1], revision):
+        history.record(tx, builder, revision, before, content)
+        return
+    revision = _merged(revisions[-1], history.successor(tx, revision, before, content))
+    tx.put(history.with_content(builder, revision, content))
+    order.note_change(tx, revision)
+
+
+def _record_removal(tx: Transaction, stack: str) -> None:
+    for revision in tx.view.revisions(stack):
+        tx.delete(revision)
+    if (source := tx.view.get(GitSource, stack)) is not None and source.settings.follow:
+        # Docker's client removes a stack one service at a time. The next git commit must not deploy it again.
+        tx.put(replace(source, paused=True, requested=False, attempt="", preparing=""))
+    order.note_removal(tx, stack)
+
+
+def _continues(last: StackRevision, new: StackRevision) -> bool:
+    return (
+        (last.trigger, last.author) == (new.trigger, new.author)
+        and new.applied_at - last.applied_at <= SAME_DEPLOY_WINDOW
+        and not set(last.changed) & set(new.changed)
+    )
+
+
+def _merged(last: StackRevision, new: StackRevision) -> StackRevision:
+    still_judged = set(new.excused) & set(last.services)
+    return replace(
+        new,
+        id=last.id,
+        meta=last.meta,
+        number=last.number,
+        started_at=last.started_at,
+        changed=tuple(sorted({*last.changed, *new.changed})),
+        created=(*last.created, *new.created),
+        rescaled=(*last.rescaled, *new.rescaled),
+        services=tuple(sorted({*new.services, *still_judged})),
+        excused=tuple(sorted(set(new.excused) - still_judged)),
+    )

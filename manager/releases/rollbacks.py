@@ -1,0 +1,253 @@
+"""Rolls a stack back, as a whole or only by one release's changes. A rollback is a new revision of stored specs."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence, Set
+from dataclasses import dataclass, replace
+
+from manager.control.auth.rbac import Access
+from manager.control.desired import with_login
+from manager.control.stacks import Builder, remove_unused_networks
+from manager.planner import Transaction
+from manager.releases import content as contents
+from manager.releases import history, order, rotated_secrets, scope
+from manager.releases.scope import Baseline, Specs
+from manager.state import View
+from pyswarm.api import DeployAction, DeployRequest, DeployResponse, RevisionContent
+from pyswarm.errors import Invalid, NoSuchObject
+from pyswarm.objects import GitSource, StackRevision, UpdateStatus, Volume
+from pyswarm.specs import STACK_LABEL, ServiceSpec, domain_secrets
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_update_reason
+from pyswarm.status.revisions import (
+    current,
+    failure_is_undone,
+    good_services,
+    last_good,
+    live_commit,
+    rollback_target,
+    warnings,
+)
+
+
+def rollback(
+    tx: Transaction, builder: Builder, stack: str, number: int, access: Access, *, keep_secrets: bool = False
+) -> DeployResponse:
+    """Return the whole stack to the revision `number`, or by default to the last one that worked."""
+    order.refuse_during_pre_deploy(tx.view, stack)
+    before = history.baseline(tx, builder, stack)
+    target = history.find(tx.view, stack, number) if number else _default_target(tx.view, stack)
+    if not target.applied_at:
+        raise Invalid(
+            f"stack {stack}: revision {target.number} never ran, because its pre_deploy command failed: deploy its "
+            "files again, or choose another revision"
+        )
+    earlier, undone = _split(tx.view.revisions(stack), target.number + 1)
+    recorded = contents.specs_by_name(contents.unpack(builder, target.content))
+    origins = dict.fromkeys(recorded, target)
+    if target.state == "succeeded":  # it may have succeeded beside a service that never worked
+        for name in recorded.keys() - good_services(target):
+            origins[name] = last_good(earlier, name) or last_good(undone, name) or target
+    plan = _Plan(target, origins, before.running.keys() - recorded.keys(), undone, keep_secrets=keep_secrets)
+    return _restore(tx, builder, plan, before, access)
+
+
+def undo(
+    tx: Transaction, builder: Builder, failed: StackRevision, names: Set[str], access: Access
+) -> DeployResponse:
+    """Return the named services of a failed revision to their last good versions, and remove those that it created."""
+    tx.put(replace(failed, rolled_back_by=tx.view.revisions(failed.stack)[-1].number + 1))
+    before, guard = history.baseline(tx, builder, failed.stack), failed.guard
+    since = guard.since if guard and names & set(guard.services) else failed.number
+    earlier, undone = _split(tx.view.revisions(failed.stack), since)
+    created = {name for name in names if _was_created(name, undone)}
+    origins = {name: origin for name in names - created if (origin := last_good(earlier, name))}
+    candidates = [*origins.values(), *(revision for revision in earlier if revision.state == "succeeded")]
+    if not candidates or not (origins or created):
+        raise _nothing_worked(failed.stack)
+    target = max(candidates, key=lambda revision: revision.number)
+    return _restore(tx, builder, _Plan(target, origins, created, undone, automatic=True), before, access)
+
+
+@dataclass(frozen=True, slots=True)
+class _Plan:
+    target: StackRevision
+    """The revision whose files and commit the rollback takes."""
+    origins: Mapping[str, StackRevision]
+    """For each service to restore: the revision that has its version."""
+    removed: Set[str]
+    undone: Sequence[StackRevision]
+    automatic: bool = False
+    keep_secrets: bool = False
+
+
+def _split(
+    revisions: Sequence[StackRevision], number: int
+) -> tuple[Sequence[StackRevision], Sequence[StackRevision]]:
+    """Return the revisions before `number`, and the rest."""
+    index = sum(revision.number < number for revision in revisions)
+    return revisions[:index], revisions[index:]
+
+
+def _was_created(name: str, revisions: Sequence[StackRevision]) -> bool:
+    return next((name in revision.created for revision in revisions if name in revision.changed), False)
+
+
+def _default_target(view: View, stack: str) -> StackRevision:
+    revisions = view.revisions(stack)
+    if not revisions:
+        raise NoSuchObject("stack", stack)
+    live = current(revisions)
+    if live and (failure_is_undone(revisions) or _failed_without_revision(view, live)):
+        raise Invalid(
+            f"stack {stack} already runs revision {live.number}, and its last deploy failed without leaving anything "
+            f"to undo: to go further back, give a revision number from `pyswarm stack history {stack}`"
+        )
+    if (target := rollback_target(revisions)) is None:
+        raise _nothing_worked(stack)
+    return target
+
+
+def _failed_without_revision(view: View, live: StackRevision) -> bool:
+    """Return whether a deploy has failed since `live` without being recorded, for example in its build."""
+    source = view.get(GitSource, live.stack)
+    broken = source.broken if source and source.failure else ()
+    abandoned = order.of_stack(view, live.stack).abandoned or any(
+        commit.at > live.started_at for commit in broken
+    )
+    return abandoned and live.state != "failed"
+
+
+def _nothing_worked(stack: str) -> Invalid:
+    return Invalid(f"stack {stack} has no earlier revision that worked: see `pyswarm stack history {stack}`")
+
+
+def _restore(
+    tx: Transaction, builder: Builder, plan: _Plan, before: Baseline, access: Access
+) -> DeployResponse:
+    target, stack = plan.target, plan.target.stack
+    content, notes = _planned_content(tx.view, builder, plan, before.running)
+    response = apply_stored(tx, builder, stack, content, plan.removed)
+    revision = StackRevision(
+        id="",
+        stack=stack,
+        author=access.name,
+        author_id=access.user_id,
+        trigger="rollback",
+        commit=live_commit([target]),
+        restores=target.number,
+        applied_at=tx.now,
+        worked=tuple(
+            name
+            for name, origin in plan.origins.items()
+            if name in good_services(origin) and not plan.keep_secrets
+        ),
+        declared_replicas=target.declared_replicas,
+        automatic=plan.automatic,
+        reported=plan.automatic,  # the failed revision's notification covers it
+    )
+    restored = replace(contents.snapshot(tx.view, stack), sources=content.sources)
+    revision = history.record(tx, builder, revision, before, restored)
+    _skip_canaries(tx, scope.changed_services(before.running, contents.specs_by_name(restored)))
+    return replace(
+        response,
+        stack_revision=history.summary(revision),
+        warnings=(*response.warnings, *notes, *warnings(revision)),
+    )
+
+
+def _planned_content(
+    view: View, builder: Builder, plan: _Plan, running: Specs
+) -> tuple[RevisionContent, list[str]]:
+    """Return the specs to deploy, and warnings about them."""
+    revisions = {revision.number: revision for revision in (*plan.origins.values(), plan.target)}
+    stored = {number: contents.unpack(builder, revisions[number].content) for number in sorted(revisions)}
+    in_use = contents.snapshot(view, plan.target.stack).secrets
+    services: list[ServiceSpec] = []
+    notes: set[str] = set()
+    for name, origin in sorted(plan.origins.items()):
+        content = stored[origin.number]
+        spec = contents.specs_by_name(content)[name]
+        rotated = rotated_secrets.find(spec, content.secrets, running.get(name), in_use)
+        if plan.keep_secrets:
+            spec = rotated_secrets.keep(spec, rotated)
+        else:
+            notes.update(map(rotated_secrets.warning, rotated.values()))
+        if origin.number != plan.target.number:
+            notes.add(f"service {name} gets its version from revision {origin.number}, in which it worked")
+        if name in running:
+            spec = contents.with_replicas(
+                spec, scope.restored_count(name, running[name].mode.replicas, plan.undone)
+            )
+        _refuse_removed_files(view, origin, content, spec)
+        services.append(_with_current_login(view, spec))
+    networks = {spec.name: spec for content in stored.values() for spec in content.networks}
+    volumes = {spec.name: spec for content in stored.values() for spec in content.volumes}
+    planned = RevisionContent(
+        services=tuple(services),
+        networks=tuple(networks.values()),
+        volumes=tuple(spec for name, spec in volumes.items() if view.by_name(Volume, name) is None),
+        sources=stored[plan.target.number].sources,
+    )
+    return planned, sorted(notes)
+
+
+def _skip_canaries(tx: Transaction, names: Iterable[str]) -> None:
+    """Skip the canary phase of these services' updates. During a rollback, a canary phase would keep most traffic on
+    the bad release."""
+    for service in filter(None, [tx.view.service_named(name) for name in sorted(names)]):
+        if (
+            service.spec.canary is not None
+            and service.update_status is None
+            and service.previous_spec is not None
+        ):
+            status = UpdateStatus(state="updating", started_at=tx.now, progressed_at=tx.now)
+            status = with_update_reason(status, reason(Code.UPDATING), None, tx.now)
+            tx.put(replace(service, in_canary=False, update_status=status))
+
+
+def _refuse_removed_files(
+    view: View, target: StackRevision, content: RevisionContent, spec: ServiceSpec
+) -> None:
+    """Raise Invalid if a service of the revision `target` needs a secret or config that has been removed.
+
+    An external secret or config does not count as removed if it was recreated under the same name, because that is how
+    users change its value."""
+    container = spec.task.container
+    needed = {*(file.source_name for file in (*container.secrets, *container.configs)), *domain_secrets(spec)}
+    removed_objects = [
+        f"{type(each).__name__.lower()} {each.spec.name}"
+        for each in (*content.secrets, *content.configs)
+        if each.spec.name in needed
+        and view.get(type(each), each.id) is None
+        and (STACK_LABEL in each.spec.labels or view.by_name(type(each), each.spec.name) is None)
+    ]
+    if removed_objects:
+        raise Invalid(
+            f"stack {target.stack}: revision {target.number} cannot be restored, because it needs the removed "
+            f"{', '.join(removed_objects)}: choose another revision, or deploy its files again"
+        )
+
+
+def _with_current_login(view: View, spec: ServiceSpec) -> ServiceSpec:
+    """Return `spec` with the deployed service's registry credentials, if that service has any. The credentials in
+    `spec` may have expired, because `spec` comes from a stored revision of the stack."""
+    service = view.service_named(spec.name)
+    login = with_login(replace(spec, task=replace(spec.task, registry_auth="")), service)
+    return login if login.task.registry_auth else spec
+
+
+def apply_stored(
+    tx: Transaction, builder: Builder, stack: str, content: RevisionContent, surplus: Collection[str]
+) -> DeployResponse:
+    """Deploy a revision's stored specs, and remove the `surplus` services."""
+    removed: list[DeployAction] = []
+    for service in filter(None, map(tx.view.service_named, sorted(surplus))):
+        tx.put(replace(service, pending_delete=True))
+        removed.append(DeployAction(kind="service", name=service.spec.name, id=service.id, action="remove"))
+    request = DeployRequest(
+        stack=stack, services=content.services, networks=content.networks, volumes=content.volumes
+    )
+    response = builder.deploy(tx, request)
+    removed += remove_unused_networks(tx, stack, {each.name for each in content.networks})
+    return replace(response, actions=(*response.actions, *removed))
