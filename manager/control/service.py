@@ -197,7 +197,7 @@ class Control:
         )
         self.renew_session = user_service.renew_session
         self.events = Events(controller, clock).stream
-        self.supervisor = RevisionSupervisor(controller, builder, clock, self.logs)
+        self.supervisor = RevisionSupervisor(controller, builder, clock, self.logs, self._inventory)
         workspace = Workspace(
             Path(info.state_dir, "manager", "git"), Path(info.run_dir, "manager", "git"), info.inner_socket
         )
@@ -531,10 +531,13 @@ class Control:
             if self.follower.cancel(tx, request.stack, access.name):
                 return DeployResponse()
             keep_output(tx)
-            return steps.cancel(tx, self._builder, request.stack, access)
+            return steps.cancel(tx, self._builder, request.stack, access, lost_images)
 
         await self.supervisor.advance(request.stack)
         keep_output = await self.supervisor.output_keeper(request.stack)
+        lost_images = await self._inventory.lost_images(
+            lambda tx: steps.cancel(tx, self._builder, request.stack, self._access(tx.view, peer))
+        )
         return await self._when_free(self._authorized(peer, cancel))
 
     async def abandon_deploy(self, request: AbandonDeployRequest, peer: Peer) -> Empty:

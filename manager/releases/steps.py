@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import replace
 
 from manager.control.auth.rbac import Access
 from manager.control.desired import RemovalPending
 from manager.control.stacks import Builder
 from manager.planner import Transaction
+from manager.release_images.plan import refuse_lost_images
 from manager.releases import content as contents
 from manager.releases import history, order, pre_deploy, rollbacks, scope
 from manager.releases.outcome import Outcome
@@ -22,24 +23,31 @@ from pyswarm.status.revisions import (
 )
 
 
-def cancel(tx: Transaction, builder: Builder, stack: str, access: Access) -> DeployResponse:
+def cancel(
+    tx: Transaction, builder: Builder, stack: str, access: Access, lost_images: Collection[str] = ()
+) -> DeployResponse:
     """Fail the stack's revision in progress and, unless it is a rollback, undo its changes."""
     revision = next(filter(in_progress, tx.view.revisions(stack)), None)
     if revision is None:
         raise NotFound(f"stack {stack} has no release in progress")
     outcome = Outcome(reason(Code.RELEASE_CANCELLED, user=access.name))
-    conclude(tx, builder, revision, outcome, lambda: access)
+    conclude(tx, builder, revision, outcome, lambda: access, lost_images)
     cancelled = tx.view.get(StackRevision, revision.id)
     return DeployResponse(stack_revision=cancelled and history.summary(cancelled))
 
 
 def conclude(
-    tx: Transaction, builder: Builder, revision: StackRevision, outcome: Outcome, author: Callable[[], Access]
+    tx: Transaction,
+    builder: Builder,
+    revision: StackRevision,
+    outcome: Outcome,
+    author: Callable[[], Access],
+    lost_images: Collection[str] = (),
 ) -> None:
     """Record the outcome of the current step of a stack deploy (`revision`), and start the next step.
 
     A deploy runs each `pre_deploy` command and then the rollout. A failed rollout may be followed by an automatic
-    rollback.
+    rollback, which is refused if it needs one of the `lost_images`.
 
     The next step runs with the current permissions of the user who started the deploy. The callback `author` returns
     those permissions. Raises RemovalPending if the step would create an object while an old one of the same name is
@@ -56,7 +64,12 @@ def conclude(
     ended = replace(revision, state=state, reason=outcome.failure, finished_at=tx.now)
     tx.put(ended)
     if outcome.failure is not None and (names := scope.undone(ended, outcome.failure)):
-        refusal = _attempt(tx, author, lambda access: rollbacks.undo(tx, builder, ended, names, access))
+
+        def undo(access: Access) -> None:
+            rollbacks.undo(tx, builder, ended, names, access)
+            refuse_lost_images(tx.changes, lost_images)
+
+        refusal = _attempt(tx, author, undo)
         if refusal is not None:
             tx.put(replace(ended, rollback_refusal=refusal))
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -19,6 +19,7 @@ from manager.control.desired import RemovalPending
 from manager.control.stacks import Builder
 from manager.controller import Controller
 from manager.planner import Transaction
+from manager.release_images.inventory import Inventory
 from manager.releases import content, history, steps
 from manager.releases import logs as release_logs
 from manager.releases.outcome import Outcome, decide, size
@@ -58,7 +59,15 @@ class _Watch:
 
 
 class RevisionSupervisor:
-    def __init__(self, controller: Controller, builder: Builder, clock: Clock, logs: Logs) -> None:
+    def __init__(
+        self,
+        controller: Controller,
+        builder: Builder,
+        clock: Clock,
+        logs: Logs,
+        inventory: Inventory | None = None,
+    ) -> None:
+        self._inventory = inventory
         self._controller = controller
         self._builder = builder
         self._clock = clock
@@ -116,8 +125,11 @@ class RevisionSupervisor:
         if found is not None:
             revision, outcome = found
             output = await self._step_log(revision, outcome)
+            conclude = partial(self._conclude, revision, outcome, output)
+            if outcome.failure is not None and self._inventory is not None:
+                conclude = partial(conclude, lost_images=await self._inventory.lost_images(conclude))
             with suppress(RemovalPending):  # the next check tries again
-                await self._controller.submit(partial(self._conclude, revision, outcome, output))
+                await self._controller.submit(conclude)
 
     def _decide(self, stack: str, view: View) -> tuple[StackRevision, Outcome] | None:
         revision = next(filter(in_progress, view.revisions(stack)), None)
@@ -133,7 +145,12 @@ class RevisionSupervisor:
         return outcome and (revision, outcome)
 
     def _conclude(
-        self, decided: StackRevision, outcome: Outcome, output: Sequence[LogSection], tx: Transaction
+        self,
+        decided: StackRevision,
+        outcome: Outcome,
+        output: Sequence[LogSection],
+        tx: Transaction,
+        lost_images: Collection[str] = (),
     ) -> None:
         revision = tx.view.get(StackRevision, decided.id)
         if revision is None or _step(revision) != _step(decided):
@@ -142,7 +159,9 @@ class RevisionSupervisor:
         author = Peer("user", owner.author_id) if owner.author_id else Peer("admin", by=owner.author)
         for section in output:
             revision = release_logs.with_section(self._builder, revision, section)
-        steps.conclude(tx, self._builder, revision, outcome, lambda: access_of(tx.view, author, tx.now))
+        steps.conclude(
+            tx, self._builder, revision, outcome, lambda: access_of(tx.view, author, tx.now), lost_images
+        )
 
     async def _step_log(self, revision: StackRevision, outcome: Outcome) -> list[LogSection]:
         """Return the output of the step that has ended. The section that explains a failure comes last."""

@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from manager.release_images import keeper
+from pyswarm.api import CancelReleaseRequest
 from pyswarm.api.node_commands import CollectImages, EnsureImage
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Finding, NodeState, TaskState
@@ -15,8 +16,9 @@ from pyswarm.status import diagnosis
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
 from pyswarm.status.up_to_date import Known
+from pyswarm.transport.rpc import Peer
 from tests.unit import rounds
-from tests.unit.leader_parts import eventually, part
+from tests.unit.leader_parts import call, eventually, part
 from tests.unit.stack_releases import NODES, history, pinned, project, service, specs, swarm, write  # noqa: F401
 
 # ruff: noqa: F811 - the imported fixtures
@@ -78,6 +80,19 @@ def test_a_rollback_needs_its_image_on_a_node_or_in_a_registry(swarm, project, c
     swarm.played.answers["image.describe"] = {}
     swarm(*command.split())
     assert specs(swarm)["shop_web"].task.container.image == pinned(1)
+
+
+@pytest.mark.parametrize("fault", ["CRASH", "HANG"])
+def test_a_failed_or_cancelled_release_is_not_undone_without_the_image(swarm, project, fault):
+    release(swarm, project, 1)
+    swarm.played.answers["image.locate"] = {"present": [], "local": []}
+    write(project, {"web": service(2, environment=[f"{fault}=1"])})
+    swarm("stack", "deploy", "--atomic", "-d", "shop")
+    if fault == "HANG":
+        call(swarm, swarm.control.cancel_release(CancelReleaseRequest(stack="shop"), Peer("admin")))
+    refusal = swarm.wait_for(lambda view: view.revisions("shop")[1].rollback_refusal)
+    assert "no ready node or registry has its image" in refusal.text
+    assert (len(history(swarm)), specs(swarm)["shop_web"].task.container.image) == (2, pinned(2))
 
 
 def test_why_advises_rebuilding_a_lost_image():
