@@ -49,7 +49,7 @@ def webhook(host: str = "127.0.0.1") -> Iterator[Inbox]:
             self.wfile.write(b"HTTP/1.0 %d Answer\r\n\r\n" % status)
 
     server = ThreadingHTTPServer((host, 0), Handler)
-    inbox.url = f"http://{host}:{server.server_port}/hook?token=private"
+    inbox.url = f"http://{host}:{server.server_port}/hook?token=private&x=a+b&x=%2525&flag"
     with _running(server):
         yield inbox
 

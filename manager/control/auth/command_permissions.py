@@ -155,7 +155,7 @@ def authorize(access: Access, view: View, command: NodeCommand) -> NodeCommand:
         return builds.sandboxed(access, view, command, cast("Arguments", arguments))
     rule = RULES.get(command.verb)
     if rule is None:
-        raise PermissionDenied(f"{access.name} may not do this: this requires the admin role")
+        raise PermissionDenied(f"{access.name} may not do this on a node: this requires the admin role")
     if not rule(access, view, cast("Arguments", arguments)):
         raise PermissionDenied(
             f"{access.name} has no role that allows this on the requested object: ask an "
