@@ -14,6 +14,7 @@ import termios
 import threading
 import tty
 from collections.abc import AsyncIterator, Generator, Sequence
+from concurrent.futures import CancelledError
 from dataclasses import replace
 from typing import IO, TYPE_CHECKING
 
@@ -174,7 +175,7 @@ def _pump(loop: asyncio.AbstractEventLoop, queue: asyncio.Queue[ExecInputMessage
     def put(message: ExecInputMessage) -> None:
         asyncio.run_coroutine_threadsafe(queue.put(message), loop).result()
 
-    with contextlib.suppress(RuntimeError):
+    with contextlib.suppress(RuntimeError, CancelledError):  # the command has ended with input left
         while data := _read_input():
             data = keys.passed(data) if keys is not None else data
             if data:

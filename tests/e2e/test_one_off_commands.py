@@ -72,7 +72,7 @@ def test_a_paused_reader_gets_all_output_after_the_job_is_gone(cluster):
     with started(cluster, *RUN, "sh", "-c", script) as process:
         first = process.stdout.read(1)
         until(lambda: not one_offs(cluster), "the job is removed")
-        process.stdin.write(b"input that comes too late")
+        process.stdin.write(b"input that comes too late" * 40_000)
         process.stdin.close()
         assert (len(first + process.stdout.read()), process.wait()) == (900_000, 3)
 

@@ -405,6 +405,21 @@ async def test_an_operator_can_scale_a_privileged_service_but_not_change_it():
             await c.update(ann, plain, rollback=True)
 
 
+@pytest.mark.parametrize(
+    ("role", "network_mode", "error"),
+    [("viewer", "", "no role"), ("operator", "host", "no role"), ("operator", "", "n1 is not connected")],
+)
+async def test_only_operators_forward_ports_and_never_to_a_node(role, network_mode, error):
+    async with cluster(node("n1")) as c:
+        ann = await c.user("ann", replace(SHOP, role=role))
+        made = await c.create(ROOT, service=service(network_mode=network_mode))
+        target = replace(task("t1", "n1"), service_id=made.id, spec=made.spec.task)
+        await c.leader.put(replace(target, service_labels=made.spec.labels))
+        command = NodeCommand(node="n1", verb="task.forward", args='{"task": "t1", "port": 80}')
+        with pytest.raises(PyswarmError, match=error):
+            await anext(c.api.command(messages(command), ann))
+
+
 async def test_a_viewer_of_a_stack_sees_nothing_of_others():
     async with cluster(node("n1")) as c:
         eve = await c.user("eve", Grant(stack="shop"))
