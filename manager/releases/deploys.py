@@ -55,6 +55,7 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
     if request.dry_run:
         return response
     revision = _new_revision(tx.view, builder, request, access)
+    revision = replace(revision, services=scope.retried(tx.view.revisions(stack), contents.digest(content)))
     if (same := _repeated(builder, before, release, response, content)) is not None:
         same = replace(same, declared_replicas=revision.declared_replicas)
         tx.put(same)

@@ -75,17 +75,18 @@ def closed(baseline: Baseline, now: float) -> StackRevision | None:
 
 
 def scoped(revision: StackRevision, baseline: Baseline, after: Specs) -> StackRevision:
-    """Return a new revision with its scope. `baseline.revision` must be `closed`."""
+    """Return a new revision with its scope, which includes any `services` that it has.
+
+    `baseline.revision` must be `closed`."""
     previous, before = baseline.revision or StackRevision(id="", state="succeeded"), baseline.running
     changed = changed_services(before, after)
     revision = replace(
         revision, created=tuple(sorted(after.keys() - before.keys())), rescaled=rescalings(before, after)
     )
     guard = inherited_guard(previous, changed if revision.restores else changed - after.keys())
-    awaited = judged(baseline, changed, guard) & after.keys()
-    if (
-        not changed and previous.state != "succeeded" and not previous.restores
-    ):  # another attempt at that release
+    awaited = {*revision.services, *judged(baseline, changed, guard)} & after.keys()
+    if not changed and previous.state != "succeeded" and not (previous.restores or revision.restores):
+        # Another attempt at a release answers for that release's changes.
         changed = set(previous.changed)
         revision = replace(revision, created=previous.created, rescaled=previous.rescaled)
     worked = good_services(previous) & same_versions(baseline.recorded, after)
@@ -112,6 +113,14 @@ def judged(baseline: Baseline, changed: Set[str], guard: Guard | None) -> set[st
     if previous.state == "superseded":
         return names | (set(previous.services) - baseline.health.failing)
     return names
+
+
+def retried(history: Sequence[StackRevision], digest: str) -> tuple[str, ...]:
+    """If a deploy repeats the last one, and that did not succeed, return the services that had to converge."""
+    last = next(
+        (revision for revision in reversed(history) if revision.trigger in ("deploy", "web", "git")), None
+    )
+    return last.services if last and last.digest == digest and last.state in ("failed", "superseded") else ()
 
 
 def guarded(revision: StackRevision) -> set[str]:

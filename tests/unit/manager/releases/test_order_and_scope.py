@@ -128,6 +128,12 @@ def test_a_broken_service_fails_only_its_own_release_and_is_never_restored(swarm
     assert live(swarm) == {"web": (3, 1), "api": (1, 1)}
 
 
+def test_a_failed_deploy_fails_again_after_an_edit(swarm, release):
+    release(web=service(1), api=service(2, **CRASH), code=1)
+    swarm("service", "update", "--label-add", "team=a", "shop_web")
+    release(web=service(1), api=service(2, **CRASH), code=1)
+
+
 def test_a_release_fails_if_an_unchanged_service_breaks(swarm, release):
     release(web=service(1, restart="no"), db=service(1))
     release("-d", "--atomic", web=service(1, restart="no"), db=service(2, **HANG))

@@ -10,6 +10,8 @@ import pytest
 from manager.releases import reading
 from pyswarm.api import (
     KEPT_SECRET,
+    AbandonDeployRequest,
+    CancelReleaseRequest,
     GetRequest,
     GetRevisionRequest,
     ListRequest,
@@ -79,6 +81,10 @@ async def test_another_stacks_operator_sees_and_restores_nothing(shop):
     for peer in (bob, await shop.user("vic", Grant(role="viewer"))):
         with pytest.raises(PermissionDenied):
             await shop.api.rollback_stack(RollbackStackRequest(stack="shop", number=1, dry_run=True), peer)
+        with pytest.raises(PermissionDenied):
+            await shop.api.cancel_release(CancelReleaseRequest(stack="shop"), peer)
+        with pytest.raises(PermissionDenied):
+            await shop.api.abandon_deploy(AbandonDeployRequest(stack="shop"), peer)
     (first,) = await stored(shop)
     sizes = ListRequest(kind="service", by_stack=True)
     assert [len((await shop.api.list(sizes, peer)).stacks) for peer in (bob, ROOT)] == [0, 1]
