@@ -1,11 +1,18 @@
-"""List the notification channels with their delivery state, and send a test message (administrators only)."""
+"""List, add, test and remove notification channels (administrators only)."""
 
 from __future__ import annotations
 
+from typing import get_args
+
 from aiohttp import web
 
+from pyswarm.api import AddChannelRequest
+from pyswarm.errors import Invalid
+from pyswarm.objects import Topic
+from web.forms import Form
 from web.request import Call, Route, json_response
 
+_TOPICS: tuple[Topic, ...] = get_args(Topic)
 _VISIBLE_FIELDS = ("service", "topics", "stacks", "delivered_at", "error", "dropped")
 
 
@@ -22,6 +29,26 @@ async def channels(call: Call) -> web.StreamResponse:
     )
 
 
+async def add(call: Call) -> web.StreamResponse:
+    form = Form(await call.body())
+    topics = set(form.texts("topics"))
+    if unknown := topics.difference(_TOPICS):
+        raise Invalid(f"{min(unknown)!r} is not a topic: use {', '.join(_TOPICS)}")
+    request = AddChannelRequest(
+        name=form.text("name").strip(),
+        url=form.text("url").strip(),
+        topics=tuple(topic for topic in _TOPICS if topic in topics),
+        stacks=form.texts("stacks"),
+    )
+    await call.client.add_channel(request)
+    return json_response({}, 201)
+
+
+async def remove(call: Call) -> web.StreamResponse:
+    await call.client.remove_channel(call.part("name"))
+    return json_response({})
+
+
 async def send_test(call: Call) -> web.StreamResponse:
     await call.client.test_channel(call.part("name"))
     return json_response({})
@@ -29,5 +56,7 @@ async def send_test(call: Call) -> web.StreamResponse:
 
 ROUTES = (
     Route("GET", "/api/channels", channels, needs="admin"),
+    Route("POST", "/api/channels", add, needs="admin"),
+    Route("DELETE", "/api/channels/{name}", remove, needs="admin"),
     Route("POST", "/api/channels/{name}/test", send_test, needs="admin"),
 )

@@ -33,7 +33,7 @@ def _outcome(source: GitSource, newest: StackRevision | None) -> str:
 
 def _serialize(source: GitSource, newest: StackRevision | None) -> Mapping[str, object]:
     copied_fields = ("author", "paused", "revision", "failure", "trouble", "warnings")
-    settings = ("url", "ref", "path", "follow", "poll", "privileged")
+    settings = ("url", "ref", "path", "files", "profiles", "secret", "follow", "poll", "prune", "privileged")
     return {
         **{name: getattr(source, name) for name in copied_fields},
         **{name: getattr(source.settings, name) for name in settings},

@@ -30,7 +30,7 @@ async function walk(entry, folder, found) {
 
 /** Returns the name of the Compose file among these; "" if there is none. */
 export function composeFile(names) {
-  const inFolder = [...names].filter((name) => !name.includes("/"));
+  const inFolder = [...names.keys()].filter((name) => !name.includes("/"));
   return (
     ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"].find((name) => names.has(name)) ??
     inFolder.find((name) => /compose.*\.ya?ml$/i.test(name)) ??

@@ -92,11 +92,15 @@ export async function confirm(question, { text = "", warnings = [], yes = "Yes",
   );
 }
 
-/** Shows a form. `fields` are `{name, label, value, type, hint, options, required}`. Returns the values by name, or undefined.
+/** Shows a form. `fields` are `{name, label, value, type, hint, options, required, advanced}`. Returns the values by name, or undefined.
+ * A `checkbox` gives a boolean, and `checkboxes` the list of the chosen `options`.
  * If `submit(values)` throws, the form stays open and shows the error. */
 export async function form(title, fields, { text = "", yes = "Save", danger = false, submit } = {}) {
   let busy = false;
   let error = "";
+  const advanced = fields.filter((field) => field.advanced).map(labelled);
+  // Described only once, so that a redraw leaves the user's input alone.
+  const controls = [fields.filter((field) => !field.advanced).map(labelled), advanced.length > 0 && h("details", { class: "above" }, h("summary", {}, "More settings"), advanced)];
   return dialog(title, (close, draw) =>
     h(
       "form",
@@ -104,7 +108,7 @@ export async function form(title, fields, { text = "", yes = "Save", danger = fa
         method: "dialog",
         onsubmit: async (event) => {
           event.preventDefault();
-          const values = Object.fromEntries(fields.map((f) => [f.name, event.target.elements[f.name].value]));
+          const values = Object.fromEntries(fields.map((f) => [f.name, enteredValue(f, new FormData(event.target))]));
           [busy, error] = [true, ""];
           draw();
           try {
@@ -113,11 +117,12 @@ export async function form(title, fields, { text = "", yes = "Save", danger = fa
           } catch (failure) {
             [busy, error] = [false, failure.message];
             draw();
+            event.target.lastChild.scrollIntoView({ block: "nearest" });
           }
         },
       },
       text && h("p", {}, text),
-      fields.map((f) => h("label", { class: "field" }, h("span", {}, f.label), control(f), f.hint && h("small", { class: "muted" }, f.hint))),
+      controls,
       h("p", { class: "bad-text", role: "alert" }, error),
       h(
         "div",
@@ -129,10 +134,26 @@ export async function form(title, fields, { text = "", yes = "Save", danger = fa
   );
 }
 
+export const commaSeparated = (text) => text.split(",").map((item) => item.trim()).filter(Boolean);
+
+function enteredValue({ name, type }, data) {
+  if (type === "checkbox") return data.has(name);
+  return type === "checkboxes" ? data.getAll(name) : (data.get(name) ?? "");
+}
+
+function labelled(field) {
+  const { name, label, type, value, options } = field;
+  const checkbox = (text, props) => h("label", { class: "checkbox" }, h("input", { type: "checkbox", name, ...props }), text);
+  const hint = field.hint && h("small", { class: "muted" }, field.hint);
+  if (type === "checkbox") return h("div", { class: "field" }, checkbox(label, { checked: value }), hint);
+  if (type === "checkboxes") return h("fieldset", { class: "field" }, h("legend", {}, label), options.map((option) => checkbox(option.label, { value: option.value })), hint);
+  return h("label", { class: "field" }, h("span", {}, label), control(field), hint);
+}
+
 function control({ name, value = "", type = "text", options, required = false, ...more }) {
   const common = { name, value, required, autocomplete: "off", spellcheck: "false" };
   if (options) return h("select", common, options.map((each) => h("option", { value: each.value ?? each }, each.label ?? each)));
-  if (type === "lines") return h("textarea", { ...common, rows: 8, class: "mono" });
-  const { min, max, placeholder, list } = more;
-  return h("input", { ...common, type, min, max, placeholder, list });
+  if (type === "lines") return h("textarea", { ...common, rows: more.rows ?? 8, class: "mono" });
+  const { min, max, step, placeholder, list } = more;
+  return h("input", { ...common, type, min, max, step, placeholder, list });
 }

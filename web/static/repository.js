@@ -2,8 +2,10 @@
 
 import { act } from "./api.js";
 import { h } from "./dom.js";
+import { confirm } from "./notices.js";
 import { badge, facts, formatDuration, linkTo, withCode } from "./parts.js";
 import { Poll } from "./poll.js";
+import { changeRepository } from "./repository-form.js";
 import { may } from "./session.js";
 
 const TONES = { preparing: "busy", following: "good", retrying: "bad", paused: "busy", "not following": "idle" };
@@ -12,6 +14,11 @@ const OUTCOMES = { succeeded: "good", failed: "bad", "rolled back": "bad", repla
 export const pollRepositories = (view) => new Poll(view, "/api/repositories", (found) => (found.some((each) => each.state === "preparing") ? 1000 : 3000));
 
 export const repositoryBadge = ({ state, preparing }) => badge({ tone: TONES[state], label: `${state} ${preparing}`.trim() });
+
+async function disconnect(stack) {
+  const yes = await confirm(`Disconnect ${stack} from its repository?`, { text: "The stack keeps running, and new commits are no longer deployed.", yes: "Disconnect", danger: true });
+  if (yes) await act("DELETE", `/api/stacks/${encodeURIComponent(stack)}/repository`, undefined, `Disconnected ${stack}.`);
+}
 
 /** `changed` is called after the user has pressed one of the buttons. */
 export function repositoryCard(repository, changed) {
@@ -29,6 +36,8 @@ export function repositoryCard(repository, changed) {
       may("operator") && [
         follow && (paused ? button("Resume", "resume", `New commits are deployed to ${stack} again.`) : button("Pause", "pause", `New commits are not deployed to ${stack} until you resume.`)),
         button("Deploy latest commit", "deploy", `Deploying the latest commit to ${stack}.`),
+        h("button", { class: "button", key: "settings", onclick: () => changeRepository(repository).then(changed) }, "Settings"),
+        h("button", { class: "button", key: "disconnect", onclick: () => disconnect(stack).then(changed) }, "Disconnect"),
       ],
     ),
     checkError && h("p", { class: "bad-text break", key: "error" }, "The last check failed: ", withCode(checkError)),

@@ -10,6 +10,7 @@ import { graph } from "./graph.js";
 import { icon } from "./icons.js";
 import { badge, conditionOfService, empty, imageOf, linkTo, plural, problemCard, shortName, size, stacks } from "./parts.js";
 import { pollRepositories, repositoryBadge, repositoryCard } from "./repository.js";
+import { connectRepository } from "./repository-form.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import { portLinks } from "./ports.js";
@@ -46,12 +47,21 @@ customElements.define(
       return this.#detail(stack);
     }
 
+    #connectButton(name) {
+      const onclick = async () => {
+        const stack = await connectRepository(name);
+        await this.#repositories.refresh();
+        if (stack && !name) go(linkTo.stack(stack));
+      };
+      return may("operator") && h("button", { class: "button", key: "connect", onclick }, icon("link"), "Connect repository");
+    }
+
     #list() {
       const found = this.#stacks();
       return [
-        h("div", { class: "row title" }, h("h1", { class: "grow" }, "Stacks"), may("operator") && h("a", { class: "button primary", href: "/deploy" }, icon("deploy"), "Deploy")),
+        h("div", { class: "row title" }, h("h1", { class: "grow" }, "Stacks"), this.#connectButton(), may("operator") && h("a", { class: "button primary", href: "/deploy" }, icon("deploy"), "Deploy")),
         cluster.synced && found.length === 0 && empty("Nothing is deployed yet.", h("p", {}, "Drop a Compose file on ", h("a", { href: "/deploy" }, "Deploy"), ", or run ", h("code", {}, "pyswarm stack deploy -c compose.yml NAME"), ".")),
-        h("div", { class: "stack" }, found.map((stack) => this.#card(stack)), channelsCard(this.#channels.value)),
+        h("div", { class: "stack" }, found.map((stack) => this.#card(stack)), channelsCard(this.#channels)),
       ];
     }
 
@@ -82,6 +92,7 @@ customElements.define(
           h("a", { class: "button", href: `/logs?of=${encodeURIComponent(name)}` }, icon("logs"), "Logs"),
           name && h("a", { class: "button", href: linkTo.history(name) }, icon("back"), "History"),
           may("operator") && name && h("a", { class: "button", href: `/deploy?stack=${encodeURIComponent(name)}` }, icon("deploy"), "Edit"),
+          name && !repository && this.#repositories.loaded && this.#connectButton(name),
           may("operator") && name && h("button", { class: "button", onclick: () => removeStack(name, services.length).then((done) => done && go("/stacks")) }, icon("remove"), "Remove"),
         ),
         h(
@@ -92,7 +103,7 @@ customElements.define(
           services.some((each) => each.spec.depends_on?.length) && h("section", { class: "card", key: "graph" }, h("h2", {}, "Dependencies"), graph(services)),
           h("section", { class: "card", key: "services" }, h("h2", {}, "Services"), this.#table(services)),
           repository && repositoryCard(repository, () => this.#repositories.refresh()),
-          channelsCard(this.#channels.value.filter((channel) => channel.stacks.length === 0 || channel.stacks.includes(name))),
+          channelsCard(this.#channels, name),
         ),
       ];
     }

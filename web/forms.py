@@ -1,0 +1,47 @@
+"""Reads the fields of a submitted form."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import cast
+
+from pyswarm.errors import Invalid
+
+
+@dataclass(frozen=True, slots=True)
+class Form:
+    """A JSON object. A missing field is empty, and one of the wrong type raises Invalid."""
+
+    fields: Mapping[str, object]
+
+    def text(self, name: str) -> str:
+        return _text(name, self.fields.get(name, ""))
+
+    def texts(self, name: str) -> tuple[str, ...]:
+        values = self.fields.get(name, [])
+        if not isinstance(values, list):
+            raise Invalid(f"{name} must be a list")
+        return tuple(_text(name, value) for value in cast("list[object]", values))
+
+    def flag(self, name: str) -> bool:
+        value = self.fields.get(name, False)
+        if not isinstance(value, bool):
+            raise Invalid(f"{name} must be true or false")
+        return value
+
+    def number(self, name: str) -> float:
+        value = self.fields.get(name, 0)
+        if not isinstance(value, int | float) or not 0 <= value < 2**53:
+            raise Invalid(f"{name} must be a number, and not negative")
+        return value
+
+
+def _text(name: str, value: object) -> str:
+    if not isinstance(value, str):
+        raise Invalid(f"{name} must be text")
+    try:
+        value.encode()
+    except UnicodeEncodeError:
+        raise Invalid(f"{name} is not valid Unicode") from None
+    return value

@@ -1,0 +1,52 @@
+// The form that connects a stack to a git repository, or changes the connection's settings.
+
+import { fetchJson } from "./api.js";
+import { cluster } from "./cluster.js";
+import { commaSeparated, form, notify } from "./notices.js";
+import { may } from "./session.js";
+
+const DEFAULTS = { url: "", ref: "", path: "", files: [], profiles: [], secret: "", follow: true, poll: 60, prune: false, privileged: false };
+
+function fieldsOf(settings) {
+  const secrets = new Set([settings.secret, ...cluster.all("secret").map((secret) => secret.spec.name)].filter(Boolean));
+  return [
+    { name: "url", label: "URL", value: settings.url, required: true, placeholder: "https://git.example.com/ann/shop.git" },
+    { name: "ref", label: "Branch, tag or commit", value: settings.ref, placeholder: "The default branch" },
+    { name: "credentials", label: "Token or SSH key", type: "lines", rows: 2, hint: settings.secret ? `Leave this empty to keep using the secret ${settings.secret}.` : "For a private repository: TOKEN, USER:TOKEN, or a private key without a passphrase. It is stored as a secret." },
+    { name: "follow", label: "Deploy each new commit", type: "checkbox", value: settings.follow },
+    ...[
+      { name: "path", label: "Directory", value: settings.path, placeholder: "The repository's root" },
+      { name: "files", label: "Compose files", value: settings.files.join(", "), placeholder: "The default names", hint: "Separate several with commas." },
+      { name: "profiles", label: "Profiles", value: settings.profiles.join(", ") },
+      { name: "secret", label: "Existing secret with the credentials", value: settings.secret, options: [{ value: "", label: "None" }, ...secrets] },
+      { name: "poll", label: "Seconds between checks", type: "number", value: String(settings.poll), min: 0, step: "any", required: true, hint: "With 0, only the webhook starts a check." },
+      { name: "prune", label: "Remove services that are no longer in the file (prune)", type: "checkbox", value: settings.prune },
+      ...(may("admin") || settings.privileged ? [{ name: "privileged", label: "Allow access to the nodes, such as bind mounts (administrators only)", type: "checkbox", value: settings.privileged }] : []),
+    ].map((field) => ({ ...field, advanced: true })),
+  ];
+}
+
+async function save(method, stack, values) {
+  const settings = { ...values, files: commaSeparated(values.files), profiles: commaSeparated(values.profiles), poll: Number(values.poll) };
+  await fetchJson(method, `/api/stacks/${encodeURIComponent(stack)}/repository`, settings);
+  notify(`Deploying the latest commit to ${stack}.`);
+}
+
+/** Without a `stack`, the form asks for its name. Returns the stack's name, or undefined if the user cancels. */
+export async function connectRepository(stack = "") {
+  const fields = [
+    ...(stack ? [] : [{ name: "stack", label: "Stack", required: true, placeholder: "shop" }]),
+    ...fieldsOf(DEFAULTS),
+    { name: "variables", label: "Variables", type: "lines", rows: 2, hint: "NAME=value on each line, as in a .env file." },
+  ];
+  const nameIn = (values) => stack || values.stack.trim();
+  const options = { text: "Its latest commit is deployed now.", yes: "Connect and deploy", submit: (values) => save("POST", nameIn(values), values) };
+  const values = await form(stack ? `Connect ${stack} to a repository` : "Connect a repository", fields, options);
+  return values && nameIn(values);
+}
+
+export function changeRepository(repository) {
+  const text = `Saving deploys the latest commit with your permissions${repository.paused ? ", and ends the pause" : ""}. Stored variables are kept.`;
+  const options = { text, yes: "Save and deploy", submit: (values) => save("PUT", repository.stack, values) };
+  return form(`Repository of ${repository.stack}`, fieldsOf(repository), options);
+}
