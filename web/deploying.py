@@ -26,6 +26,7 @@ from pyswarm.errors import Invalid
 from pyswarm.status.convergence.progress import Progress
 from pyswarm.status.convergence.wait import MOST_REASONS, NotConverged, Wait, converged, notes, reason_of
 from pyswarm.validation.stacks import action_line, check_name
+from web.forms import Form
 from web.request import Call, Route, json_response
 
 if TYPE_CHECKING:
@@ -53,6 +54,8 @@ class Submission:
     stack: str
     main: str
     files: Mapping[str, bytes]
+    directories: Sequence[str] = ()
+    """The directories that the user dropped whole. Only these replace files that an earlier deploy shipped."""
     prune: bool = False
     resolve: bool = True
     """Whether to resolve image tags to digests."""
@@ -87,6 +90,7 @@ def read(body: Mapping[str, Any]) -> Submission:
         str(body.get("stack") or ""),
         main,
         found,
+        directories=tuple(map(_name, Form(body).texts("directories"))),
         prune=bool(body.get("prune")),
         resolve=bool(body.get("resolve", True)),
         atomic=bool(body.get("atomic")),
@@ -210,7 +214,8 @@ def load(given: Submission, stored: Mapping[str, str] | None = None) -> Loaded:
         return Loaded(problems=errors.problems, missing=missing, root=given.root)
     assert stack.project is not None
     warnings = [*stack.specs.warnings, *_unbuilt(stack.project, stack.specs)]
-    return Loaded((), warnings, missing, replace(stack, reader=UploadReader(files)), given.root)
+    reader = UploadReader(files, tuple(map(path, given.directories)))
+    return Loaded((), warnings, missing, replace(stack, reader=reader), given.root)
 
 
 def _unbuilt(project: Project, specs: StackSpecs) -> list[Problem]:
@@ -294,13 +299,15 @@ async def _prepare(call: Call) -> tuple[Loaded, Deployment]:
 async def plan(call: Call) -> web.StreamResponse:
     """Return what a deploy would change, in order, without changing anything."""
     from compose.plan import render_json
+    from compose.short_digests import with_short_digests
 
     found, deployment = await _prepare(call)
     changes = await deployment.plan()
+    history = await call.client.revisions(deployment.stack.name)
     return json_response(
         {
             **found.serialized,
-            **json.loads(render_json(changes.plan)),
+            **json.loads(render_json(with_short_digests(changes.plan, history))),
             "edges": changes.plan.edges,
             "notes": (*found.notes, *changes.warnings),
             "refused": changes.refused,

@@ -175,6 +175,7 @@ class UploadReader:
     """Reads the files that a browser has uploaded, by absolute path."""
 
     files: Mapping[str, bytes]
+    whole_directories: Collection[str] = ()
     is_local: bool = False
 
     def read(self, bind: Bind, *, may_be_data: bool, without: Collection[str], deployed: bool) -> Content:
@@ -192,4 +193,5 @@ class UploadReader:
         prefix = f"{bind.source}/"
         inside = {path.removeprefix(prefix): data for path, data in files.items() if path.startswith(prefix)}
         # An upload may hold only a part of a directory, which must not replace the whole.
-        return Content("directory", inside) if inside and not deployed else Content()
+        whole = any(Path(bind.source).is_relative_to(directory) for directory in self.whole_directories)
+        return Content("directory", inside) if inside and (whole or not deployed) else Content()

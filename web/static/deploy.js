@@ -3,7 +3,7 @@
 import { act, fetchJson, socket } from "./api.js";
 import { summary, waves } from "./changes.js";
 import { h } from "./dom.js";
-import { composeFile, content, readDropped } from "./dropped.js";
+import { composeFile, content, readDropped, wholeDirectories } from "./dropped.js";
 import "./editor.js";
 import { confirm, notifyError } from "./notices.js";
 import { linkTo, withCode } from "./parts.js";
@@ -19,7 +19,7 @@ const EXAMPLE = `services:
 `;
 
 // The draft is kept while the user visits other views. `deployed` is set if its files are those of a revision.
-const blank = () => ({ stack: "", resolve: true, main: "compose.yml", files: new Map([["compose.yml", ""]]), pool: new Map(), prune: false, atomic: false, deployed: null, edited: false });
+const blank = () => ({ stack: "", resolve: true, main: "compose.yml", files: new Map([["compose.yml", ""]]), pool: new Map(), directories: [], prune: false, atomic: false, deployed: null, edited: false });
 const draft = blank();
 
 customElements.define(
@@ -69,7 +69,7 @@ customElements.define(
     }
 
     get #body() {
-      return { stack: draft.stack, main: draft.main, files: Object.fromEntries(draft.files), prune: draft.prune, resolve: draft.resolve, atomic: draft.atomic, origin: draft.deployed?.origin };
+      return { stack: draft.stack, main: draft.main, files: Object.fromEntries(draft.files), directories: draft.directories, prune: draft.prune, resolve: draft.resolve, atomic: draft.atomic, origin: draft.deployed?.origin };
     }
 
     // ------------------------------------------------------------------------------ the files
@@ -122,7 +122,9 @@ customElements.define(
       try {
         if (main) {
           if (draft.deployed) Object.assign(draft, { files: new Map(), deployed: null });
-          draft.files.delete(draft.main);
+          draft.directories = wholeDirectories(found);
+          if (draft.directories.length) Object.assign(draft, { files: new Map(), pool: found });
+          for (const name of [draft.main, ...found.keys()]) draft.files.delete(name); // the check reads those that it needs again
           draft.main = this.#open = main;
           draft.files.set(main, await content(found.get(main)));
           if (found.has(".env")) draft.files.set(".env", await content(found.get(".env")));

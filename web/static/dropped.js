@@ -28,6 +28,12 @@ async function walk(entry, folder, found) {
   }
 }
 
+/** Returns the directories beside the Compose file that were dropped with all their files. */
+export function wholeDirectories(files) {
+  if (files.size >= MAX_FILES) return [];
+  return [...new Set([...files.keys()].filter((name) => name.includes("/")).map((name) => name.split("/")[0]))];
+}
+
 /** Returns the name of the Compose file among these; "" if there is none. */
 export function composeFile(names) {
   const inFolder = [...names.keys()].filter((name) => !name.includes("/"));

@@ -1,0 +1,145 @@
+"""Setting up and running releases in a browser: repositories, variables, channels, logs and dropped folders."""
+
+from __future__ import annotations
+
+import re
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from playwright.sync_api import Page, expect
+
+from pyswarm.objects import Channel
+from tests.e2e.browser import HEIGHT, WIDTH, check, open_web_ui, visit
+from tests.unit.manager.git.test_git_deploys import compose, manager, repository, source, swarm
+from tests.unit.stack_releases import history, project, service, specs, write
+
+__all__ = ["manager", "project", "repository", "swarm"]
+
+pytestmark = pytest.mark.needs("git")
+
+MARKUP = "<img src=x onerror=alert(1)>"
+
+
+@pytest.fixture
+def page(swarm, tmp_path):
+    with open_web_ui({"PYSWARM_RUN_DIR": str(swarm.run_dir)}, tmp_path) as page:
+        yield page
+
+
+def run(swarm, *arguments: str) -> None:
+    with ThreadPoolExecutor() as pool:  # Playwright occupies this thread's event loop
+        pool.submit(swarm, *arguments).result()
+
+
+def press(scope, name: str) -> None:
+    scope.get_by_role("button", name=name, exact=True).click()
+
+
+def check_on_phone(page: Page, name: str) -> None:
+    page.set_viewport_size({"width": 360, "height": HEIGHT})
+    assert page.locator("html").evaluate("html => html.scrollWidth") <= 360
+    check(page, f"{name}-phone")
+    page.set_viewport_size({"width": WIDTH, "height": HEIGHT})
+
+
+def drop(page: Page, path) -> None:
+    box = page.locator(".editor-pane").bounding_box()
+    data = {"items": [], "files": [str(path)], "dragOperationsMask": 1}
+    devtools = page.context.new_cdp_session(page)
+    for kind in ("dragEnter", "dragOver", "drop"):
+        devtools.send("Input.dispatchDragEvent", {"type": kind, "x": box["x"] + 9, "y": box["y"] + 9, "data": data})
+
+
+def test_a_dropped_folder_ships_its_files_and_an_edit_keeps_them(swarm, page, project):
+    def deploy():
+        press(page, "Preview changes")
+        press(page, "Deploy shop")
+        expect(page.get_by_role("heading", name="shop is running")).to_be_visible()
+        (bundle,) = history(swarm)[-1].bundles
+        return bundle
+
+    write(project, {"web": service(volumes=["./site:/site:ro"], environment=["COLOUR=red"])})
+    (project / "compose.yml").rename(project / "stack.yml")
+    (project / "site").mkdir()
+    (project / "site/old.html").write_text("old")
+    visit(page, "/deploy")
+    page.get_by_label("Stack", exact=True).fill("shop")
+    drop(page, project)
+    first = deploy()
+
+    (project / "site/old.html").rename(project / "site/new.html")
+    drop(page, project)
+    expect(page.get_by_role("group", name="Files")).to_have_text("stack.ymlsite/new.html×")
+    second = deploy()
+    assert second != first
+
+    visit(page, "/deploy?stack=shop")
+    editor = page.get_by_role("textbox", name="stack.yml")
+    for colour in ("blue", "green"):
+        editor.fill((project / "stack.yml").read_text().replace("=red", f"={colour}"))
+        assert deploy() == second
+        assert specs(swarm)["shop_web"].task.container.env == (f"COLOUR={colour}",)
+
+
+def test_a_private_repository_is_connected_changed_and_disconnected(swarm, page, repository):
+    def tokens() -> list[bytes]:
+        return swarm.objects(lambda view: [secret.spec.data for secret in view.secrets()])
+
+    dialog, card = page.get_by_role("dialog"), page.get_by_role("region", name="Git repository")
+    repository.login = "ann:token"
+    first = repository.push(MARKUP, compose(1, environment=["MOTD=$MOTD"]))[:7]
+    visit(page, "/stacks")
+    press(page, "Connect repository")
+    dialog.get_by_label("Stack", exact=True).fill("shop")
+    dialog.get_by_label("URL").fill(repository.url)
+    dialog.get_by_label("Token or SSH key").fill("ann:mistyped")
+    dialog.get_by_label("Variables").fill("# a comment\nMOTD='good day'\n")
+    dialog.get_by_text("More settings").click()
+    dialog.get_by_label("(prune)").check()
+    press(dialog, "Connect and deploy")
+    expect(dialog.get_by_role("alert")).to_contain_text("Authentication failed")
+    assert tokens() == []
+    check_on_phone(page, "connect")
+    dialog.get_by_label("Token or SSH key").fill("ann:token\n")
+    press(dialog, "Connect and deploy")
+    expect(card).to_contain_text(re.compile(f"{first}.*succeeded"))
+    assert source(swarm).settings.prune
+
+    repository.login = "ann:rotated"
+    second = repository.push("Second", compose(2, environment=["MOTD=$MOTD"]))[:7]
+    press(card, "Settings")
+    dialog.get_by_label("Token or SSH key").fill("ann:rotated")
+    check(page, "settings")
+    press(dialog, "Save and deploy")
+    expect(card).to_contain_text(re.compile(f"{second} became revision 2 succeeded"))
+    assert tokens() == [b"ann:rotated"]
+    # MORE
+
+    visit(page, "/stacks/shop")
+    press(card, "Disconnect")
+    press(dialog, "Disconnect")
+    expect(page.get_by_text("Disconnected shop.")).to_be_visible()
+    assert (source(swarm), tokens()) == (None, [])
+
+
+def test_a_channel_is_added_tested_and_removed(swarm, page, repository):
+    dialog, card = page.get_by_role("dialog"), page.get_by_role("region", name="Notification channels")
+    visit(page, "/stacks")
+    press(card, "New channel")
+    dialog.get_by_label("Name").fill(MARKUP)
+    dialog.get_by_label("URL").fill(repository.url)  # a server that refuses webhooks
+    dialog.get_by_label("Failed deploys").check()
+    dialog.get_by_label("Stacks").fill("shop, blog,")
+    press(dialog, "Add")
+    expect(dialog.get_by_role("alert")).to_contain_text(MARKUP)
+    check_on_phone(page, "channel")
+    dialog.get_by_label("Name").fill("ops")
+    press(dialog, "Add")
+    expect(card).to_contain_text(re.compile("ops.*deploy-failureshop, blog"))
+    press(card, "Test ops")
+    expect(page.get_by_role("alert")).to_contain_text("cannot deliver to notification channel ops")
+    assert repository.requests == 1
+    press(card, "Remove ops")
+    press(dialog, "Remove")
+    expect(card).to_contain_text("Nobody is notified")
+    assert swarm.objects(lambda view: list(view.all(Channel))) == []
