@@ -34,6 +34,7 @@ from web import (
     timeline,
     usage,
     users,
+    variables,
     volumes,
 )
 from web.auth import Authenticator
@@ -56,6 +57,7 @@ ROUTES: tuple[Route, ...] = (
     *releases.ROUTES,
     *repositories.ROUTES,
     *git_connections.ROUTES,
+    *variables.ROUTES,
     *notifications.ROUTES,
     *services.ROUTES,
     *nodes.ROUTES,

@@ -6,6 +6,7 @@ import { h } from "./dom.js";
 import { icon } from "./icons.js";
 import { notify } from "./notices.js";
 import { badge, empty, linkTo, since, withCode } from "./parts.js";
+import { cancelButton, logButton } from "./release.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import { View } from "./view.js";
@@ -24,6 +25,7 @@ const POLL_WHEN_IDLE = 5000;
 /** Identifies an entry in the address. A git commit that failed before it could become a revision has no number. */
 const idOf = (entry) => String(entry.number || entry.commit);
 const nameOf = (entry) => (entry.number ? `Revision ${entry.number}` : `Commit ${entry.commit}`);
+const warningLine = (text) => h("p", { class: "plan-warning break" }, withCode(text));
 
 // The address is /history/STACK[/REVISION]. `?rollback` shows the plan of a rollback, and `?from=N` another comparison.
 customElements.define(
@@ -151,7 +153,7 @@ customElements.define(
     #details(history) {
       const chosen = this.#chosen;
       if (!chosen) return h("section", { class: "card" }, h("p", {}, `Revision ${this.route.parts[1]} is not in the history.`));
-      if (!chosen.number) return h("section", { class: "card stack", "aria-label": "Changes" }, h("h2", {}, nameOf(chosen)), h("p", {}, "This commit could not be deployed. The stack was not changed."), h("pre", { class: "error-text" }, chosen.error));
+      if (!chosen.number) return h("section", { class: "card stack", "aria-label": "Changes" }, h("div", { class: "row" }, h("h2", { class: "grow" }, nameOf(chosen)), logButton(this.#stack, chosen)), h("p", {}, "This commit could not be deployed. The stack was not changed."), h("pre", { class: "error-text" }, chosen.error));
       const { found, error } = this.#changes;
       const changes = error ? h("p", { class: "refused" }, withCode(error)) : found ? [fileDiffs(found.files), summary(found) ? waves(found) : h("p", { class: "muted" }, "No service, config or secret differs.")] : h("p", { class: "muted" }, "Comparing …");
       return h("section", { class: "card stack", "aria-label": "Changes" }, this.#rollingBack ? this.#plan(chosen, changes) : this.#revision(chosen, history, changes));
@@ -162,6 +164,7 @@ customElements.define(
       return [
         h("h2", {}, `Roll back to revision ${number}${found && summary(found) ? `: ${summary(found)}` : ""}`),
         h("p", { class: "muted" }, "Services, configs and secrets are restored in one step. Volumes and their data are not touched."),
+        found?.warnings?.map(warningLine),
         changes,
         h(
           "div",
@@ -180,13 +183,17 @@ customElements.define(
         h(
           "div",
           { class: "row" },
-          h("h2", { class: "grow" }, `Revision ${number}`),
+          h("h2", {}, `Revision ${number}`),
+          h("span", { class: "grow" }),
+          logButton(this.#stack, chosen),
+          chosen.going && cancelButton(this.#stack, chosen, () => this.#load()),
           may("operator") && chosen.has_files && h("a", { class: "button", href: `/deploy?${new URLSearchParams({ stack: this.#stack, revision: number })}` }, icon("deploy"), "Edit files"),
           may("operator") && chosen.applied && number !== current && h("a", { class: "button", href: this.#link(number, "?rollback") }, icon("back"), "Roll back to this"),
         ),
         chosen.error && h("p", { class: "refused" }, chosen.error, !chosen.applied && ". No service was changed."),
         chosen.rolled_back_by > 0 && h("p", {}, `It was rolled back automatically by revision ${chosen.rolled_back_by}.`),
         chosen.rollback_refusal && h("p", { class: "plan-warning" }, "It was not rolled back: ", withCode(chosen.rollback_refusal)),
+        chosen.warnings.map(warningLine),
         chosen.output && h("figure", { class: "file-diff", key: "output" }, h("figcaption", {}, "Last log lines"), h("pre", {}, chosen.output)),
         others.length > 0 &&
           from !== undefined &&

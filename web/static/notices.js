@@ -77,7 +77,7 @@ export function dialog(title, content, { wide = false } = {}) {
 }
 
 /** Asks for confirmation: `await confirm("Remove shop_web?", {text: "...", yes: "Remove", danger: true})`. */
-export async function confirm(question, { text = "", warnings = [], yes = "Yes", danger = false } = {}) {
+export async function confirm(question, { text = "", warnings = [], yes = "Yes", no = "Cancel", danger = false } = {}) {
   return Boolean(
     await dialog(question, (close) => [
       text && h("p", {}, text),
@@ -85,7 +85,7 @@ export async function confirm(question, { text = "", warnings = [], yes = "Yes",
       h(
         "div",
         { class: "row end" },
-        h("button", { class: "button quiet", onclick: () => close(false) }, "Cancel"),
+        h("button", { class: "button quiet", onclick: () => close(false) }, no),
         h("button", { class: danger ? "button danger" : "button primary", autofocus: true, onclick: () => close(true) }, yes),
       ),
     ]),

@@ -7,6 +7,7 @@ import { domainProblems, followDomains } from "./domain-status.js";
 import { follow, usageOfNode } from "./usage.js";
 import { icon } from "./icons.js";
 import { alive, badge, conditionOf, conditionOfNode, linkTo, nodeMeters, plural, shouldRun, stackOf, stacks, stateOf, stateOfNode, updateOf, withCode, withRemedies } from "./parts.js";
+import { Poll } from "./poll.js";
 import { go } from "./router.js";
 import { View } from "./view.js";
 
@@ -30,10 +31,12 @@ customElements.define(
   class extends View {
     watches = ["node", "service", "task", "status", "connection", "usage", "domain", "dismissal"];
     #showDismissed = false;
+    #repositories = new Poll(this, "/api/repositories", () => 5000);
     #marked = "";
     #drawn = 0; // the number of nodes whose tasks are drawn: visible ones first, the others later
 
     opened() {
+      this.#repositories.refresh();
       const stops = [follow(), followDomains()];
       this.closed = () => stops.forEach((stop) => stop());
       this.addEventListener("pointerover", (event) => this.#mark(event.target.closest?.("[data-service]")?.dataset.service ?? ""));
@@ -104,7 +107,8 @@ customElements.define(
     }
 
     #problems() {
-      const all = [...cluster.problems(), ...domainProblems()];
+      const repositories = this.#repositories.value.filter(({ failed, state }) => failed || state === "retrying").map((repository) => ({ ...repository, kind: "repository" }));
+      const all = [...cluster.problems(), ...domainProblems(), ...repositories];
       const dismissed = dismissedAmong(all);
       const shown = all.filter((each) => !dismissed.includes(each));
       if (dismissed.length === 0) this.#showDismissed = false;
@@ -135,9 +139,16 @@ customElements.define(
       return h(
         "section",
         { class: `problems ${group}`, key: group, "aria-label": label },
-        h("ul", {}, listed.map((each) => (each.kind === "domain" ? this.#domainProblem(each, dismissed) : this.#problem(each, dismissed)))),
+        h("ul", {}, listed.map((each) => (each.kind === "domain" ? this.#domainProblem(each, dismissed) : each.kind === "repository" ? this.#repositoryProblem(each) : this.#problem(each, dismissed)))),
         found.length > listed.length && h("p", { class: "muted" }, `and ${found.length - listed.length} more`),
       );
+    }
+
+    #repositoryProblem({ stack, failed, commit, revision, outcome, error, live, trouble }) {
+      const summary = failed ? `Commit ${commit} ${outcome === "rolled back" ? "failed and was rolled back" : "failed"}.` : "The repository cannot be read.";
+      const description = [h("p", {}, summary, live && ` Commit ${live} is live.`), h("p", { class: "break" }, withCode((failed ? error : trouble).split("\n")[0]))];
+      const link = failed && h("a", { class: "button", href: `${linkTo.history(stack)}/${revision || commit}` }, "Show history");
+      return h("li", { key: `repository/${stack}` }, icon("warn"), h("a", { class: "name", href: linkTo.stack(stack) }, stack), h("div", { class: "description" }, withRemedies(description, { advice: [] }, link)));
     }
 
     #domainProblem(domain, dismissed) {

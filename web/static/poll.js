@@ -14,6 +14,11 @@ export class Poll {
     Object.assign(this, { view, path, every });
   }
 
+  stop() {
+    clearTimeout(this.#timer);
+    this.#requests++;
+  }
+
   /** Sends a request now, and keeps polling until the view is closed. */
   async refresh() {
     clearTimeout(this.#timer);

@@ -4,6 +4,7 @@ import { fetchJson } from "./api.js";
 import { cluster } from "./cluster.js";
 import { commaSeparated, form, notify } from "./notices.js";
 import { may } from "./session.js";
+import { VARIABLES_FIELD } from "./variables.js";
 
 const DEFAULTS = { url: "", ref: "", path: "", files: [], profiles: [], secret: "", follow: true, poll: 60, prune: false, privileged: false };
 
@@ -37,7 +38,7 @@ export async function connectRepository(stack = "") {
   const fields = [
     ...(stack ? [] : [{ name: "stack", label: "Stack", required: true, placeholder: "shop" }]),
     ...fieldsOf(DEFAULTS),
-    { name: "variables", label: "Variables", type: "lines", rows: 2, hint: "NAME=value on each line, as in a .env file." },
+    { ...VARIABLES_FIELD, rows: 2 },
   ];
   const nameIn = (values) => stack || values.stack.trim();
   const options = { text: "Its latest commit is deployed now.", yes: "Connect and deploy", submit: (values) => save("POST", nameIn(values), values) };

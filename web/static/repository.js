@@ -5,11 +5,12 @@ import { h } from "./dom.js";
 import { confirm } from "./notices.js";
 import { badge, facts, formatDuration, linkTo, withCode } from "./parts.js";
 import { Poll } from "./poll.js";
+import { cancelButton, logButton } from "./release.js";
 import { changeRepository } from "./repository-form.js";
 import { may } from "./session.js";
 
 const TONES = { preparing: "busy", following: "good", retrying: "bad", paused: "busy", "not following": "idle" };
-const OUTCOMES = { succeeded: "good", failed: "bad", "rolled back": "bad", replaced: "idle" };
+const OUTCOMES = { succeeded: "good", failed: "bad", "rolled back": "bad", replaced: "idle", superseded: "idle" };
 
 export const pollRepositories = (view) => new Poll(view, "/api/repositories", (found) => (found.some((each) => each.state === "preparing") ? 1000 : 3000));
 
@@ -22,7 +23,7 @@ async function disconnect(stack) {
 
 /** `changed` is called after the user has pressed one of the buttons. */
 export function repositoryCard(repository, changed) {
-  const { stack, commit, revision, failure, trouble: checkError, follow, paused, poll } = repository;
+  const { stack, commit, revision, failure, error, outcome, live, preparing, trouble: checkError, follow, paused, poll } = repository;
   const button = (label, action, done) => h("button", { class: "button", key: action, onclick: () => act("POST", `/api/stacks/${encodeURIComponent(stack)}/repository/${action}`, {}, done).then(changed) }, label);
   return h(
     "section",
@@ -33,6 +34,8 @@ export function repositoryCard(repository, changed) {
       h("h2", {}, "Git repository"),
       repositoryBadge(repository),
       h("span", { class: "grow" }),
+      (preparing || failure) && logButton(stack, { commit }),
+      preparing && cancelButton(stack, { commit }, changed),
       may("operator") && [
         follow && (paused ? button("Resume", "resume", `New commits are deployed to ${stack} again.`) : button("Pause", "pause", `New commits are not deployed to ${stack} until you resume.`)),
         button("Deploy latest commit", "deploy", `Deploying the latest commit to ${stack}.`),
@@ -41,6 +44,7 @@ export function repositoryCard(repository, changed) {
       ],
     ),
     checkError && h("p", { class: "bad-text break", key: "error" }, "The last check failed: ", withCode(checkError)),
+    !failure && error && h("p", { class: "bad-text break", key: "outcome" }, `Commit ${commit} failed: `, withCode(error)),
     failure && h("div", { key: "failure" }, h("p", { class: "bad-text" }, `Commit ${commit} cannot be deployed. The stack was not changed.`), h("pre", { class: "error-text" }, failure)),
     repository.warnings.map((text) => h("p", { class: "muted break" }, "Warning: ", withCode(text))),
     facts([
@@ -48,7 +52,8 @@ export function repositoryCard(repository, changed) {
       ["Branch or tag", repository.ref || "The default branch"],
       ["Directory", repository.path],
       ["Checked", follow && !paused && (poll ? `Every ${formatDuration(poll)}, and at each webhook` : "At each webhook")],
-      ["Last commit", commit && [h("code", {}, commit), revision > 0 && [" became ", h("a", { href: `${linkTo.history(stack)}/${revision}` }, `revision ${revision}`), " ", repository.outcome && badge({ tone: OUTCOMES[repository.outcome] ?? "busy", label: repository.outcome })]]],
+      ["Live commit", live ? [h("code", {}, live), " ", repository.live_failed && badge({ tone: "bad", label: "failed" })] : "None"],
+      ["Newest commit", commit && [h("code", {}, commit), revision > 0 && [" became ", h("a", { href: `${linkTo.history(stack)}/${revision}` }, `revision ${revision}`)], " ", outcome && badge({ tone: OUTCOMES[outcome] ?? "busy", label: outcome })]],
       ["Connected by", `${repository.author}${repository.privileged ? ", with access to the nodes (--privileged)" : ""}`],
     ]),
   );

@@ -9,11 +9,13 @@ import { follow, usageOf } from "./usage.js";
 import { graph } from "./graph.js";
 import { icon } from "./icons.js";
 import { badge, conditionOfService, empty, imageOf, linkTo, plural, problemCard, shortName, size, stacks } from "./parts.js";
+import { pollHistory, releaseCard } from "./release.js";
 import { pollRepositories, repositoryBadge, repositoryCard } from "./repository.js";
 import { connectRepository } from "./repository-form.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import { portLinks } from "./ports.js";
+import { pollVariables, variablesCard } from "./variables.js";
 import { View } from "./view.js";
 
 customElements.define(
@@ -23,12 +25,26 @@ customElements.define(
     #repositories = pollRepositories(this);
     #builds = pollBuilds(this);
     #channels = pollChannels(this);
+    #stackPolls = {}; // the `history` and `variables` of the stack that is shown
 
     opened() {
       this.closed = follow();
       this.#repositories.refresh();
       this.#builds.refresh();
       if (may("admin")) this.#channels.refresh();
+      this.#pollStack();
+    }
+
+    routeChanged(route) {
+      super.routeChanged(route);
+      this.#pollStack();
+    }
+
+    #pollStack() {
+      const [name] = this.route.parts;
+      for (const poll of Object.values(this.#stackPolls)) poll.stop();
+      this.#stackPolls = name ? { history: pollHistory(this, name), variables: pollVariables(this, name) } : {};
+      for (const poll of Object.values(this.#stackPolls)) poll.refresh();
     }
 
     /** Returns the stacks with their repositories. A stack whose first commit is not deployed yet has no services. */
@@ -74,7 +90,7 @@ customElements.define(
           "div",
           { class: "row" },
           h("h2", { class: "grow" }, name ? h("a", { href: linkTo.stack(name) }, name) : "Without a stack"),
-          repository && h("span", { class: "row", key: "git" }, h("span", { class: "muted" }, "git"), repositoryBadge(repository)),
+          repository && h("span", { class: "row", key: "git" }, h("span", { class: "muted" }, "git"), repositoryBadge(repository), repository.failed && badge({ tone: "bad", label: `${repository.commit} ${repository.outcome}` })),
           unhealthy > 0 ? badge({ tone: "bad", label: `${unhealthy} of ${services.length} unhealthy` }) : h("span", { class: "muted" }, plural(services.length, "service")),
         ),
         this.#table(services),
@@ -99,10 +115,12 @@ customElements.define(
           "div",
           { class: "stack" },
           unhealthy.map((service) => h("div", { key: service.id }, h("h2", { class: "problem-heading" }, h("a", { href: linkTo.service(service) }, shortName(service))), problemCard("service", service.id))),
+          name && releaseCard(this.#stackPolls.history, name),
           this.#builds.value.filter((build) => build.stack === name).map(buildCard),
           services.some((each) => each.spec.depends_on?.length) && h("section", { class: "card", key: "graph" }, h("h2", {}, "Dependencies"), graph(services)),
           h("section", { class: "card", key: "services" }, h("h2", {}, "Services"), this.#table(services)),
           repository && repositoryCard(repository, () => this.#repositories.refresh()),
+          name && variablesCard(this.#stackPolls.variables, name, Boolean(repository)),
           channelsCard(this.#channels, name),
         ),
       ];

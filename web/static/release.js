@@ -1,0 +1,88 @@
+// One release of a stack: its warnings, its build and migration logs, and cancelling it.
+
+import { act, fetchJson } from "./api.js";
+import { h } from "./dom.js";
+import { icon } from "./icons.js";
+import { plain } from "./logtext.js";
+import { confirm, dialog } from "./notices.js";
+import { linkTo, withCode } from "./parts.js";
+import { Poll } from "./poll.js";
+import { may } from "./session.js";
+
+const PHASES = { build: "Build", pre_deploy: "Migration (pre_deploy)", task: "Failed task" };
+const POLL_WHILE_RUNNING = 1000; // milliseconds
+
+const pathOf = (stack, resource) => `/api/stacks/${encodeURIComponent(stack)}/${resource}`;
+/** A release is a revision, or a commit that has not become one. */
+const nameOf = ({ number, commit }) => (number ? `revision ${number}` : `commit ${commit}`);
+
+export const pollHistory = (view, stack) => new Poll(view, pathOf(stack, "revisions"), ({ revisions }) => (revisions?.[0]?.going ? POLL_WHILE_RUNNING : 3000));
+
+/** Shows the newest revision while it is in progress, or if it failed or has warnings. */
+export function releaseCard(poll, stack) {
+  const revision = poll.value.revisions?.find(({ number }) => number);
+  if (!revision || !(revision.going || revision.error || revision.warnings.length)) return null;
+  const state = revision.going ? "is in progress" : revision.error ? "failed" : "has warnings";
+  return h(
+    "section",
+    { class: "card stack", key: "release", "aria-label": "Latest release" },
+    h(
+      "div",
+      { class: "row" },
+      h("h2", {}, h("a", { href: `${linkTo.history(stack)}/${revision.number}` }, `Revision ${revision.number}`), ` ${state}`),
+      h("span", { class: "grow" }),
+      logButton(stack, revision),
+      revision.going && cancelButton(stack, revision, () => poll.refresh()),
+    ),
+    revision.error && h("p", { class: "bad-text break" }, withCode(revision.error)),
+    revision.warnings.map((warning) => h("p", { class: "break" }, "Warning: ", withCode(warning))),
+  );
+}
+
+export function cancelButton(stack, release, changed) {
+  const onclick = async () => {
+    const text = release.applied ? "The services that it changed are rolled back." : "Its build or migration is stopped, and the services stay as they are. Changes to data are not undone.";
+    if (!(await confirm(`Cancel ${nameOf(release)} of ${stack}?`, { text, yes: "Cancel release", no: "Let it continue", danger: true }))) return;
+    await act("POST", pathOf(stack, "cancel"), { number: release.number }, `Cancelled ${nameOf(release)}.`);
+    changed();
+  };
+  return may("operator") && h("button", { class: "button", key: "cancel", onclick }, icon("stop"), "Cancel release");
+}
+
+export function logButton(stack, release) {
+  return may("operator") && h("button", { class: "button", key: "log", onclick: () => showLog(stack, release) }, icon("logs"), "Release log");
+}
+
+/** Shows the log in a dialog, and follows it until the release ends or the dialog is closed. */
+async function showLog(stack, release) {
+  const query = release.number ? `number=${release.number}` : `commit=${encodeURIComponent(release.commit)}`;
+  let log = { running: true, sections: [] };
+  let status = "Loading …";
+  let open = true;
+  let redraw = () => {};
+  const content = (close, draw) => {
+    redraw = draw;
+    return [
+      h("div", { class: "stack" }, log.sections.map(logSection)),
+      h("div", { class: "row end" }, h("p", { class: "muted grow", role: "status" }, status), h("button", { class: "button", onclick: () => close() }, "Close")),
+    ];
+  };
+  dialog(`Log of ${nameOf(release)}`, content, { wide: true }).then(() => {
+    open = false;
+  });
+  while (open && log.running) {
+    try {
+      log = await fetchJson("GET", pathOf(stack, `release-log?${query}`));
+      status = log.running ? "The release is in progress." : log.sections.length ? "" : "No build or migration output was recorded.";
+    } catch (error) {
+      status = /** @type {Error} */ (error).message;
+    }
+    redraw();
+    await new Promise((resolve) => setTimeout(resolve, POLL_WHILE_RUNNING));
+  }
+}
+
+function logSection({ phase, service, text }) {
+  const title = [PHASES[phase] ?? phase, service].filter(Boolean).join(" of ");
+  return h("section", { class: "release-log" }, h("h3", { class: "break" }, title), h("pre", { tabindex: "0" }, h("span", {}, text.split("\n").map(plain).join("\n"))));
+}

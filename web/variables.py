@@ -1,0 +1,56 @@
+"""List, read, set and remove the variables that are stored with a stack."""
+
+from __future__ import annotations
+
+from aiohttp import web
+
+from pyswarm.errors import Invalid, NoSuchObject
+from web.forms import Form
+from web.request import Call, Route, json_response
+
+
+def parse_variables(text: str) -> dict[str, str]:
+    """Parse text in the format of `.env`, without this process's environment. Raises Invalid with the line number."""
+    from compose import dotenv
+    from compose.errors import Source
+
+    return dotenv.parse(Source("Variables", text.removeprefix("\ufeff")))
+
+
+async def list_names(call: Call) -> web.StreamResponse:
+    return json_response(sorted(await call.client.variables(call.part("name"))))
+
+
+async def add(call: Call) -> web.StreamResponse:
+    variables = parse_variables(Form(await call.body()).text("variables"))
+    if not variables:
+        raise Invalid("no variable was given: write NAME=value on each line")
+    await call.client.change_variables(call.part("name"), variables)
+    return json_response({})
+
+
+async def read_value(call: Call) -> web.StreamResponse:
+    name, variables = call.part("variable"), await call.client.variables(call.part("name"), reveal=True)
+    if name not in variables:
+        raise NoSuchObject("variable", name)
+    return json_response({"value": variables[name]})
+
+
+async def set_value(call: Call) -> web.StreamResponse:
+    value = Form(await call.body()).text("value")
+    await call.client.change_variables(call.part("name"), {call.part("variable"): value})
+    return json_response({})
+
+
+async def remove(call: Call) -> web.StreamResponse:
+    await call.client.change_variables(call.part("name"), {}, unset=[call.part("variable")])
+    return json_response({})
+
+
+ROUTES = (
+    Route("GET", "/api/stacks/{name}/variables", list_names),
+    Route("POST", "/api/stacks/{name}/variables", add, needs="operator"),
+    Route("GET", "/api/stacks/{name}/variables/{variable}", read_value, needs="operator"),
+    Route("POST", "/api/stacks/{name}/variables/{variable}", set_value, needs="operator"),
+    Route("DELETE", "/api/stacks/{name}/variables/{variable}", remove, needs="operator"),
+)
