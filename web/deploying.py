@@ -23,8 +23,10 @@ from deployer.events import BindDecided, Event, Notice
 from pyswarm.api import Release, StackSources
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Invalid
+from pyswarm.objects import DeployStart, StackRevision
 from pyswarm.status.convergence.progress import Progress
 from pyswarm.status.convergence.wait import MOST_REASONS, NotConverged, Wait, converged, notes, reason_of
+from pyswarm.status.revisions import author_of, description, in_progress
 from pyswarm.validation.stacks import action_line, check_name
 from web.forms import Form
 from web.request import Call, Route, json_response
@@ -60,6 +62,8 @@ class Submission:
     resolve: bool = True
     """Whether to resolve image tags to digests."""
     atomic: bool = False
+    start: DeployStart | None = None
+    """When the user's preview was made. The managers refuse the deploy if the stack has changed since."""
     origin: StackSources | None = None
     """Set if the upload is an edited copy of the files of an earlier deploy. It holds the directory, variables and
     profiles that the earlier deploy used.
@@ -94,8 +98,13 @@ def read(body: Mapping[str, Any]) -> Submission:
         prune=bool(body.get("prune")),
         resolve=bool(body.get("resolve", True)),
         atomic=bool(body.get("atomic")),
+        start=_start(Form(body).part("start")) if body.get("start") else None,
         origin=_origin(body["origin"]) if body.get("origin") else None,
     )
+
+
+def _start(form: Form) -> DeployStart:
+    return DeployStart(changes=int(form.number("changes")), time=form.number("time"))
 
 
 def _origin(given: Any) -> StackSources:
@@ -291,7 +300,7 @@ async def _prepare(call: Call) -> tuple[Loaded, Deployment]:
         prune=given.prune,
         build=given.origin is None,  # nothing is built here, but a new upload uses the last build
         resolve_image="always" if given.resolve else "never" if given.origin is None else "changed",
-        release=Release(trigger="web", atomic=given.atomic),
+        release=Release(trigger="web", atomic=given.atomic, start=given.start),
     )
     return found, await Deployment.prepare(call.client, found.stack, options, found.note)
 
@@ -304,6 +313,7 @@ async def plan(call: Call) -> web.StreamResponse:
     found, deployment = await _prepare(call)
     changes = await deployment.plan()
     history = await call.client.revisions(deployment.stack.name)
+    start = deployment.request.release.start
     return json_response(
         {
             **found.serialized,
@@ -311,8 +321,24 @@ async def plan(call: Call) -> web.StreamResponse:
             "edges": changes.plan.edges,
             "notes": (*found.notes, *changes.warnings),
             "refused": changes.refused,
+            "start": start and {"changes": start.changes, "time": start.time},
+            "replaces": _latest_change(history),
         }
     )
+
+
+def _latest_change(history: Sequence[StackRevision]) -> dict[str, object] | None:
+    """Describe the revision that a deploy would replace, ignoring releases that failed and left nothing behind."""
+    for revision in reversed(history):
+        if (revision.applied_at or in_progress(revision)) and not (
+            revision.rolled_back_by or revision.automatic
+        ):
+            return {
+                "number": revision.number,
+                "author": author_of(revision),
+                "description": description(revision),
+            }
+    return None
 
 
 async def deploy(call: Call) -> web.StreamResponse:
@@ -332,6 +358,7 @@ async def deploy(call: Call) -> web.StreamResponse:
         {
             "actions": [line for line in map(action_line, done.actions) if line],
             "warnings": done.warnings,
+            "revision": revision and revision.number,
             "supervised": revision is not None and (revision.atomic or revision.state == "pre_deploy"),
             "services": await waited_for(call.client, deployment.request, done),
         }

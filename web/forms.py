@@ -24,6 +24,12 @@ class Form:
             raise Invalid(f"{name} must be a list")
         return tuple(_text(name, value) for value in cast("list[object]", values))
 
+    def part(self, name: str) -> Form:
+        value = self.fields.get(name, {})
+        if not isinstance(value, dict):
+            raise Invalid(f"{name} must be an object")
+        return Form(cast("dict[str, object]", value))
+
     def flag(self, name: str) -> bool:
         value = self.fields.get(name, False)
         if not isinstance(value, bool):

@@ -1,4 +1,4 @@
-"""A stack's history: its revisions, what each one changed, their files, and rollbacks."""
+"""A stack's history: its revisions, what each one changed, their files and logs, rollbacks and cancelling."""
 
 from __future__ import annotations
 
@@ -10,16 +10,19 @@ from typing import Any
 from aiohttp import web
 
 from pyswarm.api import RevisionContent, SourceFile
-from pyswarm.errors import Invalid, NoSuchObject, NotFound
+from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
 from pyswarm.status.revisions import (
+    author_of,
     current,
     description,
     in_progress,
     rollback_target,
     short_commit,
+    warnings,
     with_broken_commits,
 )
+from web.forms import Form
 from web.request import Call, Route, json_response
 
 # `Any`: JSON.
@@ -38,6 +41,7 @@ async def history(call: Call) -> web.StreamResponse:
             "revisions": [_serialize(each) for each in reversed(entries)],
             "current": now and now.number,
             "target": target and target.number,
+            "declared_services": sorted(now.declared_replicas) if now else [],
         }
     )
 
@@ -49,7 +53,8 @@ def _serialize(revision: StackRevision) -> dict[str, Any]:
         "going": in_progress(revision),
         "applied": bool(revision.applied_at),
         "started_at": revision.started_at,
-        "author": revision.author,
+        "author": author_of(revision),
+        "warnings": warnings(revision),
         "commit": short_commit(revision),
         "description": description(revision),
         "error": str(revision.reason or ""),
@@ -81,19 +86,21 @@ async def diff(call: Call) -> web.StreamResponse:
         first = before.number if before is not None else 0
     old = (await call.client.revision(name, first)).content if first else RevisionContent()
     labels = f"revision {first}" if first else "nothing", f"revision {number}"
-    return json_response({"from": first, **await _changes(name, old, new, labels)})
+    return json_response({"from": first, **await _changes(call, old, new, labels)})
 
 
 async def _changes(
-    stack: str, old: RevisionContent, new: RevisionContent, labels: tuple[str, str]
+    call: Call, old: RevisionContent, new: RevisionContent, labels: tuple[str, str]
 ) -> dict[str, Any]:
     from compose.plan import plan_stack, render_json
     from compose.revisions import file_diffs, plan_inputs
+    from compose.short_digests import with_short_digests
 
+    stack = call.part("name")
     plan = await asyncio.to_thread(plan_stack, *plan_inputs(stack, old, new))
     diffs = await asyncio.to_thread(file_diffs, old, new, labels)
     return {
-        **json.loads(render_json(plan)),
+        **json.loads(render_json(with_short_digests(plan, await call.client.revisions(stack)))),
         "files": [{"name": name, "lines": diffs[name][2:]} for name in diffs],
     }
 
@@ -103,25 +110,56 @@ async def rollback_plan(call: Call) -> web.StreamResponse:
     from compose.revisions import restored
 
     name, number = call.part("name"), _number(call.part("number"))
-    await call.client.rollback_stack(name, number, dry_run=True)
+    keep_secrets = call.text("keep_secrets") == "true"
+    dry_run = await call.client.rollback_stack(name, number, dry_run=True, keep_secrets=keep_secrets)
     running = (await call.client.revision(name)).content
-    wanted = restored(running, (await call.client.revision(name, number)).content)
-    return json_response(await _changes(name, running, wanted, ("running", f"revision {number}")))
+    wanted = dry_run.restored or restored(running, (await call.client.revision(name, number)).content)
+    changes = await _changes(call, running, wanted, ("running", f"revision {number}"))
+    can_keep_secrets = dry_run.restored is not None and bool(running.secrets)
+    return json_response({**changes, "warnings": dry_run.warnings, "can_keep_secrets": can_keep_secrets})
 
 
 async def rollback(call: Call) -> web.StreamResponse:
-    done = await call.client.rollback_stack(call.part("name"), _number(call.part("number")))
+    name, number = call.part("name"), _number(call.part("number"))
+    keep_secrets = Form(await call.body()).flag("keep_secrets")
+    done = await call.client.rollback_stack(name, number, keep_secrets=keep_secrets)
     return json_response(
         {"revision": done.stack_revision and done.stack_revision.number, "warnings": done.warnings}
     )
 
 
+async def cancel(call: Call) -> web.StreamResponse:
+    """Cancel the revision `number` or the `commit` that the user saw, but not a release that has begun since."""
+    name, form = call.part("name"), Form(await call.body())
+    revisions = list(filter(in_progress, await call.client.revisions(name)))
+    if commit := form.text("commit"):
+        commits = [source.preparing for source in await call.client.git_sources() if source.id == name]
+        commits += [revision.commit for revision in revisions]
+        is_running = any(full_id.startswith(commit) for full_id in commits)
+    else:
+        is_running = any(revision.number == form.number("number") for revision in revisions)
+    if not is_running:
+        raise Conflict(f"this release of {name} has already ended, so nothing was cancelled")
+    return json_response({"warnings": (await call.client.cancel_release(name)).warnings})
+
+
+async def release_log(call: Call) -> web.StreamResponse:
+    """Return the build and migration output of the revision `number`, or of a `commit` that has no revision."""
+    number = _number(call.text("number")) if call.text("number") else 0
+    log = await call.client.release_log(call.part("name"), number, commit=call.text("commit"))
+    sections = [
+        {"phase": section.phase, "service": section.service, "text": section.text} for section in log.sections
+    ]
+    return json_response({"running": log.running, "sections": sections})
+
+
 async def files(call: Call) -> web.StreamResponse:
     """Return the files of the `revision`, by default the current one, in the format that the editor uploads."""
     name = call.part("name")
+    now = current(await call.client.revisions(name))
     if call.text("revision"):
         number = _number(call.text("revision"))
-    elif (now := current(await call.client.revisions(name))) is not None:
+    elif now is not None:
         number = now.number
     else:
         raise NoSuchObject("stack", name)
@@ -144,6 +182,7 @@ async def files(call: Call) -> web.StreamResponse:
     return json_response(
         {
             "revision": number,
+            "current": now.number if now else 0,
             "main": sources.compose_files[0],
             "files": {each.name: _content(each) for each in sources.files},
             "secrets": [each.name for each in sources.files if each.kind == "secret"],
@@ -164,5 +203,7 @@ ROUTES = (
     Route("GET", "/api/stacks/{name}/revisions/{number}/diff", diff),
     Route("GET", "/api/stacks/{name}/revisions/{number}/rollback", rollback_plan, needs="operator"),
     Route("POST", "/api/stacks/{name}/revisions/{number}/rollback", rollback, needs="operator"),
+    Route("POST", "/api/stacks/{name}/cancel", cancel, needs="operator"),
+    Route("GET", "/api/stacks/{name}/release-log", release_log, needs="operator"),
     Route("GET", "/api/stacks/{name}/files", files, needs="operator"),
 )

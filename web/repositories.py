@@ -2,45 +2,39 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from aiohttp import web
 
 from pyswarm.api import ChangeGitRequest
 from pyswarm.errors import NoSuchObject
 from pyswarm.objects import GitSource, StackRevision
-from pyswarm.status.repositories import state_of
+from pyswarm.status.repositories import commit_status, state_of
 from web.request import Call, Route, json_response
 
 
 async def repositories(call: Call) -> web.StreamResponse:
     sources = await call.client.git_sources()
-    newest = {revision.stack: revision for revision in await call.client.revisions()} if sources else {}
-    return json_response([_serialize(each, newest.get(each.id)) for each in sources])
+    return json_response([_serialize(source, await call.client.revisions(source.id)) for source in sources])
 
 
-def _outcome(source: GitSource, newest: StackRevision | None) -> str:
-    """Return the outcome of the latest deploy from the git repository `source`. `newest` is the stack's newest revision
-    (recorded deploy).
-
-    If `newest` is that deploy, return its state. If the stack has been changed since, return "rolled back" if `newest`
-    is a rollback, and "replaced" otherwise.
-    """
-    if newest is None or newest.number == source.revision:
-        return newest.state if newest else ""
-    return "rolled back" if newest.restores else "replaced"
-
-
-def _serialize(source: GitSource, newest: StackRevision | None) -> Mapping[str, object]:
-    copied_fields = ("author", "paused", "revision", "failure", "trouble", "warnings")
+def _serialize(source: GitSource, history: Sequence[StackRevision]) -> Mapping[str, object]:
+    status = commit_status(source, history)
+    copied_fields = ("author", "paused", "trouble", "warnings")
     settings = ("url", "ref", "path", "files", "profiles", "secret", "follow", "poll", "prune", "privileged")
     return {
         **{name: getattr(source, name) for name in copied_fields},
         **{name: getattr(source.settings, name) for name in settings},
         "stack": source.id,
         "state": state_of(source),
-        "outcome": _outcome(source, newest),
-        "commit": source.commit[:7],
+        "outcome": status.outcome,
+        "error": status.error,
+        "failed": bool(status.error),
+        "failure": "" if source.preparing else source.failure,
+        "revision": 0 if source.preparing else source.revision,
+        "commit": status.newest[:7],
+        "live": status.live[:7],
+        "live_failed": status.live_failed,
         "preparing": source.preparing[:7],
     }
 

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from playwright.sync_api import Page, expect
 
+from pyswarm.errors import Invalid
 from pyswarm.objects import Channel
 from tests.e2e.browser import HEIGHT, WIDTH, check, open_web_ui, visit
 from tests.unit.manager.git.test_git_deploys import compose, manager, repository, source, swarm
@@ -82,6 +83,13 @@ def test_a_dropped_folder_ships_its_files_and_an_edit_keeps_them(swarm, page, pr
         assert deploy() == second
         assert specs(swarm)["shop_web"].task.container.env == (f"COLOUR={colour}",)
 
+    editor.fill((project / "stack.yml").read_text())
+    run(swarm, "service", "update", "-d", "--env-add", "HOTFIX=1", "shop_web")
+    press(page, "Preview changes")
+    expect(page.get_by_role("button", name="Overwrite revision 5")).to_be_visible()
+    check(page, "outdated-edit")
+    # ORDER
+
 
 def test_a_private_repository_is_connected_changed_and_disconnected(swarm, page, repository):
     def tokens() -> list[bytes]:
@@ -107,6 +115,17 @@ def test_a_private_repository_is_connected_changed_and_disconnected(swarm, page,
     expect(card).to_contain_text(re.compile(f"{first}.*succeeded"))
     assert source(swarm).settings.prune
 
+    press(page, "Change MOTD")
+    expect(dialog.get_by_label("Value")).to_have_value("good day")
+    dialog.get_by_label("Value").fill(f"$1 {MARKUP}")
+    press(dialog, "Save")
+    press(page, "Add variables")
+    dialog.get_by_role("textbox").fill("SPARE=1")
+    press(dialog, "Save")
+    press(page, "Remove SPARE")
+    press(dialog, "Remove")
+    expect(page.get_by_role("region", name="Variables").get_by_role("listitem")).to_have_text(["MOTDChange"])
+
     repository.login = "ann:rotated"
     second = repository.push("Second", compose(2, environment=["MOTD=$MOTD"]))[:7]
     press(card, "Settings")
@@ -115,7 +134,36 @@ def test_a_private_repository_is_connected_changed_and_disconnected(swarm, page,
     press(dialog, "Save and deploy")
     expect(card).to_contain_text(re.compile(f"{second} became revision 2 succeeded"))
     assert tokens() == [b"ann:rotated"]
-    # MORE
+    assert specs(swarm)["shop_web"].task.container.env == (f"MOTD=$1 {MARKUP}",)
+
+    swarm.played.answers["image.build"] = Invalid(f"no compiler {MARKUP}")
+    files = {"compose.yml": "services: {web: {build: .}}", "Dockerfile": "FROM scratch"}
+    broken = repository.push("Broken", files)[:7]
+    press(card, "Deploy latest commit")
+    expect(card).to_contain_text(f"Live commit{second} Newest commit{broken} failed")
+    check(page, "stack")
+    check_on_phone(page, "stack")
+    visit(page, "/")
+    problems = page.get_by_role("region", name="Problems")
+    expect(problems).to_contain_text(f"Commit {broken} failed. Commit {second} is live.")
+    check(page, "overview")
+    problems.get_by_role("link", name="Show history").click()
+    press(page, "Release log")
+    expect(dialog).to_contain_text("doing image.build")
+    check_on_phone(page, "log")
+
+    visit(page, "/history/shop/1?rollback")
+    changes = page.get_by_role("region", name="Changes")
+    expect(changes).to_contain_text(f"app:latest (commit {second})app:latest (commit {first})")
+    expect(changes).to_contain_text("a rollback pauses deploys")
+    check(page, "rollback")
+
+    viewer = {"user": {"name": "vic", "role": "viewer"}, "cluster": {"id": "c"}, "auth": "token"}
+    page.route("**/api/session", lambda route: route.fulfill(json=viewer))
+    visit(page, "/stacks/shop")
+    expect(page.get_by_role("main")).to_contain_text(re.compile(f"Live commit{second}.*MOTD"))
+    expect(page.get_by_role("main").get_by_role("button")).to_have_count(0)
+    page.unroute("**/api/session")
 
     visit(page, "/stacks/shop")
     press(card, "Disconnect")

@@ -19,7 +19,8 @@ const EXAMPLE = `services:
 `;
 
 // The draft is kept while the user visits other views. `deployed` is set if its files are those of a revision.
-const blank = () => ({ stack: "", resolve: true, main: "compose.yml", files: new Map([["compose.yml", ""]]), pool: new Map(), directories: [], prune: false, atomic: false, deployed: null, edited: false });
+// `base` is the `{stack, number}` of the revision that was current when they were opened or last deployed.
+const blank = () => ({ stack: "", resolve: true, main: "compose.yml", files: new Map([["compose.yml", ""]]), pool: new Map(), directories: [], prune: false, atomic: false, deployed: null, base: null, edited: false });
 const draft = blank();
 
 customElements.define(
@@ -55,7 +56,7 @@ customElements.define(
       try {
         const { main, files, ...deployed } = await fetchJson("GET", `/api/stacks/${encodeURIComponent(stack)}/files?${new URLSearchParams({ revision })}`);
         if (draft.edited || draft.stack !== stack) return;
-        Object.assign(draft, { main, files: new Map([[main, ""], ...Object.entries(files)]), deployed, resolve: false });
+        Object.assign(draft, { main, files: new Map([[main, ""], ...Object.entries(files)]), deployed, base: { stack, number: deployed.current }, resolve: false });
         this.#open = main;
       } catch (error) {
         this.#note = error.message;
@@ -139,10 +140,10 @@ customElements.define(
 
     // ------------------------------------------------------------------------------ the deploy
 
-    async #post(operation, path) {
+    async #post(operation, path, start) {
       this.#busy = operation;
       this.update();
-      const found = await act("POST", path, this.#body);
+      const found = await act("POST", path, { ...this.#body, start });
       this.#busy = "";
       this.update();
       return found;
@@ -157,8 +158,12 @@ customElements.define(
     };
 
     #deploy = async () => {
-      const done = await this.#post("deploy", "/api/compose/deploy");
-      if (!done) return;
+      const done = await this.#post("deploy", "/api/compose/deploy", this.#plan.start);
+      if (!done) {
+        this.#plan = null; // it may be out of date
+        return;
+      }
+      draft.base = { stack: draft.stack, number: done.revision };
       draft.edited = false;
       if (done.supervised) return go(linkTo.history(draft.stack));
       this.#done = done;
@@ -295,12 +300,14 @@ customElements.define(
       const plan = this.#plan;
       if (!plan) return h("p", { class: "muted hint" }, "The preview appears here: what the deploy would create, update and remove, in order. Nothing changes until you confirm.");
       const changes = summary(plan);
+      const newer = draft.base?.stack === plan.stack && plan.replaces?.number > draft.base.number && plan.replaces;
       return [
         h("h2", {}, changes ? `Changes: ${changes}` : `${plan.stack} is up to date`),
+        newer && h("p", { class: "refused" }, h("a", { href: `${linkTo.history(plan.stack)}/${newer.number}` }, `Revision ${newer.number}`), ` (${newer.description}${newer.author && `, by ${newer.author}`}) was deployed after you opened these files. Deploying them overwrites its changes.`),
         plan.refused && h("p", { class: "refused" }, `This deploy would be rejected: ${plan.refused}`),
-        plan.notes.map((each) => h("p", { class: "plan-warning" }, each)),
+        plan.notes.map((each) => h("p", { class: "plan-warning" }, withCode(each))),
         waves(plan),
-        h("div", { class: "row" }, h("button", { class: "button primary", disabled: this.#busy !== "" || plan.refused !== "", onclick: this.#deploy }, this.#busy === "deploy" ? "Deploying …" : changes ? `Deploy ${plan.stack}` : "Deploy anyway")),
+        h("div", { class: "row" }, h("button", { class: newer ? "button danger" : "button primary", disabled: this.#busy !== "" || plan.refused !== "", onclick: this.#deploy }, this.#busy === "deploy" ? "Deploying …" : newer ? `Overwrite revision ${newer.number}` : changes ? `Deploy ${plan.stack}` : "Deploy anyway")),
       ];
     }
 
@@ -309,7 +316,7 @@ customElements.define(
       const { services = [], waiting = 0, done, failed } = this.#progress ?? {};
       return [
         h("h2", {}, failed ? `${draft.stack} did not converge` : done ? `${draft.stack} is running` : this.#finished ? `${draft.stack} is deployed` : `Deploying ${draft.stack}`),
-        warnings.map((each) => h("p", { class: "plan-warning" }, each)),
+        warnings.map((each) => h("p", { class: "plan-warning" }, withCode(each))),
         h(
           "ul",
           { class: "stack services" },

@@ -37,6 +37,7 @@ customElements.define(
     #timer = 0;
     #changes = { path: "" }; // the latest request for a diff or plan: its `path`, and its `found` or `error`
     #busy = false;
+    #keepSecrets = false;
 
     get #stack() {
       return this.route.parts[0] ?? "";
@@ -88,7 +89,7 @@ customElements.define(
     async #loadChanges() {
       const chosen = this.#chosen;
       if (!chosen?.number) return;
-      const endpoint = this.#rollingBack ? `rollback?current=${this.#history.current}` : `diff?${new URLSearchParams({ from: this.route.query.get("from") ?? "" })}`;
+      const endpoint = this.#rollingBack ? `rollback?current=${this.#history.current}&keep_secrets=${this.#keepSecrets}` : `diff?${new URLSearchParams({ from: this.route.query.get("from") ?? "" })}`;
       const path = `${this.#api}/${chosen.number}/${endpoint}`;
       if (path === this.#changes.path && !this.#changes.error) return;
       const changes = (this.#changes = path === this.#changes.path ? this.#changes : { path });
@@ -104,12 +105,18 @@ customElements.define(
     async #rollBack(number) {
       this.#busy = true;
       this.update();
-      const done = await act("POST", `${this.#api}/${number}/rollback`, {}, `Rolling ${this.#stack} back to revision ${number}.`);
+      const done = await act("POST", `${this.#api}/${number}/rollback`, { keep_secrets: this.#keepSecrets }, `Rolling ${this.#stack} back to revision ${number}.`);
       this.#busy = false;
       for (const warning of done?.warnings ?? []) notify(warning);
       if (done) go(this.#link());
       this.update();
     }
+
+    #chooseSecrets = (event) => {
+      this.#keepSecrets = event.target.checked;
+      this.#loadChanges();
+      this.update();
+    };
 
     #link(number = "", query = "") {
       return `${linkTo.history(this.#stack)}${number && `/${number}`}${query}`;
@@ -163,7 +170,8 @@ customElements.define(
       const { found, error } = this.#changes;
       return [
         h("h2", {}, `Roll back to revision ${number}${found && summary(found) ? `: ${summary(found)}` : ""}`),
-        h("p", { class: "muted" }, "Services, configs and secrets are restored in one step. Volumes and their data are not touched."),
+        h("p", { class: "muted" }, "These changes are made in one step. Volumes and their data are not touched."),
+        (this.#keepSecrets || found?.can_keep_secrets) && h("label", { class: "checkbox", key: "secrets" }, h("input", { type: "checkbox", checked: this.#keepSecrets, onchange: this.#chooseSecrets }), "Keep the current values of secrets"),
         found?.warnings?.map(warningLine),
         changes,
         h(

@@ -41,9 +41,9 @@ export function releaseCard(poll, stack) {
 
 export function cancelButton(stack, release, changed) {
   const onclick = async () => {
-    const text = release.applied ? "The services that it changed are rolled back." : "Its build or migration is stopped, and the services stay as they are. Changes to data are not undone.";
+    const text = release.applied ? "The services that it changed return to their last good versions, if they have any. A rollback is only marked as failed." : "Its build or migration is stopped, and the services stay as they are. Changes to data are not undone.";
     if (!(await confirm(`Cancel ${nameOf(release)} of ${stack}?`, { text, yes: "Cancel release", no: "Let it continue", danger: true }))) return;
-    await act("POST", pathOf(stack, "cancel"), { number: release.number }, `Cancelled ${nameOf(release)}.`);
+    await act("POST", pathOf(stack, "cancel"), release.number ? { number: release.number } : { commit: release.commit }, `Cancelled ${nameOf(release)}.`);
     changed();
   };
   return may("operator") && h("button", { class: "button", key: "cancel", onclick }, icon("stop"), "Cancel release");

@@ -10,7 +10,7 @@ import { changeRepository } from "./repository-form.js";
 import { may } from "./session.js";
 
 const TONES = { preparing: "busy", following: "good", retrying: "bad", paused: "busy", "not following": "idle" };
-const OUTCOMES = { succeeded: "good", failed: "bad", "rolled back": "bad", replaced: "idle", superseded: "idle" };
+const OUTCOMES = { succeeded: "good", failed: "bad", "rolled back": "bad", superseded: "idle" };
 
 export const pollRepositories = (view) => new Poll(view, "/api/repositories", (found) => (found.some((each) => each.state === "preparing") ? 1000 : 3000));
 

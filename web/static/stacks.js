@@ -18,6 +18,8 @@ import { portLinks } from "./ports.js";
 import { pollVariables, variablesCard } from "./variables.js";
 import { View } from "./view.js";
 
+const ONE_OFF = "pyswarm.one-off-of";
+
 customElements.define(
   "view-stacks",
   class extends View {
@@ -138,10 +140,12 @@ customElements.define(
 
     #row(service) {
       const used = usageOf("service", service.id);
+      const declared = this.#stackPolls.history?.value.declared_services ?? [];
+      const leftover = declared.length > 0 && !declared.includes(service.spec.name) && !(ONE_OFF in service.spec.labels) && !this.#stackPolls.history.value.revisions.some(({ going }) => going);
       return h(
         "tr",
         { key: service.id },
-        h("td", {}, h("a", { class: "strong break", href: linkTo.service(service) }, shortName(service))),
+        h("td", {}, h("div", {}, h("a", { class: "strong break", href: linkTo.service(service) }, shortName(service)), leftover && h("p", { class: "small bad-text" }, "Leftover: not in the Compose file"))),
         h("td", { "data-label": "State" }, badge(conditionOfService(service))),
         h("td", { "data-label": "Image", class: "break muted" }, imageOf(service).written),
         h("td", { "data-label": "Ports" }, portLinks(service)),

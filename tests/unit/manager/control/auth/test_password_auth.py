@@ -70,6 +70,30 @@ async def sign_in(ask, name, password=PASSWORD):
     return await ask("POST", "/api/session", {"name": name, "password": password})
 
 
+async def test_setting_up_releases_needs_a_role_for_the_stack(tmp_path):
+    async with page(tmp_path) as ask:
+        (_, viewer), (_, operator) = await sign_in(ask, "eve"), await sign_in(ask, "ann")
+        body = {"variables": "KEY=1", "url": "no URL", "credentials": "token"}
+        assert await ask("POST", "/api/stacks/shop/variables", body, operator) == (200, {})
+        assert await ask("GET", "/api/stacks/shop/variables", None, viewer) == (200, ["KEY"])
+        status, response = await ask("POST", "/api/stacks/shop/repository", body, operator)
+        assert status == 400 and "not the URL of a git server" in response["error"]
+        for session, stack in ((viewer, "shop"), (operator, "blog")):
+            for method, path in (
+                ("POST", f"stacks/{stack}/repository"),
+                ("DELETE", f"stacks/{stack}/repository"),
+                ("POST", f"stacks/{stack}/variables"),
+                ("GET", f"stacks/{stack}/variables/KEY"),
+                ("DELETE", f"stacks/{stack}/variables/KEY"),
+                ("GET", f"stacks/{stack}/release-log"),
+                ("POST", "channels"),
+                ("DELETE", "channels/ops"),
+            ):
+                assert (await ask(method, f"/api/{path}", body, session))[0] == 403, (method, path)
+        assert (await ask("POST", "/api/stacks/shop/cancel", {}, viewer))[0] == 403
+        assert await ask.client.secrets() == ()
+
+
 async def test_users_sign_in_and_their_roles_are_enforced(tmp_path):
     async with page(tmp_path) as ask:
         assert (await ask("GET", "/api/session"))[0] == 401, "a guest"
