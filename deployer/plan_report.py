@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from compose import plan as planning
+from compose.short_digests import with_short_digests
 from deployer.deployment import Deployment
 from pyswarm.api import PlanReport
 
@@ -22,7 +23,11 @@ async def plan_report(
     render = {"json": planning.render_json, "dot": planning.render_dot, "graph": planning.render_graph}.get(
         format
     )
-    text = render(planned.plan) if render else planning.render_text(planned.plan, unchanged=unchanged)
+    if render:
+        text = render(planned.plan)
+    else:
+        history = await deployment.client.revisions(deployment.stack.name) if deployment.start else ()
+        text = planning.render_text(with_short_digests(planned.plan, history), unchanged=unchanged)
     return PlanReport(
         stack=deployment.stack.name,
         notes=tuple(notes),

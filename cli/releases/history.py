@@ -119,14 +119,17 @@ async def diff(client: Client, name: str, first: int | None, second: int | None,
     new = (await client.revision(name, second)).content
     labels = f"revision {first}" if first else "nothing", f"revision {second}"
     warn(f"Comparing {labels[0]} with {labels[1]}")
-    if _show_changes(name, old, new, labels) and exit_code:
+    if _show_changes(revisions, old, new, labels) and exit_code:
         click.get_current_context().exit(3)
 
 
-def _show_changes(stack: str, old: RevisionContent, new: RevisionContent, labels: tuple[str, str]) -> bool:
+def _show_changes(
+    revisions: Sequence[StackRevision], old: RevisionContent, new: RevisionContent, labels: tuple[str, str]
+) -> bool:
     """Print the changes to the files and then to the specs, and return whether there are any."""
     from compose.plan import plan_stack, render_text
     from compose.revisions import file_diffs, plan_inputs
+    from compose.short_digests import with_short_digests
 
     diffs = file_diffs(old, new, labels)
     for lines in diffs.values():
@@ -134,8 +137,8 @@ def _show_changes(stack: str, old: RevisionContent, new: RevisionContent, labels
             text = "".join(each if each.isprintable() or each == "\t" else repr(each)[1:-1] for each in line)
             click.secho(text, fg=_COLOURS.get(line[:1]))
         click.echo()
-    plan = plan_stack(*plan_inputs(stack, old, new))
-    click.echo(render_text(plan), nl=False)
+    plan = plan_stack(*plan_inputs(revisions[-1].stack, old, new))
+    click.echo(render_text(with_short_digests(plan, revisions)), nl=False)
     return bool(diffs) or not plan.empty
 
 
@@ -157,7 +160,7 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
     from compose.revisions import restored
     from deployer.rollout import Rollout
 
-    await history_of(client, name)
+    revisions = await history_of(client, name)
     keep_secrets = options["keep_secrets"]
     planned = await client.rollback_stack(name, number or 0, dry_run=True, keep_secrets=keep_secrets)
     if keep_secrets and planned.restored is None:
@@ -167,7 +170,7 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
     if dry_run or not options["quiet"]:
         running = (await client.revision(name)).content
         wanted = planned.restored or restored(running, (await client.revision(name, target)).content)
-        _show_changes(name, running, wanted, ("running", f"revision {target}"))
+        _show_changes(revisions, running, wanted, ("running", f"revision {target}"))
     response = planned if dry_run else await client.rollback_stack(name, target, keep_secrets=keep_secrets)
     for text in response.warnings:
         warn(f"warning: {text}")

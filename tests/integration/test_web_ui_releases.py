@@ -27,9 +27,9 @@ def page(swarm, tmp_path):
         yield page
 
 
-def run(swarm, *arguments: str) -> None:
+def run(swarm, *arguments: str) -> str:
     with ThreadPoolExecutor() as pool:  # Playwright occupies this thread's event loop
-        pool.submit(swarm, *arguments).result()
+        return pool.submit(swarm, *arguments).result().output
 
 
 def press(scope, name: str) -> None:
@@ -53,7 +53,7 @@ def drop(page: Page, path) -> None:
         )
 
 
-def test_a_dropped_folder_ships_its_files_and_an_edit_keeps_them(swarm, page, project):
+def test_a_dropped_folder_is_deployed_and_edited_beside_other_releases(swarm, page, project):
     def deploy():
         press(page, "Preview changes")
         press(page, "Deploy shop")
@@ -88,7 +88,22 @@ def test_a_dropped_folder_ships_its_files_and_an_edit_keeps_them(swarm, page, pr
     press(page, "Preview changes")
     expect(page.get_by_role("button", name="Overwrite revision 5")).to_be_visible()
     check(page, "outdated-edit")
-    # ORDER
+    write(project, {"api": service()})
+    run(swarm, "stack", "deploy", "shop")
+    press(page, "Overwrite revision 5")
+    expect(page.get_by_role("alert")).to_contain_text("revision 6")
+    assert len(history(swarm)) == 6
+
+    visit(page, "/stacks/shop")
+    expect(page.get_by_role("row").filter(has_text="Leftover").get_by_role("link")).to_have_text(["web"])
+    check(page, "leftover")
+    write(project, {"api": service(2, **{"x-pyswarm": {"pre_deploy": ["HANG"]}})})
+    run(swarm, "stack", "deploy", "-d", "shop")
+    press(page, "Cancel release")
+    check(page, "cancel")
+    press(page.get_by_role("dialog"), "Cancel release")
+    release = page.get_by_role("region", name="Latest release")
+    expect(release).to_contain_text(re.compile("Revision 7 failed.*cancelled"))
 
 
 def test_a_private_repository_is_connected_changed_and_disconnected(swarm, page, repository):
@@ -157,6 +172,9 @@ def test_a_private_repository_is_connected_changed_and_disconnected(swarm, page,
     expect(changes).to_contain_text(f"app:latest (commit {second})app:latest (commit {first})")
     expect(changes).to_contain_text("a rollback pauses deploys")
     check(page, "rollback")
+    printed_plan = run(swarm, "stack", "rollback", "--dry-run", "shop", "1")
+    assert f'(commit {second})" -> "app:latest (commit {first})' in printed_plan
+    assert "a rollback pauses deploys" in printed_plan
 
     viewer = {"user": {"name": "vic", "role": "viewer"}, "cluster": {"id": "c"}, "auth": "token"}
     page.route("**/api/session", lambda route: route.fulfill(json=viewer))
