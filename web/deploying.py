@@ -1,4 +1,4 @@
-"""Check, preview and deploy Compose files from the browser, and report the deploy's progress.
+"""Check, preview and deploy Compose files from the browser.
 
 Only the uploaded files are used. No file or environment variable of this machine is read, because the user of a
 manager's web UI works on a different machine.
@@ -21,11 +21,8 @@ from aiohttp import web
 
 from deployer.events import BindDecided, Event, Notice
 from pyswarm.api import Release, StackSources
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Invalid
 from pyswarm.objects import DeployStart, StackRevision
-from pyswarm.status.convergence.progress import Progress
-from pyswarm.status.convergence.wait import MOST_REASONS, NotConverged, Wait, converged, notes, reason_of
 from pyswarm.status.revisions import author_of, description, in_progress
 from pyswarm.validation.stacks import action_line, check_name
 from web.forms import Form
@@ -344,7 +341,7 @@ def _latest_change(history: Sequence[StackRevision]) -> dict[str, object] | None
 async def deploy(call: Call) -> web.StreamResponse:
     """Deploy the uploaded files in one request to the managers.
 
-    The response tells the browser how to follow the rollout. Normally the browser passes the response's `services` to
+    The response tells the browser how to follow the rollout. Normally the browser passes the response's `revision` to
     the `progress` endpoint. If `supervised` is true, it follows the stack's history instead. A deploy is supervised if
     the managers must first run a `pre_deploy` command, or must roll it back on failure (an atomic deploy).
     """
@@ -365,70 +362,8 @@ async def deploy(call: Call) -> web.StreamResponse:
     )
 
 
-# ------------------------------------------------------------------------------------------- progress
-
-
-class _Latest:
-    """Keeps the latest progress of the services."""
-
-    def __init__(self) -> None:
-        self.message: dict[str, Any] = {}
-        self.changed = asyncio.Event()
-
-    def show(self, found: Sequence[Progress], waiting: float) -> None:
-        """Publish the progress of a deploy that is still running."""
-        self._publish({"services": [_serialize_progress(each) for each in found], "waiting": round(waiting)})
-
-    def finish(self, found: Sequence[Progress]) -> None:
-        """Publish the deploy's final state."""
-        self._publish(
-            {"services": [_serialize_progress(each) for each in found], "waiting": 0, "done": notes(found)}
-        )
-
-    def _publish(self, message: dict[str, Any]) -> None:
-        if message != self.message:
-            self.message = message
-            self.changed.set()
-
-
-def _serialize_progress(progress: Progress) -> dict[str, Any]:
-    return {
-        "name": progress.name,
-        "running": progress.running,
-        "desired": progress.desired,
-        "verb": progress.verb,
-        "verdict": progress.verdict,
-        "reasons": [reason_of(each) for each in progress.lagging[:MOST_REASONS]],
-    }
-
-
-async def progress(call: Call) -> web.StreamResponse:
-    """Stream the progress of the services in the request's `service` parameters until they converge. On failure, the
-    last message's `failed` field has the reason."""
-    wanted = Wait(services=call.texts("service"))
-    if not wanted.services:
-        raise Invalid("specify a service to wait for")
-    latest = _Latest()
-    async with call.socket() as socket:
-        async with run_concurrently(converged(call.client, wanted, call.clock, latest)) as (work,):
-            finished = False
-            while not finished:
-                async with run_concurrently(latest.changed.wait()) as (change,):
-                    await until_first(work, change)
-                finished = work.done()
-                if latest.changed.is_set():
-                    latest.changed.clear()
-                    await socket.send_json(latest.message)
-            try:
-                await work
-            except NotConverged as error:
-                await socket.send_json({**latest.message, "failed": str(error)})
-    return socket.response
-
-
 ROUTES = (
     Route("POST", "/api/compose/check", check, needs="operator"),
     Route("POST", "/api/compose/plan", plan, needs="operator"),
     Route("POST", "/api/compose/deploy", deploy, needs="operator"),
-    Route("GET", "/api/progress", progress),
 )

@@ -36,12 +36,14 @@ async def history(call: Call) -> web.StreamResponse:
     revisions = await call.client.revisions(name)
     entries = with_broken_commits(name, revisions, await call.client.git_sources())
     now, target = current(revisions), rollback_target(revisions)
+    # Docker's client deploys service by service, so its Compose file is not known.
+    declared = now.declared_replicas if now and now.trigger != "service" else ()
     return json_response(
         {
             "revisions": [_serialize(each) for each in reversed(entries)],
             "current": now and now.number,
             "target": target and target.number,
-            "declared_services": sorted(now.declared_replicas) if now else [],
+            "declared_services": [count.service for count in declared],
         }
     )
 
@@ -66,7 +68,7 @@ def _serialize(revision: StackRevision) -> dict[str, Any]:
     }
 
 
-def _number(value: object) -> int:
+def revision_number(value: object) -> int:
     text = str(value)
     if not (text.isascii() and text.isdecimal() and len(text) < 18 and int(text)):
         raise Invalid(f"{value!r} is not a revision number")
@@ -75,10 +77,10 @@ def _number(value: object) -> int:
 
 async def diff(call: Call) -> web.StreamResponse:
     """Return what a revision changed since the revision `from`, by default the one that ran before it."""
-    name, number = call.part("name"), _number(call.part("number"))
+    name, number = call.part("name"), revision_number(call.part("number"))
     new = (await call.client.revision(name, number)).content
     if call.text("from"):
-        first = _number(call.text("from"))
+        first = revision_number(call.text("from"))
     else:
         before = current(
             [revision for revision in await call.client.revisions(name) if revision.number < number]
@@ -109,7 +111,7 @@ async def rollback_plan(call: Call) -> web.StreamResponse:
     """Return what a rollback to a revision would change. Raises the error with which it would be refused."""
     from compose.revisions import restored
 
-    name, number = call.part("name"), _number(call.part("number"))
+    name, number = call.part("name"), revision_number(call.part("number"))
     keep_secrets = call.text("keep_secrets") == "true"
     dry_run = await call.client.rollback_stack(name, number, dry_run=True, keep_secrets=keep_secrets)
     running = (await call.client.revision(name)).content
@@ -120,7 +122,7 @@ async def rollback_plan(call: Call) -> web.StreamResponse:
 
 
 async def rollback(call: Call) -> web.StreamResponse:
-    name, number = call.part("name"), _number(call.part("number"))
+    name, number = call.part("name"), revision_number(call.part("number"))
     keep_secrets = Form(await call.body()).flag("keep_secrets")
     done = await call.client.rollback_stack(name, number, keep_secrets=keep_secrets)
     return json_response(
@@ -145,7 +147,7 @@ async def cancel(call: Call) -> web.StreamResponse:
 
 async def release_log(call: Call) -> web.StreamResponse:
     """Return the build and migration output of the revision `number`, or of a `commit` that has no revision."""
-    number = _number(call.text("number")) if call.text("number") else 0
+    number = revision_number(call.text("number")) if call.text("number") else 0
     log = await call.client.release_log(call.part("name"), number, commit=call.text("commit"))
     sections = [
         {"phase": section.phase, "service": section.service, "text": section.text} for section in log.sections
@@ -158,7 +160,7 @@ async def files(call: Call) -> web.StreamResponse:
     name = call.part("name")
     now = current(await call.client.revisions(name))
     if call.text("revision"):
-        number = _number(call.text("revision"))
+        number = revision_number(call.text("revision"))
     elif now is not None:
         number = now.number
     else:

@@ -64,7 +64,7 @@ def test_a_release_is_compared_edited_and_rolled_back(swarm, project, tmp_path):
         page.get_by_label("compose.yml").fill(FILE.format(setting="COLOUR=blue"))
         page.get_by_role("button", name="key.txt", exact=True).click()
         expect(page.get_by_role("textbox", name="key.txt")).to_have_value(re.compile("^pyswarm-kept-secret:"))
-        page.get_by_label("Roll the whole stack back").check()
+        page.get_by_label("Roll the release back").check()
         page.get_by_role("button", name="Preview changes").click()
         expect(page.locator(".plan dt")).to_have_text(["task.container.env.COLOUR"])
         check(page, "edit")

@@ -168,12 +168,11 @@ customElements.define(
       if (done.supervised) return go(linkTo.history(draft.stack));
       this.#done = done;
       this.#finished = !done.services.length;
-      if (done.services.length) this.#follow(done.services);
+      if (done.services.length) this.#follow(new URLSearchParams(done.revision ? { stack: draft.stack, revision: done.revision } : done.services.map((id) => ["service", id])));
       this.update();
     };
 
-    #follow(services) {
-      const query = new URLSearchParams(services.map((id) => ["service", id]));
+    #follow(query) {
       this.#stream = socket(`/api/progress?${query}`, {
         message: (message) => {
           this.#progress = message;
@@ -181,7 +180,7 @@ customElements.define(
           this.update();
         },
         closed: (reason) => {
-          if (!this.#finished && this.isConnected) setTimeout(() => this.#follow(services), 1000);
+          if (!this.#finished && this.isConnected) setTimeout(() => this.#follow(query), 1000);
           if (reason) notifyError(reason);
         },
       });
@@ -238,7 +237,7 @@ customElements.define(
           ),
           this.#choice("prune", "Remove services that are no longer in the file (prune)"),
           this.#choice("resolve", "Resolve image tags to their latest digests"),
-          this.#choice("atomic", "Roll the whole stack back if a service fails (atomic)"),
+          this.#choice("atomic", "Roll the release back if it fails (atomic)"),
         ),
         h("section", { class: "stack plan", "aria-live": "polite" }, this.#done ? this.#progressView() : this.#planView()),
       );

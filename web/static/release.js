@@ -18,11 +18,12 @@ const nameOf = ({ number, commit }) => (number ? `revision ${number}` : `commit 
 
 export const pollHistory = (view, stack) => new Poll(view, pathOf(stack, "revisions"), ({ revisions }) => (revisions?.[0]?.going ? POLL_WHILE_RUNNING : 3000));
 
-/** Shows the newest revision while it is in progress, or if it failed or has warnings. */
+/** Shows the newest release while it is in progress, or if it failed or has warnings. */
 export function releaseCard(poll, stack) {
-  const revision = poll.value.revisions?.find(({ number }) => number);
+  const [newest, previous] = poll.value.revisions?.filter(({ number }) => number) ?? [];
+  const revision = newest?.state === "succeeded" && previous?.rolled_back_by === newest.number ? previous : newest;
   if (!revision || !(revision.going || revision.error || revision.warnings.length)) return null;
-  const state = revision.going ? "is in progress" : revision.error ? "failed" : "has warnings";
+  const state = revision.going ? "is in progress" : revision.error ? `failed${revision.rolled_back_by ? " and was rolled back" : ""}` : "has warnings";
   return h(
     "section",
     { class: "card stack", key: "release", "aria-label": "Latest release" },
@@ -56,7 +57,7 @@ export function logButton(stack, release) {
 /** Shows the log in a dialog, and follows it until the release ends or the dialog is closed. */
 async function showLog(stack, release) {
   const query = release.number ? `number=${release.number}` : `commit=${encodeURIComponent(release.commit)}`;
-  let log = { running: true, sections: [] };
+  const log = { running: true, sections: [] };
   let status = "Loading …";
   let open = true;
   let redraw = () => {};
@@ -72,7 +73,7 @@ async function showLog(stack, release) {
   });
   while (open && log.running) {
     try {
-      log = await fetchJson("GET", pathOf(stack, `release-log?${query}`));
+      Object.assign(log, await fetchJson("GET", pathOf(stack, `release-log?${query}`)));
       status = log.running ? "The release is in progress." : log.sections.length ? "" : "No build or migration output was recorded.";
     } catch (error) {
       status = /** @type {Error} */ (error).message;

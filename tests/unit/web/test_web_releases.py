@@ -88,3 +88,15 @@ async def test_edited_files_use_the_variables_that_are_stored_now(tmp_path, proj
             "POST", "/api/compose/deploy", {**await ui("GET", "/api/stacks/shop/files"), "stack": "shop"}
         )
         assert specs(ui.manager)["shop_web"].task.container.env == ("A=2", "B=default")
+
+
+async def test_progress_ends_with_the_outcome_of_the_revision(tmp_path, project):
+    async with web_client_over(tmp_path, *NODES, live=True) as ui:
+        write(project, {"web": service()})
+        await asyncio.to_thread(ui.manager, "stack", "deploy", "-d", "shop")
+        path = "/api/progress?stack=shop&revision=1"
+        async with ui.http.ws_connect(path, headers={"Origin": ui.origin}) as socket:
+            await ui("POST", "/api/stacks/shop/cancel", {"number": 1})
+            while "failed" not in (message := await socket.receive_json(timeout=20)):
+                assert "done" not in message
+        assert "cancelled" in message["failed"]
