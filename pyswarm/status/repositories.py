@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from pyswarm.objects import GitSource, StackRevision
-from pyswarm.status.revisions import in_progress
+from pyswarm.status.revisions import in_progress, live_commit
 
 State = Literal["preparing", "following", "retrying", "paused", "not following"]
 
@@ -40,8 +40,7 @@ class CommitStatus:
 def commit_status(source: GitSource, history: Sequence[StackRevision]) -> CommitStatus:
     """Return the status of a repository's commits. `history` is the stack's revisions, oldest first."""
     settled = [r for r in history if r.applied_at and not in_progress(r) and not r.rolled_back_by]
-    origin = _origin(settled)
-    live = (origin.live_commit or origin.commit) if origin else ""
+    live = live_commit(settled)
     live_failed = bool(live) and settled[-1].state == "failed"
     if source.preparing:
         return CommitStatus(live, live_failed, source.preparing, "building")
@@ -57,15 +56,3 @@ def commit_status(source: GitSource, history: Sequence[StackRevision]) -> Commit
     )
     outcome = "rolled back" if undone else revision.state
     return CommitStatus(live, live_failed, source.commit, outcome, str(revision.reason or ""))
-
-
-def _origin(history: Sequence[StackRevision]) -> StackRevision | None:
-    """Return the revision that supplied the last one's files, looking past rollbacks and changes without files."""
-    for revision in reversed(history):
-        if revision.live_commit:
-            return revision
-        if revision.restores and any(r.number == revision.restores for r in history):
-            return _origin([r for r in history if r.number <= revision.restores])
-        if revision.commit or revision.trigger not in ("service", "image", "existing"):
-            return revision
-    return None

@@ -170,7 +170,7 @@ def test_progress_counts_an_old_task_as_running_but_not_as_updated(swarm, projec
             ("a", False, "rolled back"),
         ),
         ([{}, {"restores": 1, "commit": "a"}], ("a", False, "rolled back")),
-        ([{}, {"trigger": "image", "commit": ""}], ("b", False, "succeeded")),
+        ([{}, {"trigger": "image", "commit": "", "live_commit": "b"}], ("b", False, "succeeded")),
         ([{}, {"trigger": "deploy", "commit": ""}], ("", False, "succeeded")),
     ],
 )
