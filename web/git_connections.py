@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import posixpath
 import secrets
 from dataclasses import replace
 
 from aiohttp import web
 
-from pyswarm.api import ChangeGitRequest, ConnectGitRequest, GitInputs
+from pyswarm.api import ChangeGitRequest, ConnectGitRequest, GitInputs, SourceFile
 from pyswarm.client import Client
 from pyswarm.errors import AlreadyExists, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import GitSettings, GitSource
@@ -59,7 +60,7 @@ async def _source_of(call: Call) -> GitSource | None:
 async def _save(call: Call, previous: GitSettings) -> None:
     stack, form = call.part("name"), Form(await call.body())
     settings = _read_settings(form, previous)
-    inputs = GitInputs(variables=parse_variables(form.text("variables")))
+    inputs = _read_inputs(form.text("variables"), settings)
     if credentials := form.text("credentials").strip():
         # A new name each time, so that a mistyped token does not replace one that works.
         settings = replace(settings, secret=f"{stack}_git-{secrets.token_hex(3)}")
@@ -73,6 +74,15 @@ async def _save(call: Call, previous: GitSettings) -> None:
         if credentials:
             await _remove_unused_credentials(call.client, settings.secret)
         raise
+
+
+def _read_inputs(text: str, settings: GitSettings) -> GitInputs:
+    """Treat the pasted variables like `--env-file .env`, so that they also stand in for an uncommitted `.env`."""
+    variables = parse_variables(text)
+    if not variables:
+        return GitInputs()
+    file = SourceFile(name=posixpath.normpath(posixpath.join(settings.path, ".env")), data=text.encode())
+    return GitInputs(variables=variables, env_files=(file,), variable_files=(file.name,))
 
 
 def _read_settings(form: Form, previous: GitSettings) -> GitSettings:

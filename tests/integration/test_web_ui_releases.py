@@ -112,7 +112,7 @@ def test_a_private_repository_is_connected_changed_and_disconnected(swarm, page,
 
     dialog, card = page.get_by_role("dialog"), page.get_by_role("region", name="Git repository")
     repository.login = "ann:token"
-    first = repository.push(MARKUP, compose(1, environment=["MOTD=$MOTD"]))[:7]
+    first = repository.push(MARKUP, compose(1, env_file=".env"))[:7]
     visit(page, "/stacks")
     press(page, "Connect repository")
     dialog.get_by_label("Stack", exact=True).fill("shop")
