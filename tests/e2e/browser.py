@@ -63,9 +63,12 @@ def visit(page: Page, path: str) -> None:
 def check(page: Page, name: str) -> None:
     """Assert that the page is accessible. With `SCREENSHOTS=DIR`, also save a picture of it."""
     found = Axe().run(page).response["violations"]
-    assert not [(each["id"], node["html"]) for each in found for node in each["nodes"]]
     if directory := os.environ.get("SCREENSHOTS"):
         page.screenshot(path=f"{directory}/{name}.png", full_page=True)
+    violations = [
+        (rule["id"], node["html"], node["failureSummary"]) for rule in found for node in rule["nodes"]
+    ]
+    assert not violations, violations
 
 
 def _is_error(message: ConsoleMessage) -> bool:

@@ -104,6 +104,7 @@ def test_a_dropped_folder_is_deployed_and_edited_beside_other_releases(swarm, pa
     press(page.get_by_role("dialog"), "Cancel release")
     release = page.get_by_role("region", name="Latest release")
     expect(release).to_contain_text(re.compile("Revision 7 failed.*cancelled"))
+    check_on_phone(page, "cancelled")
 
 
 def test_a_private_repository_is_connected_changed_and_disconnected(swarm, page, repository):

@@ -30,7 +30,7 @@ export function releaseCard(poll, stack) {
     h(
       "div",
       { class: "row" },
-      h("h2", {}, h("a", { href: `${linkTo.history(stack)}/${revision.number}` }, `Revision ${revision.number}`), ` ${state}`),
+      h("h2", {}, h("a", { href: `${linkTo.history(stack)}/${revision.number}` }, `Revision ${revision.number} ${state}`)),
       h("span", { class: "grow" }),
       logButton(stack, revision),
       revision.going && cancelButton(stack, revision, () => poll.refresh()),
