@@ -150,8 +150,9 @@ proto: .venv/installed-dev ## Regenerate proto/ and the compiled messages from t
 docs: .venv/installed-dev ## Regenerate the reference pages from the code
 	$(BIN)/python scripts/generate_docs.py
 
-sim: .venv/installed-dev ## Simulate clusters under random commands and faults (SEEDS=100000 for a long run)
+sim: .venv/installed-dev ## Simulate clusters and releases under random commands and faults (SEEDS=100000 for a long run)
 	$(BIN)/python -m tests.sim --seeds $(or $(SEEDS),2000)
+	$(BIN)/python -m tests.sim.releases --seeds $(or $(SEEDS),2000)
 
 # Check that no request to a domain fails while services and nodes change (FOR=10m; as root)
 test-ingress: deps-dev .venv/installed-dev

@@ -1,4 +1,4 @@
-"""`python -m tests.sim --seeds N` runs N simulations; `--seed S` replays one and prints its log."""
+"""`--seeds N` runs N simulations; `--seed S` replays one and prints its log."""
 
 from __future__ import annotations
 
@@ -6,19 +6,19 @@ import argparse
 import sys
 import time
 
-from tests.sim.history import STEPS_PER_HISTORY, play
+from tests.sim.history import STEPS_PER_HISTORY, Play, play
 from tests.sim.pool import Pool
 
 PROGRESS_INTERVAL = 500
 """The number of histories between two progress reports in a long run."""
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m tests.sim", description=__doc__)
+def main(program: str = "tests.sim", play: Play = play, steps: int = STEPS_PER_HISTORY) -> int:
+    parser = argparse.ArgumentParser(prog=f"python -m {program}", description=__doc__)
     parser.add_argument("--seeds", type=int, default=100, help="how many histories (default 100)")
     parser.add_argument("--first", type=int, default=0, help="the first seed (default 0)")
     parser.add_argument("--seed", type=int, help="replay this seed and print what happened")
-    parser.add_argument("--steps", type=int, default=STEPS_PER_HISTORY, help="steps of each history")
+    parser.add_argument("--steps", type=int, default=steps, help="steps of each history")
     parser.add_argument("--jobs", type=int, help="processes (default: one for each core)")
     parser.add_argument("--keep-going", action="store_true", help="continue after a failure")
     options = parser.parse_args()
@@ -27,14 +27,14 @@ def main() -> int:
         print(outcome.failure_report() if outcome.error else "\n".join(outcome.log))
         print(f"{outcome.commits} commits in {outcome.seconds:.0f} virtual seconds")
         return 1 if outcome.error else 0
-    return _run_many(options)
+    return _run_many(options, play)
 
 
-def _run_many(options: argparse.Namespace) -> int:
+def _run_many(options: argparse.Namespace, play: Play) -> int:
     seeds = range(options.first, options.first + options.seeds)
     started, commits, failed = time.perf_counter(), 0, 0
     with Pool(options.jobs) as pool:
-        for played, outcome in enumerate(pool.play(seeds, options.steps), 1):
+        for played, outcome in enumerate(pool.play(seeds, options.steps, play), 1):
             commits += outcome.commits
             if played % PROGRESS_INTERVAL == 0:
                 print(f"{played} of {len(seeds)} played, {failed} failed", file=sys.stderr, flush=True)

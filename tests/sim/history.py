@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
 from pyswarm.objects import Node
@@ -32,11 +33,17 @@ class Outcome:
     """The duration in virtual seconds."""
     error: BaseException | None = None
     log: list[str] = field(default_factory=list[str])
+    program: str = "tests.sim"
+    """The module that replays it."""
 
     def failure_report(self) -> str:
         """Return the log and the violation, for a developer to read."""
-        lines = [f"seed {self.seed}: replay with `python -m tests.sim --seed {self.seed}`", *self.log]
+        lines = [f"seed {self.seed}: replay with `python -m {self.program} --seed {self.seed}`", *self.log]
         return "\n".join([*lines, f"{type(self.error).__name__}: {self.error}"])
+
+
+Play = Callable[[int, int], Outcome]
+"""Runs the history of a seed, with this many steps."""
 
 
 def play(seed: int, steps: int = STEPS_PER_HISTORY) -> Outcome:

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import Future, ProcessPoolExecutor
 from functools import partial
 
-from tests.sim.history import STEPS_PER_HISTORY, Outcome, play
+from tests.sim.history import STEPS_PER_HISTORY, Outcome, Play, play
 from tests.sim.mutants import find_failure
 
 CHUNK = 10
@@ -31,9 +31,11 @@ class Pool:
     def __exit__(self, *error: object) -> None:
         self._executor.shutdown(cancel_futures=True)
 
-    def play(self, seeds: Sequence[int], steps: int = STEPS_PER_HISTORY) -> Iterator[Outcome]:
+    def play(
+        self, seeds: Sequence[int], steps: int = STEPS_PER_HISTORY, play: Play = play
+    ) -> Iterator[Outcome]:
         """Return the outcome of each seed, in order."""
-        return self._executor.map(partial(_play_in_worker, steps), seeds, chunksize=CHUNK)
+        return self._executor.map(partial(_play_in_worker, play, steps), seeds, chunksize=CHUNK)
 
     def find_failures(self, names: Iterable[str], seeds: Sequence[int]) -> dict[str, Future[Outcome | None]]:
         """Return, for each bug, the error of the first history that found it, or None if the bug survives."""
@@ -46,7 +48,7 @@ def _initialize_worker() -> None:
     gc.disable()
 
 
-def _play_in_worker(steps: int, seed: int) -> Outcome:
+def _play_in_worker(play: Play, steps: int, seed: int) -> Outcome:
     try:
         return _picklable(play(seed, steps))
     finally:

@@ -1,0 +1,93 @@
+"""Faults that releases once had, each with the invariant and a seed that find it.
+
+`python -m tests.sim.releases.mutants` searches for new seeds, after a change has altered the histories.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from unittest.mock import patch
+
+from deployer.rollout import Rollout
+from pyswarm.objects import StackRevision
+from pyswarm.remote import releases
+from pyswarm.status.repositories import commit_status
+from pyswarm.status.revisions import current
+from tests.sim.releases.history import play
+from tests.sim.releases.invariants import Invariant
+
+
+@dataclass(frozen=True, slots=True)
+class Mutant:
+    invariant: Invariant
+    target: str
+    replacement: object
+    seed: int
+
+    def find_seed(self, seeds: Iterable[int]) -> int | None:
+        """Return the first seed whose history violates the invariant with this fault, and passes without it."""
+        for seed in seeds:
+            with patch(self.target, self.replacement):
+                error = play(seed).error
+            if str(error).startswith(f"{self.invariant}:") and play(seed).error is None:
+                return seed
+        return None
+
+
+async def _ignore_outcome(rollout: Rollout, revision: StackRevision, *_: object) -> None:
+    await releases.outcome(rollout.client, revision.stack, revision.number)
+
+
+MUTANTS = {
+    "a built image is deployed by its tag": Mutant(
+        "identity", "deployer.deployment.with_built_images", lambda specs, _: specs, seed=0
+    ),
+    "an older deploy overwrites a newer one": Mutant(
+        "order", "manager.releases.order.check", lambda *_: None, seed=0
+    ),
+    "an edit disarms --atomic": Mutant(
+        "order", "manager.releases.scope.inherited_guard", lambda *_: None, seed=0
+    ),
+    "scaling during pre_deploy is lost": Mutant(
+        "order", "manager.releases.order.scaled_since", lambda *_: set(), seed=0
+    ),
+    "a service that was already failing fails a release": Mutant(
+        "scope",
+        "manager.releases.scope.judged",
+        lambda baseline, changed, *_: {*baseline.running, *changed},
+        seed=0,
+    ),
+    "a rollback picks a version that never worked": Mutant(
+        "scope", "manager.releases.rollbacks.last_good", lambda history, _: current(history), seed=0
+    ),
+    "a commit that changes nothing is a release": Mutant(
+        "scope", "manager.releases.deploys._repeated", lambda *_: None, seed=0
+    ),
+    "a deploy that was rolled back exits with 0": Mutant(
+        "truth", "deployer.rollout.Rollout.follow", _ignore_outcome, seed=0
+    ),
+    "a migration has no time limit": Mutant(
+        "truth", "manager.releases.outcome._exceeded_limit", lambda *_: 0.0, seed=0
+    ),
+    "the newest commit is shown as live": Mutant(
+        "truth",
+        "pyswarm.status.repositories.commit_status",
+        lambda source, history: replace(commit_status(source, history), live=source.commit),
+        seed=0,
+    ),
+}
+
+
+def main() -> int:
+    survivors = 0
+    for name, mutant in MUTANTS.items():
+        seed = mutant.find_seed((mutant.seed, *range(500)))
+        survivors += seed is None
+        print(f"{name:52}  {'SURVIVES' if seed is None else seed}", flush=True)
+    return 1 if survivors else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,41 @@
+"""Random histories of releases, and a check that each invariant finds faults. `make sim` runs more."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.sim.releases.history import play
+from tests.sim.releases.mutants import MUTANTS
+
+REGRESSION_SEEDS = {
+    704: "a commit follows a cancelled build",
+    739: "a new task crashes while the cluster has no leader",
+}
+
+
+@pytest.mark.parametrize("seed", REGRESSION_SEEDS)
+def test_histories_that_once_failed(seed: int) -> None:
+    outcome = play(seed)
+    assert outcome.error is None, f"{REGRESSION_SEEDS[seed]}\n{outcome.failure_report()}"
+
+
+@pytest.mark.parametrize("name", MUTANTS)
+def test_a_restored_fault_violates_its_invariant(name: str) -> None:
+    mutant = MUTANTS[name]
+    assert mutant.find_seed([mutant.seed]) is not None, (
+        "`python -m tests.sim.releases.mutants` prints new seeds"
+    )
+
+
+def test_a_seed_determines_its_history() -> None:
+    first, second = play(3), play(3)
+    assert first.commits > 10
+    assert (first.log, first.commits) == (second.log, second.commits)
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize("first", range(0, 200, 50))
+def test_many_histories(first: int) -> None:
+    for seed in range(first, first + 50):
+        outcome = play(seed)
+        assert outcome.error is None, outcome.failure_report()
