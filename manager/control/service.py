@@ -107,6 +107,7 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.specs import ServiceSpec
+from pyswarm.status.revisions import in_progress
 from pyswarm.status.tasks import last_made
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
@@ -528,7 +529,8 @@ class Control:
         def cancel(tx: Transaction) -> DeployResponse:
             access = self._access(tx.view, peer)
             access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
-            if self.follower.cancel(tx, request.stack, access.name):
+            has_revision = any(map(in_progress, tx.view.revisions(request.stack)))
+            if not has_revision and self.follower.cancel(tx, request.stack, access.name):
                 return DeployResponse()
             keep_output(tx)
             return steps.cancel(tx, self._builder, request.stack, access, lost_images)

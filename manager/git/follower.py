@@ -127,6 +127,7 @@ class GitFollower:
                             del running[stack]
                         elif wanted.get(stack) != connection and not task.cancelling():
                             task.cancel()
+                            self._due.pop(stack, None)  # a cancelled check does not schedule the next one
                     now, waiting = self._clock.monotonic(), ready - running.keys()
                     for stack in sorted(each for each in waiting if self._due.get(each, 0.0) <= now):
                         task = group.create_task(self._check(stack))
