@@ -39,6 +39,8 @@ log = logging.getLogger(__name__)
 
 PERIOD = 1.0
 """Seconds between checks of the revisions in progress."""
+RECONNECT_TIME = 10.0
+"""Seconds in which the agents reach a new leader, and report the tasks that crashed while there was none."""
 TASKS_PER_SECOND = 2_000
 """A stack with more tasks than this is checked less often, so that it cannot occupy the leader."""
 LOG_LINES, LOG_BYTES, LOG_TIMEOUT = 30, 4096, 5.0
@@ -72,6 +74,7 @@ class RevisionSupervisor:
         self._builder = builder
         self._clock = clock
         self._logs = logs
+        self._leading_since = clock.now()
         self._changed = asyncio.Event()
         self._watches: dict[str, _Watch] = {}
         """The timers of each stack's current revision, by stack name."""
@@ -142,6 +145,9 @@ class RevisionSupervisor:
             return None
         watch.next_check = self._clock.monotonic() + size(view, revision) // TASKS_PER_SECOND
         outcome = decide(view, revision, now, watch.deadline)
+        inherited = 0 < revision.applied_at < self._leading_since
+        if outcome == Outcome() and inherited and 0 <= now - self._leading_since < RECONNECT_TIME:
+            return None
         return outcome and (revision, outcome)
 
     def _conclude(
