@@ -128,13 +128,14 @@ def _restore(
     target, stack = plan.target, plan.target.stack
     content, notes = _planned_content(tx.view, builder, plan, before.running)
     response = apply_stored(tx, builder, stack, content, plan.removed)
+    restored = replace(contents.snapshot(tx.view, stack), sources=content.sources)
     revision = StackRevision(
         id="",
         stack=stack,
         author=access.name,
         author_id=access.user_id,
         trigger="rollback",
-        commit=live_commit([target]),
+        commit=_restored_commit(builder, plan, tx.view.revisions(stack), contents.specs_by_name(restored)),
         restores=target.number,
         applied_at=tx.now,
         worked=tuple(
@@ -146,13 +147,31 @@ def _restore(
         automatic=plan.automatic,
         reported=plan.automatic,  # the failed revision's notification covers it
     )
-    restored = replace(contents.snapshot(tx.view, stack), sources=content.sources)
     revision = history.record(tx, builder, revision, before, restored)
     _skip_canaries(tx, scope.changed_services(before.running, contents.specs_by_name(restored)))
     return replace(
         response,
         stack_revision=history.summary(revision),
         warnings=(*response.warnings, *notes, *warnings(revision)),
+    )
+
+
+def _restored_commit(
+    builder: Builder, plan: _Plan, revisions: Sequence[StackRevision], restored: Specs
+) -> str:
+    """Return the target's commit, or "" if a service has its version from another commit's or deploy's files."""
+    recorded = contents.specs_by_name(contents.unpack(builder, plan.target.content))
+    _, later = _split(revisions, plan.target.number + 1)
+    origins = {
+        name: revision
+        for revision in later
+        if revision.applied_at and revision.trigger not in ("service", "image")
+        for name in revision.changed
+    } | dict(plan.origins)
+    different = restored.keys() - scope.same_versions(recorded, restored)
+    commit = live_commit([plan.target])
+    return (
+        commit if all(live_commit([origins.get(name, plan.target)]) == commit for name in different) else ""
     )
 
 
