@@ -42,34 +42,34 @@ async def _ignore_outcome(rollout: Rollout, revision: StackRevision, *_: object)
 
 MUTANTS = {
     "a built image is deployed by its tag": Mutant(
-        "identity", "deployer.deployment.with_built_images", lambda specs, _: specs, seed=0
+        "identity", "deployer.deployment.with_built_images", lambda specs, _: specs, seed=4
     ),
     "an older deploy overwrites a newer one": Mutant(
         "order", "manager.releases.order.check", lambda *_: None, seed=0
     ),
     "an edit disarms --atomic": Mutant(
-        "order", "manager.releases.scope.inherited_guard", lambda *_: None, seed=0
+        "order", "manager.releases.scope.inherited_guard", lambda *_: None, seed=14068
     ),
     "scaling during pre_deploy is lost": Mutant(
-        "order", "manager.releases.order.scaled_since", lambda *_: set(), seed=0
+        "order", "manager.releases.order.scaled_since", lambda *_: set(), seed=12
     ),
     "a service that was already failing fails a release": Mutant(
         "scope",
         "manager.releases.scope.judged",
         lambda baseline, changed, *_: {*baseline.running, *changed},
-        seed=0,
+        seed=28,
     ),
     "a rollback picks a version that never worked": Mutant(
-        "scope", "manager.releases.rollbacks.last_good", lambda history, _: current(history), seed=0
+        "scope", "manager.releases.rollbacks.last_good", lambda history, _: current(history), seed=8
     ),
     "a commit that changes nothing is a release": Mutant(
-        "scope", "manager.releases.deploys._repeated", lambda *_: None, seed=0
+        "scope", "manager.releases.deploys._repeated", lambda *_: None, seed=17
     ),
     "a deploy that was rolled back exits with 0": Mutant(
-        "truth", "deployer.rollout.Rollout.follow", _ignore_outcome, seed=0
+        "truth", "deployer.rollout.Rollout.follow", _ignore_outcome, seed=1
     ),
     "a migration has no time limit": Mutant(
-        "truth", "manager.releases.outcome._exceeded_limit", lambda *_: 0.0, seed=0
+        "truth", "manager.releases.outcome._exceeded_limit", lambda *_: 0.0, seed=20
     ),
     "the newest commit is shown as live": Mutant(
         "truth",
@@ -83,7 +83,7 @@ MUTANTS = {
 def main() -> int:
     survivors = 0
     for name, mutant in MUTANTS.items():
-        seed = mutant.find_seed((mutant.seed, *range(500)))
+        seed = mutant.find_seed((mutant.seed, *range(2000)))
         survivors += seed is None
         print(f"{name:52}  {'SURVIVES' if seed is None else seed}", flush=True)
     return 1 if survivors else 0

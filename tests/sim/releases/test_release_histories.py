@@ -8,6 +8,10 @@ from tests.sim.releases.history import play
 from tests.sim.releases.mutants import MUTANTS
 
 REGRESSION_SEEDS = {
+    191: "a rollout is cancelled while a commit is being built",
+    202: "a hung migration is cancelled while a commit waits",
+    225: "an automatic rollback keeps part of a later deploy",
+    1450: "an automatic rollback keeps part of an earlier failed deploy",
     704: "a commit follows a cancelled build",
     739: "a new task crashes while the cluster has no leader",
 }
