@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, Literal, Self, TypeGuard, TypeVar, overload
 
 from compose.errors import Report, near_miss
-from compose.tree import Node, child_path, type_name, written
+from compose.tree import Node, child_path, mapping, type_name, written
 from compose.units import (
     format_duration,
     number_text,
@@ -433,6 +433,19 @@ def _resembles_extension(key: str) -> bool:
     return SequenceMatcher(None, key.lower(), _EXTENSION).ratio() > 0.88  # one typo, but not `x-swarm`
 
 
+def _misspelt_cluster_key(key: str, extension: Node) -> str | None:
+    """Return the dotted key with which a top-level extension seems to mean `x-pyswarm.cluster`, if there is one."""
+    from difflib import get_close_matches  # imported lazily: only files with extensions need it
+
+    prefix, _, suffix = key.partition(".")
+    if _resembles_extension(prefix):
+        for name in (suffix, extension.text(), *mapping(extension)):
+            is_correct = (key, name) == (_EXTENSION, "cluster")
+            if not is_correct and get_close_matches(name.partition(":")[0].lower(), ["cluster"], cutoff=0.8):
+                return f"{prefix}.{name}"
+    return None
+
+
 class Obj(Shape[A]):
     """Parses a mapping with a fixed set of keys, each with its own parser."""
 
@@ -488,13 +501,22 @@ class Obj(Shape[A]):
     def _check_extension(self, node: Node, key: str, path: str, report: Report) -> None:
         """Warn about a misplaced or misspelt `x-pyswarm`. At the top level, it may only be holding a YAML anchor."""
         position = node.key_position(key)
+        if not path and (extension := node.get(key)) is not None:
+            if misspelt := _misspelt_cluster_key(key, extension):
+                # With only a warning, the deploy would go to the wrong cluster.
+                advice = f"to name the project's cluster, write `{_EXTENSION}: {{cluster: ID}}`"
+                report.pass_over(f'unknown key "{shown(misspelt)}": {advice}', path, position)
+                return
+            if key == _EXTENSION and set(mapping(extension)) == {"cluster"}:
+                return
         if not _resembles_extension(key) or (not path and "&" in position.source.line(position.line)):
             return
         if _EXTENSION in self.fields:
             advice = f'did you mean "{_EXTENSION}"?'
         else:
             advice = f'"{_EXTENSION}" belongs directly under a service, a volume or a bind mount'
-        report.warn(f'"{shown(key)}" is ignored: {advice}', path, position)
+        exception = ', except for "cluster"' if not path and key == _EXTENSION else ""
+        report.warn(f'"{shown(key)}" is ignored{exception}: {advice}', path, position)
 
     def _unknown(self, node: Node, key: str, path: str, report: Report) -> None:
         advice = self._deprecated.get(key)
