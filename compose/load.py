@@ -13,7 +13,7 @@ import os
 import re
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from compose import dotenv, model
@@ -118,10 +118,11 @@ def load_name(
     environ: Mapping[str, str],
     stdin: Callable[[], str] | None = None,
     disk: Files = DISK,
+    guess: bool = False,
 ) -> tuple[str, bool]:
     """Return the project's name, and whether it was set instead of taken from the directory. The files need only be
-    parseable."""
-    return _Loader(files, project_directory, env_files, environ, stdin, ALL_PASSES, disk).name()
+    parseable. With `guess`, a file that is not contributes its `name:` line."""
+    return _Loader(files, project_directory, env_files, environ, stdin, ALL_PASSES, disk).name(guess)
 
 
 def list_variables(
@@ -264,9 +265,18 @@ class _Loader:
         self._merged(name)
         return tuple(self._variables.values())
 
-    def name(self) -> tuple[str, bool]:
-        name = self._name(None, [document for path in self._files for document in self._documents(path)])
+    def name(self, guess: bool) -> tuple[str, bool]:
+        parse = self._documents_or_name_line if guess else self._documents
+        name = self._name(None, [document for path in self._files for document in parse(path)])
         return name, self._has_own_name
+
+    def _documents_or_name_line(self, path: str) -> list[Node]:
+        source = self._source(path)
+        try:
+            return documents(source, self._budget)
+        except ComposeErrors:
+            line = re.search(r"^name:.*", source.text, re.MULTILINE)
+            return documents(replace(source, text=line[0]), self._budget) if line else []
 
     def _merged(self, name: str | None) -> tuple[Node, str]:
         """Merge all files into one tree, and return it with the project's name."""
@@ -298,6 +308,9 @@ class _Loader:
         return path if self._passes.paths else absolute(path, self._directory, self._home)
 
     def _documents(self, path: str) -> list[Node]:
+        return self._collect(documents(self._source(path), self._budget))
+
+    def _source(self, path: str) -> Source:
         if path == "-":
             text = self._stdin() if self._stdin is not None else ""
             source = decode(text.encode(errors="surrogateescape"), "<stdin>", self._directory)
@@ -305,7 +318,7 @@ class _Loader:
             path = str(Path(path).absolute())
             source = read_file(path, None, self._disk)
         self._read.append(path)
-        return self._collect(documents(source, self._budget))
+        return source
 
     def _collect(self, found: list[Node]) -> list[Node]:
         for document in found:

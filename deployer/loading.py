@@ -127,8 +127,8 @@ class Loader:
         self._strict = strict
         self._stdin = stdin and cache(stdin)
 
-    def name(self) -> str:
-        """Return the stack's name, which never depends on stored variables."""
+    def name(self, *, guess: bool = False) -> str:
+        """Return the stack's name, which never depends on stored variables. `guess` tolerates invalid YAML."""
         if self._stack_name:
             return self._stack_name
         return load_name(
@@ -138,6 +138,7 @@ class Loader:
             environ=self._environ,
             stdin=self._stdin,
             disk=self._disk,
+            guess=guess,
         )[0]
 
     def load(self, stored: Mapping[str, str] | None = None) -> Stack:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from contextlib import nullcontext, suppress
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -20,7 +20,6 @@ from cli.output.domains import show_addresses
 from cli.parsing.parameters import DURATION
 from cli.releases import project
 from pyswarm.api import PlanReport, Release
-from pyswarm.errors import Invalid, PyswarmError
 
 if TYPE_CHECKING:
     from deployer.deployment import Deployment, Options
@@ -202,13 +201,7 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
     _refuse_options(_GIT_ONLY, "needs --git")
     from deployer import deployment
 
-    try:
-        loaded = project.load(sources, name)
-    except Invalid:
-        if name and not options["dry_run"]:
-            with suppress(PyswarmError):
-                current_app().run(lambda client: client.abandon_deploy(name))
-        raise
+    loaded = project.load(sources, name, deploying=not options["dry_run"])
     settings = replace(
         _options(options),
         build=not options["no_build"],

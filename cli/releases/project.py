@@ -49,7 +49,7 @@ def _is_path(argument: str) -> bool:
     )
 
 
-def load(sources: Sources, name: str | None) -> Stack:
+def load(sources: Sources, name: str | None, *, deploying: bool = False) -> Stack:
     """Load the stack, and print what is used. Raises Invalid with all errors found."""
     from compose.start import DEFAULT_FILES, shown_path
     from deployer import loading
@@ -57,23 +57,36 @@ def load(sources: Sources, name: str | None) -> Stack:
     if name and not sources.files and any(Path(name, file).is_file() for file in DEFAULT_FILES):
         warn(f"note: {name} is taken as the stack's name: write ./{name} for the project in that directory")
     with explained():
-        loader = loading.Loader(
-            sources.files,
-            stack_name=name,
-            project_name=sources.project_name,
-            project_directory=sources.directory,
-            env_files=sources.env_files,
-            profiles=sources.profiles,
-            strict=sources.strict,
-            stdin=sys.stdin.read,
-        )
-        stack = _load_or_ask_cluster(loader)
+        loader = None
+        try:
+            loader = loading.Loader(
+                sources.files,
+                stack_name=name,
+                project_name=sources.project_name,
+                project_directory=sources.directory,
+                env_files=sources.env_files,
+                profiles=sources.profiles,
+                strict=sources.strict,
+                stdin=sys.stdin.read,
+            )
+            stack = _load_or_ask_cluster(loader)
+        except Invalid:
+            if deploying:
+                _abandon_deploy(name or sources.project_name, loader)
+            raise
     assert stack.project is not None
     files = ("standard input" if file == "-" else shown_path(file) for file in stack.project.given_files)
     show_target(" and ".join(files), stack.name)
     if override := loading.unused_override(stack.project):
         warn(f"note: {override} is not used, because you named the files: name it too, or only the directory")
     return stack
+
+
+def _abandon_deploy(name: str, loader: Loader | None) -> None:
+    """Tell the managers that the deploy failed, so that `deploy || rollback` does not undo the previous release."""
+    with suppress(PyswarmError):
+        if stack := name or (loader.name(guess=True) if loader else ""):
+            current_app().run(lambda client: client.abandon_deploy(stack))
 
 
 def _load_or_ask_cluster(loader: Loader) -> Stack:
