@@ -166,6 +166,9 @@ def check_cancelled(releases: Sequence[Release]) -> None:
 def _is_faulty(stack: StackModel, release: Release) -> bool:
     if release.step is None:
         return release.request.project is not None and release.request.project.migration in ("fail", "hang")
+    repeated = stack.repeated_deploy(release)
+    if repeated is not None and _is_faulty(stack, repeated):
+        return True
     steps = filter(None, (earlier.step for earlier in stack.with_interrupted(release)))
     return any(
         not release.step.after.versions[name].works for step in steps for name in _responsibility(step)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import pairwise
 from typing import Literal
 
 from pyswarm.objects import Config, Object, Service, StackRevision, Task, TaskState
@@ -144,6 +145,14 @@ class StackModel:
                     break
                 chain.insert(0, earlier)
         return chain
+
+    def repeated_deploy(self, release: Release) -> Release | None:
+        """Return the previous deploy, if it did not succeed and this one asks for the same versions."""
+        deploys = [step for step in self.steps if step.request.kind in ("deploy", "git")]
+        for previous, step in pairwise(deploys):
+            if step is release.step and previous.after.versions == step.after.versions:
+                return previous.release if previous.release.record.state != "succeeded" else None
+        return None
 
     def _service(self, full_name: str) -> str:
         """Return the short name of one of the stack's services, or "" for any other service and for jobs."""
