@@ -149,6 +149,8 @@ def _needed(history: Sequence[StackRevision]) -> Iterable[StackRevision | None]:
     live = current(history) or history[-1]
     yield from (history[-1], live)
     yield next((revision for revision in reversed(history) if revision.state == "succeeded"), None)
+    # A failed revision is reported only when its automatic rollback has ended.
+    yield from (revision for revision in history if revision.rolled_back_by == live.number)
     earlier = history
     if in_progress(live):
         since = live.guard.since if live.guard else live.number
