@@ -193,7 +193,7 @@ class _Converter:
                 *self._at(name, "image"),
             )
         extra = service.pyswarm or model.Pyswarm()
-        mode = self._mode(service, deploy, extra)
+        mode = self._mode(name, service, deploy, extra)
         placement = convert_fields.placement(service, deploy, extra)
         spec = ServiceSpec(
             name=self._full_name(name),
@@ -245,7 +245,9 @@ class _Converter:
         known = self._project.secrets.get(key)
         return self._scoped(key, known.name if known is not None else "")
 
-    def _mode(self, service: model.Service, deploy: model.Deploy, extra: model.Pyswarm) -> ServiceMode:
+    def _mode(
+        self, name: str, service: model.Service, deploy: model.Deploy, extra: model.Pyswarm
+    ) -> ServiceMode:
         count = convert_fields.count(service)
         kind = deploy.mode or "replicated"
         if extra.schedule is not None and not kind.endswith("-job"):
@@ -253,6 +255,11 @@ class _Converter:
         if kind == "replicated-job":
             return ServiceMode(
                 kind="replicated-job", max_concurrent=extra.max_concurrent or count, total_completions=count
+            )
+        if extra.max_concurrent:
+            self._report.warn(
+                '"max_concurrent" has no effect: the service is not a replicated job',
+                *self._at(name, "x-pyswarm", "max_concurrent"),
             )
         if kind == "replicated":
             return ServiceMode(kind="replicated", replicas=count)
