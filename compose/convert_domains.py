@@ -32,7 +32,7 @@ def route(domain: model.Domain, service: model.Service, secret_name: Callable[[s
         path=path,
         port=domain.port or _exposed(service),
         # Validated against the schema's enum.
-        protocol=cast(Literal["http", "h2c"], domain.protocol or "http"),
+        protocol=cast(Literal["http", "https", "h2c"], domain.protocol or "http"),
         strip_prefix=domain.strip_prefix,
         redirect=redirect_url(domain.redirect),
         # Validated against the schema's enum.

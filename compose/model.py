@@ -409,8 +409,8 @@ class Domain(Part, extensions=False):
     """A prefix of whole path segments. The longest matching prefix wins. Default: `/`."""
     port = Int(low=1)
     """The container's port. Default: the first of `expose`, of `ports`, or of the image's `EXPOSE`; otherwise 80."""
-    protocol = Enum("http", "h2c")
-    """The protocol that the container serves; gRPC needs `h2c`. Default: `http`."""
+    protocol = Enum("http", "https", "h2c")
+    """The protocol that the container serves; gRPC needs `h2c`. `https` accepts any certificate. Default: `http`."""
     strip_prefix = BOOL
     """Removes the path prefix from requests, and passes it in `X-Forwarded-Prefix`. Default: `false`."""
     redirect = TEXT

@@ -532,8 +532,8 @@ class Route(Message):
     """A prefix of whole path segments: `/api` matches `/api` and `/api/users`, but not `/apix`."""
     port: int = 0
     """The container's port; 0 is the service's first TCP target port, else the image's lowest `EXPOSE`, else 80."""
-    protocol: Literal["http", "h2c"] = "http"
-    """The protocol that the container serves: HTTP/1.1, or HTTP/2 without TLS, which gRPC needs."""
+    protocol: Literal["http", "https", "h2c"] = "http"
+    """The protocol that the container serves: HTTP/1.1 without or with TLS, or HTTP/2 without TLS, which gRPC needs."""
     strip_prefix: bool = False
     """Whether `path` is removed from requests before the service sees them."""
     redirect: str = ""

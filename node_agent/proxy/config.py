@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from node_agent.proxy import rules
+from node_agent.proxy import clients, rules
 from node_agent.proxy.layout import Backend, Layout, server_name
 from pyswarm.validation.domains import MAX_TIMEOUT
 
@@ -163,13 +163,7 @@ def _frontend(process: Process, timeout: float) -> str:
         'http-request return status 404 content-type text/plain string "No service has this address.\\n" '
         "if !{ var(txn.backend) -m found }",
         "http-request set-var(txn.route) var(txn.backend),map(names.map)",
-        "http-request del-header Forwarded",
-        "http-request del-header X-Forwarded-Prefix",
-        "http-request del-header X-Forwarded-Port",
-        "http-request set-header X-Forwarded-For %[src]",
-        "http-request set-header X-Real-IP %[src]",
-        "http-request set-header X-Forwarded-Proto %[so_name]",
-        "http-request set-header X-Forwarded-Host %[req.fhdr(host)]",
+        *clients.forwarding_headers(),
         "use_backend %[var(txn.backend)]",
     )
 

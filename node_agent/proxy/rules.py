@@ -105,6 +105,9 @@ def _request(route: Route) -> Iterator[str]:
     yield from _headers("http-request", route.request_headers)
     if route.protocol == "h2c":
         yield "default-server proto h2"
+    elif route.protocol == "https":
+        # Containers have self-signed certificates, and the managers already vouch for each task's address.
+        yield "default-server ssl verify none sni req.fhdr(host),field(1,:),lower,rtrim(.)"
 
 
 def _response(route: Route) -> Iterator[str]:

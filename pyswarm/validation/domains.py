@@ -142,8 +142,8 @@ def _address(route: Route) -> _Found:
 
 
 def _options(route: Route) -> _Found:
-    if route.protocol not in ("http", "h2c"):
-        yield ("protocol",), f"{route.protocol!r} is not supported: use http, or h2c for gRPC"
+    if route.protocol not in ("http", "https", "h2c"):
+        yield ("protocol",), f"{route.protocol!r} is not supported: use http, https, or h2c for gRPC"
     if route.redirect and (len(route.redirect) > MAX_TEXT or not _URL.fullmatch(route.redirect)):
         yield ("redirect",), "must be a host name, or an http:// or https:// URL without a query"
     elif route.redirect == f"https://{route.address if route.strip_prefix else route.host}":
