@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+# Runs a command with the HAProxy of a Debian release first in PATH. HAProxy and its libraries are unpacked into the
+# test cache ($PYSWARM_TEST_CACHE, or ~/.cache/pyswarm-tests), not installed.
+# usage: with-haproxy.sh bookworm|trixie COMMAND...
+set -euo pipefail
+[[ $# -ge 2 && $1 =~ ^[a-z]+$ ]] || { echo "usage: $0 bookworm|trixie COMMAND..." >&2; exit 2; }
+release=$1
+shift
+cache=$(realpath -m "${PYSWARM_TEST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/pyswarm-tests}/haproxy-$release")
+
+unpack() (
+    work=$(mktemp -d "$cache/fetch.XXXXXX")
+    trap 'rm -rf "$work"' EXIT
+    mkdir -p "$work/lists/partial" "$work/archives/partial" "$cache/bin"
+    mirror=${PYSWARM_DEBIAN_MIRROR:-http://deb.debian.org}/debian
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $release main" >"$work/sources.list"
+    # With an empty status file, apt downloads every dependency, including the C library.
+    touch "$work/status"
+    options=(-qq -o "Dir::Etc::sourcelist=$work/sources.list" -o Dir::Etc::sourceparts=- -o "Dir::State=$work"
+        -o "Dir::State::status=$work/status" -o "Dir::Cache=$work" -o APT::Sandbox::User=root -o Acquire::Languages=none)
+    apt-get "${options[@]}" update
+    apt-get "${options[@]}" install --download-only --no-install-recommends haproxy
+    for package in "$work"/archives/{haproxy,lib,zlib}*.deb; do dpkg-deb --extract "$package" "$cache/root"; done
+    # The release's own loader starts the program. The process is named after the loader's file.
+    loader=$(find "$cache/root" -type f -name 'ld-linux*.so*' -print -quit)
+    cp "$loader" "$cache/haproxy"
+    libraries=$(printf '%s:' "$cache"/root/{,usr/}lib/"$(basename "${loader%/*}")")
+    printf '#!/bin/bash\nexec %q --library-path %q %q "$@"\n' \
+        "$cache/haproxy" "${libraries%:}" "$cache/root/usr/sbin/haproxy" >"$work/haproxy"
+    chmod +x "$work/haproxy"
+    "$work/haproxy" -v
+    mv "$work/haproxy" "$cache/bin/haproxy"
+)
+
+mkdir -p "$cache"
+{
+    flock 9
+    [ -x "$cache/bin/haproxy" ] || unpack >&2
+} 9>"$cache/lock"
+PATH="$cache/bin:$PATH" exec "$@"
