@@ -47,6 +47,8 @@ def route(domain: model.Domain, service: model.Service, secret_name: Callable[[s
         sticky=domain.sticky,
         basic_auth=domain.basic_auth,
         allow=tuple(domain.allow),
+        compress=domain.compress,
+        rate_limit=domain.rate_limit,
     ).with_secrets(secret_name)
 
 

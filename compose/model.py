@@ -437,6 +437,10 @@ class Domain(Part, extensions=False):
     """The secret that holds the allowed users, as `htpasswd -B` writes them."""
     allow = STRING_OR_LIST
     """The client addresses and CIDR ranges to serve; others get 403. Default: all."""
+    compress = BOOL
+    """Compresses text responses with gzip, except event streams. Default: `false`."""
+    rate_limit = TEXT
+    """Requests per visitor and period, such as `10/s` or `100/5m`; more get 429."""
 
 
 class Pyswarm(Part, extensions=False):

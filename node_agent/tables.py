@@ -109,6 +109,7 @@ def changed_proxy_table(table: ProxyTable, change: ProxyTable) -> ProxyTable:
             table.certificates, change.certificates, change.removed_certificates, lambda c: c.id
         ),
         challenges=_merged(table.challenges, change.challenges, change.removed_challenges, lambda c: c.token),
+        settings=change.settings or table.settings,
     )
 
 

@@ -560,6 +560,10 @@ class Route(Message):
     """Name of a secret with `user:hash` lines, as `htpasswd` writes them."""
     allow: tuple[str, ...] = ()
     """The client addresses and CIDR ranges that are served; () serves all."""
+    compress: bool = False
+    """Whether text responses are compressed with gzip."""
+    rate_limit: str = ""
+    """The requests per period that each node accepts from one visitor, such as `100/1m`; "" is unlimited."""
 
     @property
     def address(self) -> str:
@@ -814,6 +818,16 @@ class AcmeSettings(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ProxySettings(Message):
+    """The CDNs and load balancers in front of the nodes' proxies, as CIDR ranges."""
+
+    trusted_proxies: tuple[str, ...] = ()
+    """The clients whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed."""
+    proxy_protocol_from: tuple[str, ...] = ()
+    """The clients that start each connection with a PROXY protocol header."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterSpec(Message):
     """Cluster-wide settings. The defaults are Swarm's, except where measurements showed a better value."""
 
@@ -855,6 +869,8 @@ class ClusterSpec(Message):
     ca_force_rotate: int = 0
     """The last ForceRotate number that a Docker client sent. A different number requests another root CA rotation."""
     acme: AcmeSettings = field(default_factory=AcmeSettings)
+    proxy: ProxySettings | None = None
+    """In an update, None keeps the current settings: clients before 0.4.0 do not send them."""
 
 
 def update_config(config: UpdateConfig | None) -> UpdateConfig:

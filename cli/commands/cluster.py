@@ -508,6 +508,8 @@ def info_text(found: InfoResponse, node: Node | None) -> str:
 
 def _cluster_lines(cluster: Cluster) -> list[str]:
     spec = cluster.spec
+    trusted = spec.proxy.trusted_proxies if spec.proxy else ()
+    balancers = spec.proxy.proxy_protocol_from if spec.proxy else ()
     return [
         f" ClusterID: {cluster.id}",
         f" Default Address Pool: {' '.join(spec.default_address_pool)}",
@@ -524,6 +526,8 @@ def _cluster_lines(cluster: Cluster) -> list[str]:
         *(f"    {ca.protocol}: {ca.url}" for ca in spec.external_cas),
         f" Root Rotation In Progress: {'true' if cluster.root_ca.rotation is not None else 'false'}",
         f" Autolock Managers: {'true' if spec.autolock else 'false'}",
+        *([f" Trusted Proxies: {' '.join(trusted)}"] if trusted else []),
+        *([f" PROXY Protocol From: {' '.join(balancers)}"] if balancers else []),
     ]
 
 

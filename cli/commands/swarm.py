@@ -13,6 +13,7 @@ from cli.commands.trust import UNLOCK_HINT, cluster_of, external_cas
 from cli.lazy import Entry, LazyGroup
 from cli.parsing.parameters import DURATION
 
+_PROXY_FLAGS = ("trusted_proxy", "trusted_proxy_rm", "proxy_protocol", "proxy_protocol_rm")
 UI_PORT = 8443
 UI_HINT = """
 Every manager that has this address serves the web UI at https://MANAGER:{port}. Create a user to sign in with:
@@ -75,6 +76,20 @@ def swarm() -> None:
     type=int,
     help="Number of stopped tasks to keep per replica; a negative value keeps all.",
 )
+@click.option(
+    "--trusted-proxy",
+    multiple=True,
+    metavar="CIDR",
+    help="Believe X-Forwarded-For and X-Forwarded-Proto from these addresses.",
+)
+@click.option("--trusted-proxy-rm", multiple=True, metavar="CIDR", help="Remove a --trusted-proxy range.")
+@click.option(
+    "--proxy-protocol",
+    multiple=True,
+    metavar="CIDR",
+    help="Require the PROXY protocol from these addresses on ports 80 and 443.",
+)
+@click.option("--proxy-protocol-rm", multiple=True, metavar="CIDR", help="Remove a --proxy-protocol range.")
 @connected
 async def update(
     client: Client,
@@ -84,21 +99,26 @@ async def update(
     **given: Any,
 ) -> None:
     """Update cluster-wide settings."""
+    from cli.parsing import proxy_flags
+
     _read_ui_flags(given)
+    ranges = {flag: given.pop(flag) for flag in _PROXY_FLAGS}
     names = {"cert_expiry": "node_cert_expiry", "dispatcher_heartbeat": "heartbeat_period"}
     changes = {names.get(flag, flag): value for flag, value in given.items() if value is not None}
     if external_ca:
         changes["external_cas"] = external_cas(external_ca)
     log = {"keep_old_snapshots": max_snapshots, "snapshot_interval": snapshot_interval}
     log = {name: value for name, value in log.items() if value is not None}
-    if not changes and not log:
+    if not changes and not log and not any(ranges.values()):
         raise click.UsageError(
             "specify a setting to change: --autolock, --cert-expiry, --dispatcher-heartbeat, "
             "--external-ca, --max-snapshots, --rebalance, --snapshot-interval, --stack-history-limit, "
-            "--task-history-limit, --ui-addr, --ui-cert"
+            "--task-history-limit, --trusted-proxy, --proxy-protocol, --ui-addr, --ui-cert"
         )
     cluster = await cluster_of(client)
     changes["raft"] = replace(cluster.spec.raft, **log)
+    if any(ranges.values()):
+        changes["proxy"] = proxy_flags.apply(cluster.spec.proxy, ranges)
     await client.update(cluster, replace(cluster.spec, **changes))
     click.echo("Swarm updated.")
     if changes.get("ui_addr"):

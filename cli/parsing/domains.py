@@ -10,8 +10,8 @@ from pyswarm.errors import Invalid
 from pyswarm.specs import Route
 from pyswarm.validation.domains import redirect_url, split_address
 
-_TEXTS = ("protocol", "tls", "certificate", "key", "basic-auth")
-_SWITCHES = ("strip-prefix", "https-redirect", "sticky")
+_TEXTS = ("protocol", "tls", "certificate", "key", "basic-auth", "rate-limit")
+_SWITCHES = ("strip-prefix", "https-redirect", "sticky", "compress")
 _HEADERS = ("request-header", "response-header")
 _KEYS = (
     "host",

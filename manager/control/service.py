@@ -416,6 +416,7 @@ class Control:
                 return nodes.update_node(tx, obj, spec.node)
             case Cluster() if spec.cluster is not None:
                 wanted = with_ui_key(obj.spec, spec.cluster, self._builder.seal)
+                wanted = replace(wanted, proxy=wanted.proxy or obj.spec.proxy)
                 return desired.update_cluster(tx, obj, wanted, lambda c: self._manager_info.locked(c, False))
             case Volume() if request.back_up:
                 return volumes.request_backup(tx, obj)

@@ -125,6 +125,7 @@ class ProxyTracker:
         self._stale: set[str] = set()
         """The ids of the services to read again."""
         self._stale_tls = False
+        self._settings = view.settings.proxy
         self.note_all(view)
         self.refresh(view)
 
@@ -154,6 +155,9 @@ class ProxyTracker:
         or None if there are none."""
         services, removed_services = _update(self._services, self._read_services(view), self._stale)
         change = ProxyTable(services=services, removed_services=removed_services)
+        if view.settings.proxy != self._settings:
+            self._settings = view.settings.proxy
+            change = replace(change, settings=self._settings)
         if self._stale_tls:
             change = self._refresh_tls(view, change)
         self._stale, self._stale_tls = set(), False
@@ -188,6 +192,7 @@ class ProxyTracker:
             services=_sorted(self._services),
             certificates=_sorted(self._certificates),
             challenges=_sorted(self._challenges),
+            settings=self._settings,
         )
 
 

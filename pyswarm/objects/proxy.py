@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pyswarm.objects.meta import Reason
 from pyswarm.objects.secrets import Secret
-from pyswarm.specs import Route
+from pyswarm.specs import ProxySettings, Route
 from pyswarm.transport.message import Message, dataclass
 
 
@@ -77,6 +77,8 @@ class ProxyTable(Message):
     removed_services: tuple[str, ...] = ()
     removed_certificates: tuple[str, ...] = ()
     removed_challenges: tuple[str, ...] = ()
+    settings: ProxySettings | None = None
+    """None if they are unchanged, or were never set."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -624,7 +624,7 @@ class Canary(_message.Message):
     def __init__(self, weight: _Optional[float] = ..., duration: _Optional[float] = ..., max_error_rate: _Optional[float] = ...) -> None: ...
 
 class Route(_message.Message):
-    __slots__ = ("host", "path", "port", "protocol", "strip_prefix", "redirect", "tls", "certificate", "key", "https_redirect", "max_body_size", "timeout", "request_headers", "response_headers", "sticky", "basic_auth", "allow")
+    __slots__ = ("host", "path", "port", "protocol", "strip_prefix", "redirect", "tls", "certificate", "key", "https_redirect", "max_body_size", "timeout", "request_headers", "response_headers", "sticky", "basic_auth", "allow", "compress", "rate_limit")
     class RequestHeadersEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -656,6 +656,8 @@ class Route(_message.Message):
     STICKY_FIELD_NUMBER: _ClassVar[int]
     BASIC_AUTH_FIELD_NUMBER: _ClassVar[int]
     ALLOW_FIELD_NUMBER: _ClassVar[int]
+    COMPRESS_FIELD_NUMBER: _ClassVar[int]
+    RATE_LIMIT_FIELD_NUMBER: _ClassVar[int]
     host: str
     path: str
     port: int
@@ -673,7 +675,9 @@ class Route(_message.Message):
     sticky: bool
     basic_auth: str
     allow: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., port: _Optional[int] = ..., protocol: _Optional[str] = ..., strip_prefix: _Optional[bool] = ..., redirect: _Optional[str] = ..., tls: _Optional[str] = ..., certificate: _Optional[str] = ..., key: _Optional[str] = ..., https_redirect: _Optional[bool] = ..., max_body_size: _Optional[int] = ..., timeout: _Optional[float] = ..., request_headers: _Optional[_Mapping[str, str]] = ..., response_headers: _Optional[_Mapping[str, str]] = ..., sticky: _Optional[bool] = ..., basic_auth: _Optional[str] = ..., allow: _Optional[_Iterable[str]] = ...) -> None: ...
+    compress: bool
+    rate_limit: str
+    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., port: _Optional[int] = ..., protocol: _Optional[str] = ..., strip_prefix: _Optional[bool] = ..., redirect: _Optional[str] = ..., tls: _Optional[str] = ..., certificate: _Optional[str] = ..., key: _Optional[str] = ..., https_redirect: _Optional[bool] = ..., max_body_size: _Optional[int] = ..., timeout: _Optional[float] = ..., request_headers: _Optional[_Mapping[str, str]] = ..., response_headers: _Optional[_Mapping[str, str]] = ..., sticky: _Optional[bool] = ..., basic_auth: _Optional[str] = ..., allow: _Optional[_Iterable[str]] = ..., compress: _Optional[bool] = ..., rate_limit: _Optional[str] = ...) -> None: ...
 
 class ServiceSpec(_message.Message):
     __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "cron", "autoscale", "volumes_per_slot", "volumes_move_after", "rebalance", "stopped", "pre_deploy", "auto_update", "asked", "standalone", "domains", "canary")
@@ -929,8 +933,16 @@ class AcmeSettings(_message.Message):
     dns_wait: float
     def __init__(self, directory: _Optional[str] = ..., roots: _Optional[str] = ..., email: _Optional[str] = ..., eab_key_id: _Optional[str] = ..., eab_secret: _Optional[str] = ..., profile: _Optional[str] = ..., dns_command: _Optional[str] = ..., dns_always: _Optional[bool] = ..., dns_wait: _Optional[float] = ...) -> None: ...
 
+class ProxySettings(_message.Message):
+    __slots__ = ("trusted_proxies", "proxy_protocol_from")
+    TRUSTED_PROXIES_FIELD_NUMBER: _ClassVar[int]
+    PROXY_PROTOCOL_FROM_FIELD_NUMBER: _ClassVar[int]
+    trusted_proxies: _containers.RepeatedScalarFieldContainer[str]
+    proxy_protocol_from: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, trusted_proxies: _Optional[_Iterable[str]] = ..., proxy_protocol_from: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class ClusterSpec(_message.Message):
-    __slots__ = ("name", "labels", "task_history_limit", "stack_history_limit", "heartbeat_period", "heartbeat_grace", "node_cert_expiry", "default_log_driver", "autolock", "rebalance", "default_address_pool", "subnet_size", "data_path_port", "ingress_node_selector", "external_cas", "ui_addr", "ui_cert", "ui_key", "left", "raft", "ca_force_rotate", "acme")
+    __slots__ = ("name", "labels", "task_history_limit", "stack_history_limit", "heartbeat_period", "heartbeat_grace", "node_cert_expiry", "default_log_driver", "autolock", "rebalance", "default_address_pool", "subnet_size", "data_path_port", "ingress_node_selector", "external_cas", "ui_addr", "ui_cert", "ui_key", "left", "raft", "ca_force_rotate", "acme", "proxy")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -960,6 +972,7 @@ class ClusterSpec(_message.Message):
     RAFT_FIELD_NUMBER: _ClassVar[int]
     CA_FORCE_ROTATE_FIELD_NUMBER: _ClassVar[int]
     ACME_FIELD_NUMBER: _ClassVar[int]
+    PROXY_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
     task_history_limit: int
@@ -982,7 +995,8 @@ class ClusterSpec(_message.Message):
     raft: RaftSettings
     ca_force_rotate: int
     acme: AcmeSettings
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task_history_limit: _Optional[int] = ..., stack_history_limit: _Optional[int] = ..., heartbeat_period: _Optional[float] = ..., heartbeat_grace: _Optional[float] = ..., node_cert_expiry: _Optional[float] = ..., default_log_driver: _Optional[_Union[Driver, _Mapping]] = ..., autolock: _Optional[bool] = ..., rebalance: _Optional[str] = ..., default_address_pool: _Optional[_Iterable[str]] = ..., subnet_size: _Optional[int] = ..., data_path_port: _Optional[int] = ..., ingress_node_selector: _Optional[_Iterable[str]] = ..., external_cas: _Optional[_Iterable[_Union[ExternalCA, _Mapping]]] = ..., ui_addr: _Optional[str] = ..., ui_cert: _Optional[str] = ..., ui_key: _Optional[bytes] = ..., left: _Optional[bool] = ..., raft: _Optional[_Union[RaftSettings, _Mapping]] = ..., ca_force_rotate: _Optional[int] = ..., acme: _Optional[_Union[AcmeSettings, _Mapping]] = ...) -> None: ...
+    proxy: ProxySettings
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task_history_limit: _Optional[int] = ..., stack_history_limit: _Optional[int] = ..., heartbeat_period: _Optional[float] = ..., heartbeat_grace: _Optional[float] = ..., node_cert_expiry: _Optional[float] = ..., default_log_driver: _Optional[_Union[Driver, _Mapping]] = ..., autolock: _Optional[bool] = ..., rebalance: _Optional[str] = ..., default_address_pool: _Optional[_Iterable[str]] = ..., subnet_size: _Optional[int] = ..., data_path_port: _Optional[int] = ..., ingress_node_selector: _Optional[_Iterable[str]] = ..., external_cas: _Optional[_Iterable[_Union[ExternalCA, _Mapping]]] = ..., ui_addr: _Optional[str] = ..., ui_cert: _Optional[str] = ..., ui_key: _Optional[bytes] = ..., left: _Optional[bool] = ..., raft: _Optional[_Union[RaftSettings, _Mapping]] = ..., ca_force_rotate: _Optional[int] = ..., acme: _Optional[_Union[AcmeSettings, _Mapping]] = ..., proxy: _Optional[_Union[ProxySettings, _Mapping]] = ...) -> None: ...
 
 class Meta(_message.Message):
     __slots__ = ("version", "created_at", "updated_at")
@@ -2238,7 +2252,7 @@ class ProxyChallenge(_message.Message):
     def __init__(self, token: _Optional[str] = ..., answer: _Optional[str] = ...) -> None: ...
 
 class ProxyTable(_message.Message):
-    __slots__ = ("complete", "services", "certificates", "challenges", "removed_services", "removed_certificates", "removed_challenges")
+    __slots__ = ("complete", "services", "certificates", "challenges", "removed_services", "removed_certificates", "removed_challenges", "settings")
     COMPLETE_FIELD_NUMBER: _ClassVar[int]
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
@@ -2246,6 +2260,7 @@ class ProxyTable(_message.Message):
     REMOVED_SERVICES_FIELD_NUMBER: _ClassVar[int]
     REMOVED_CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
     REMOVED_CHALLENGES_FIELD_NUMBER: _ClassVar[int]
+    SETTINGS_FIELD_NUMBER: _ClassVar[int]
     complete: bool
     services: _containers.RepeatedCompositeFieldContainer[ProxyService]
     certificates: _containers.RepeatedCompositeFieldContainer[ProxyCertificate]
@@ -2253,7 +2268,8 @@ class ProxyTable(_message.Message):
     removed_services: _containers.RepeatedScalarFieldContainer[str]
     removed_certificates: _containers.RepeatedScalarFieldContainer[str]
     removed_challenges: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, complete: _Optional[bool] = ..., services: _Optional[_Iterable[_Union[ProxyService, _Mapping]]] = ..., certificates: _Optional[_Iterable[_Union[ProxyCertificate, _Mapping]]] = ..., challenges: _Optional[_Iterable[_Union[ProxyChallenge, _Mapping]]] = ..., removed_services: _Optional[_Iterable[str]] = ..., removed_certificates: _Optional[_Iterable[str]] = ..., removed_challenges: _Optional[_Iterable[str]] = ...) -> None: ...
+    settings: ProxySettings
+    def __init__(self, complete: _Optional[bool] = ..., services: _Optional[_Iterable[_Union[ProxyService, _Mapping]]] = ..., certificates: _Optional[_Iterable[_Union[ProxyCertificate, _Mapping]]] = ..., challenges: _Optional[_Iterable[_Union[ProxyChallenge, _Mapping]]] = ..., removed_services: _Optional[_Iterable[str]] = ..., removed_certificates: _Optional[_Iterable[str]] = ..., removed_challenges: _Optional[_Iterable[str]] = ..., settings: _Optional[_Union[ProxySettings, _Mapping]] = ...) -> None: ...
 
 class RouteTraffic(_message.Message):
     __slots__ = ("service_id", "host", "path", "requests", "client_errors", "errors", "latency", "node")

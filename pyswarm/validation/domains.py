@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import get_args
 
 from pyswarm.errors import FieldPath, FieldProblem, Invalid
-from pyswarm.specs import Route, ServiceSpec, TlsMode
+from pyswarm.specs import ProxySettings, Route, ServiceSpec, TlsMode
 from pyswarm.status.tasks import JOB_KINDS
 
 Problems = Iterator[FieldProblem]
@@ -25,6 +25,8 @@ MAX_HEADER_BYTES = 4096
 """The limit for all headers that a route sets in one direction. The proxy reserves buffer space for them."""
 MAX_BODY_SIZE = 1 << 40
 MAX_TIMEOUT = 7 * 24 * 3600.0
+MAX_RATE_REQUESTS, MAX_RATE_PERIOD = 1_000_000, 24 * 3600
+_RATE = re.compile(r"([0-9]{1,9})/([0-9]{0,9})([smh])")
 _LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _HOST = re.compile(rf"(?:\*\.)?(?:{_LABEL}\.)*{_LABEL}")
 _PATH = re.compile(r"/|(?:/(?!\.\.?(?:/|\Z))[A-Za-z0-9._~@:+=-]+)+")
@@ -65,6 +67,17 @@ def split_address(text: str, path: str = "") -> tuple[str, str]:
 def redirect_url(text: str) -> str:
     """Return the URL for a `redirect`, which users may write as a host name."""
     return (text if not text or "://" in text else f"https://{text}").removesuffix("/")
+
+
+def parse_rate(text: str) -> tuple[int, int] | None:
+    """Parse a `rate_limit` such as `100/5m` into (requests, seconds). Returns None if it is empty or invalid."""
+    match = _RATE.fullmatch(text)
+    if match is None:
+        return None
+    requests, seconds = int(match[1]), int(match[2] or 1) * {"s": 1, "m": 60, "h": 3600}[match[3]]
+    return (
+        (requests, seconds) if 0 < requests <= MAX_RATE_REQUESTS and 0 < seconds <= MAX_RATE_PERIOD else None
+    )
 
 
 def route_id(service_id: str, route: Route) -> str:
@@ -156,12 +169,28 @@ def _options(route: Route) -> _Found:
         yield ("timeout",), "must be from 1s to 168h"
     yield from _headers("request_headers", route.request_headers)
     yield from _headers("response_headers", route.response_headers)
-    if len(route.allow) > MAX_ALLOWED:
-        yield ("allow",), f"at most {MAX_ALLOWED} entries are allowed"
+    yield from _ranges("allow", route.allow)
+    if route.rate_limit and parse_rate(route.rate_limit) is None:
+        text = f"write 1 to {MAX_RATE_REQUESTS} requests per period of up to 24h, such as 10/s or 100/5m"
+        yield ("rate_limit",), f"{route.rate_limit[:64]!r} is not a rate: {text}"
+
+
+def proxy_problems(settings: ProxySettings) -> Problems:
+    """Yield every problem with the cluster's lists of CDNs and load balancers."""
+    for path, text in (
+        *_ranges("trusted_proxies", settings.trusted_proxies),
+        *_ranges("proxy_protocol_from", settings.proxy_protocol_from),
+    ):
+        yield FieldProblem(("proxy", *path), text)
+
+
+def _ranges(field: str, entries: tuple[str, ...]) -> _Found:
+    if len(entries) > MAX_ALLOWED:
+        yield (field,), f"at most {MAX_ALLOWED} entries are allowed"
         return
-    for index, entry in enumerate(route.allow):
+    for index, entry in enumerate(entries):
         if not _is_range(entry):
-            yield ("allow", index), f"{entry[:64]!r} is not an IP address or a range such as 192.0.2.0/24"
+            yield (field, index), f"{entry[:64]!r} is not an IP address or a range such as 192.0.2.0/24"
 
 
 def _is_range(text: str) -> bool:

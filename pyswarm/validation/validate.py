@@ -241,6 +241,8 @@ def _cluster(spec: ClusterSpec) -> Problems:
         yield FieldProblem(("default_log_driver",), text)
     yield from _pools(spec.default_address_pool)
     yield from acme_problems(spec.acme)
+    if spec.proxy is not None:
+        yield from domains.proxy_problems(spec.proxy)
 
 
 def _is_address(text: str) -> bool:
