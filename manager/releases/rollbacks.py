@@ -46,7 +46,8 @@ def rollback(
     recorded = contents.specs_by_name(contents.unpack(builder, target.content))
     origins = dict.fromkeys(recorded, target)
     if target.state == "succeeded":  # it may have succeeded beside a service that never worked
-        for name in recorded.keys() - good_services(target):
+        working = scope.same_versions(recorded, before.running) & before.health.proven
+        for name in recorded.keys() - good_services(target) - working:
             origins[name] = last_good(earlier, name) or last_good(undone, name) or target
     plan = _Plan(target, origins, before.running.keys() - recorded.keys(), undone, keep_secrets=keep_secrets)
     return _restore(tx, builder, plan, before, access)

@@ -12,6 +12,7 @@ REGRESSION_SEEDS = {
     202: "a hung migration is cancelled while a commit waits",
     225: "an automatic rollback keeps part of a later deploy",
     1450: "an automatic rollback keeps part of an earlier failed deploy",
+    293: "a rollback names a revision during which an unchanged service was still starting",
     704: "a commit follows a cancelled build",
     739: "a new task crashes while the cluster has no leader",
 }
