@@ -44,6 +44,7 @@ def route(domain: model.Domain, service: model.Service, secret_name: Callable[[s
         timeout=domain.timeout,
         request_headers=domain.request_headers,
         response_headers=domain.response_headers,
+        take_from=domain.take_from,
         sticky=domain.sticky,
         basic_auth=domain.basic_auth,
         allow=tuple(domain.allow),

@@ -441,6 +441,8 @@ class Domain(Part, extensions=False):
     """Compresses text responses with gzip, except event streams. Default: `false`."""
     rate_limit = TEXT
     """Requests per visitor and period, such as `10/s` or `100/5m`; more get 429."""
+    take_from = TEXT
+    """Moves the host and path here from this service of another stack, such as `shop_web`."""
 
 
 class Pyswarm(Part, extensions=False):

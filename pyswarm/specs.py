@@ -564,6 +564,8 @@ class Route(Message):
     """Whether text responses are compressed with gzip."""
     rate_limit: str = ""
     """The requests per period that each node accepts from one visitor, such as `100/1m`; "" is unlimited."""
+    take_from: str = ""
+    """The name of a service that gives up this host and path, if it has them."""
 
     @property
     def address(self) -> str:

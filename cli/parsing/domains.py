@@ -10,7 +10,7 @@ from pyswarm.errors import Invalid
 from pyswarm.specs import Route
 from pyswarm.validation.domains import redirect_url, split_address
 
-_TEXTS = ("protocol", "tls", "certificate", "key", "basic-auth", "rate-limit")
+_TEXTS = ("protocol", "tls", "certificate", "key", "basic-auth", "take-from", "rate-limit")
 _SWITCHES = ("strip-prefix", "https-redirect", "sticky", "compress")
 _HEADERS = ("request-header", "response-header")
 _KEYS = (

@@ -44,6 +44,8 @@ class Domain(Message):
     """The mean time in seconds until the response headers arrived, over recent requests."""
     traffic: tuple[RouteTraffic, ...] = ()
     """Requests, errors and latency for each node that serves the route."""
+    probing: bool = False
+    """Whether a proxy has yet to report whether it reaches a new task."""
 
     @property
     def address(self) -> str:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 from pyswarm.objects.meta import Reason
 from pyswarm.objects.secrets import Secret
 from pyswarm.specs import ProxySettings, Route
@@ -40,6 +42,8 @@ class ProxyService(Message):
     """Whether a rollback has restored the service's earlier routes. While the service did not have those routes,
     another service may have claimed the same host and path. In such a conflict, the reverse proxy prefers the other
     service."""
+    standby: tuple[ProxyTarget, ...] = ()
+    """The task ports of routes that are moving to this service. The proxy only probes them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -110,6 +114,16 @@ class TaskTraffic(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ProbeResult(Message):
+    """Whether one node's proxy can connect to one port of a task."""
+
+    service_id: str
+    task_id: str
+    port: int
+    outcome: Literal["reached", "refused", "timeout"] = "reached"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ProxyReport(Message):
     """The state of one node's proxy. Each report replaces the previous one."""
 
@@ -122,3 +136,6 @@ class ProxyReport(Message):
     """The id of the reporting node, set by the manager that receives the report."""
     certificates: tuple[str, ...] = ()
     """The ids of the certificates that the proxy presents."""
+    probing: bool = False
+    """Whether the proxy probes its tasks, which those of 0.3.0 do not."""
+    probes: tuple[ProbeResult, ...] = ()

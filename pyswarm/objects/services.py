@@ -6,7 +6,7 @@ from dataclasses import field
 from typing import Literal
 
 from pyswarm.objects.meta import Meta, Reason
-from pyswarm.specs import EndpointSpec, PortConfig, ServiceSpec
+from pyswarm.specs import EndpointSpec, PortConfig, Route, ServiceSpec
 from pyswarm.transport.message import Message, dataclass
 
 
@@ -113,6 +113,15 @@ class Service(Message):
     this flag is stored outside it."""
     replaces: tuple[str, ...] = ()
     """The ids of removed services that wrote to this service's volumes. Its tasks start after theirs have ended."""
+    outgoing_routes: tuple[Route, ...] = ()
+    """Routes that have moved to another service's spec. This service serves them until that one is ready."""
+    retiring: bool = False
+    """Whether a deploy has removed the service from its stack. It runs until it has no `outgoing_routes`."""
+
+    @property
+    def routes(self) -> tuple[Route, ...]:
+        """Return the routes of the spec, and the outgoing ones."""
+        return (*self.spec.domains, *self.outgoing_routes)
 
     @property
     def replicas(self) -> int:
