@@ -11,12 +11,12 @@ from cli.app import warn
 from pyswarm.errors import Conflict
 from pyswarm.objects import Task
 from pyswarm.specs import STACK_LABEL
+from pyswarm.status.stopping import stop_time
 from pyswarm.status.tasks import lost
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
-GRACE_PERIOD = 10.0
 STOP_MARGIN = 60.0
 """Seconds to wait for a container to stop after its stop grace period has ended. This is enough time for a working node
 to kill the container.
@@ -74,8 +74,7 @@ async def wait_until_gone(
 
 def _stop_timeout(tasks: Sequence[Task]) -> float:
     """Return the number of seconds that the slowest container may take to stop."""
-    periods = (task.spec.container.stop_grace_period for task in tasks)
-    return STOP_MARGIN + max((GRACE_PERIOD if each is None else each for each in periods), default=0.0)
+    return STOP_MARGIN + max((stop_time(task.spec, proxied=task.proxied) for task in tasks), default=0.0)
 
 
 async def on_live_nodes(client: Client, tasks: Sequence[Task]) -> list[Task]:

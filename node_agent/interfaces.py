@@ -6,7 +6,7 @@ because an agent that was killed during a call repeats it."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal, Protocol
@@ -19,6 +19,7 @@ from pyswarm.objects import (
     IngressPort,
     NetworkTable,
     ProxyTable,
+    Reason,
     Secret,
     Task,
     Volume,
@@ -246,6 +247,15 @@ class RuntimePort(Protocol):
 
     async def running(self, task_id: str) -> bool:
         """Return whether the container's init process is alive."""
+        ...
+
+    async def has_outside_client(self, task_id: str, ports: Collection[int], subnets: Sequence[str]) -> bool:
+        """Return whether a client outside the container and `subnets` is connected to one of `ports`, or to any
+        server if none is given."""
+        ...
+
+    async def closed_port(self, task_id: str, address: str, ports: Collection[int]) -> Reason | None:
+        """Return why one of `ports` is closed at the container's IPv4 `address`, or None if all are open."""
         ...
 
     async def busy(self, task_id: str) -> bool:

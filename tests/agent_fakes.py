@@ -8,7 +8,7 @@ every signal but SIGKILL.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -24,7 +24,7 @@ from node_agent.interfaces import (
     Paths,
 )
 from pyswarm.errors import Conflict, Invalid, NotFound
-from pyswarm.objects import Config, ContainerStats, IngressPort, NetworkTable, Secret, Task, Volume
+from pyswarm.objects import Config, ContainerStats, IngressPort, NetworkTable, Reason, Secret, Task, Volume
 from pyswarm.specs import Healthcheck, PortConfig
 
 
@@ -57,6 +57,9 @@ class Machine:
     """How often each task's process was started, ever."""
     busy: set[str] = field(default_factory=set[str])
     """Tasks with a client that waits for an answer."""
+    requests: set[str] = field(default_factory=set[str])
+    """Tasks with an open request from a proxy."""
+    closed_ports: dict[str, Reason] = field(default_factory=dict[str, Reason])
     pull_gate: asyncio.Event = field(default_factory=asyncio.Event)
     """The image `slow` is pulled once this is set."""
     network_gate: asyncio.Event = field(default_factory=asyncio.Event)
@@ -142,6 +145,13 @@ class FakeRuntime:
     async def running(self, task_id: str) -> bool:
         container = self._machine.containers.get(task_id)
         return container is not None and container.ended is None
+
+    async def has_outside_client(self, task_id: str, ports: Collection[int], subnets: Sequence[str]) -> bool:
+        self._machine.journal.append(f"count requests {task_id}")
+        return task_id in self._machine.requests
+
+    async def closed_port(self, task_id: str, address: str, ports: Collection[int]) -> Reason | None:
+        return self._machine.closed_ports.get(task_id)
 
     async def busy(self, task_id: str) -> bool:
         return task_id in self._machine.busy

@@ -21,10 +21,9 @@ from pyswarm.objects import (
     Service,
     Task,
 )
-from pyswarm.specs import ServiceSpec
 from pyswarm.status import canary
+from pyswarm.status.route_ports import image_port, published_port
 from pyswarm.status.up_to_date import up_to_date
-from pyswarm.validation.domains import HTTP_PORT
 
 T = TypeVar("T")
 
@@ -73,11 +72,6 @@ class _Ports(NamedTuple):
     route_ports: tuple[int, ...]
 
 
-def _published_port(spec: ServiceSpec) -> int:
-    """Return the container port of the first published TCP port, or 0."""
-    return next((port.target_port for port in spec.endpoint.ports if port.protocol == "tcp"), 0)
-
-
 def _previous_ports(service: Service) -> _Ports | None:
     """Return the container ports from the service's previous spec, with one entry for each current proxy route.
 
@@ -86,17 +80,17 @@ def _previous_ports(service: Service) -> _Ports | None:
     if previous is None or not previous.domains:
         return None
     by_address = {route.address: route.port for route in previous.domains}
-    old = _Ports(_published_port(previous), tuple(by_address.get(r.address, r.port) for r in spec.domains))
-    return None if old == (_published_port(spec), tuple(route.port for route in spec.domains)) else old
+    old = _Ports(published_port(previous), tuple(by_address.get(r.address, r.port) for r in spec.domains))
+    return None if old == (published_port(spec), tuple(route.port for route in spec.domains)) else old
 
 
 def _target(service: Service, task: Task, address: str, previous: _Ports | None) -> ProxyTarget:
     """Return the address and ports at which the proxies reach the task. During a rolling update, a task that has not
     been replaced yet still listens on the ports of the previous spec (`previous`)."""
-    ports = _Ports(_published_port(service.spec), ())
+    ports = _Ports(published_port(service.spec), ())
     if previous is not None and not up_to_date(service, task):
         ports = previous
-    default = ports.published or next(iter(task.status.image_ports), HTTP_PORT)
+    default = ports.published or image_port(task)
     return ProxyTarget(task_id=task.id, address=address, port=default, route_ports=ports.route_ports)
 
 

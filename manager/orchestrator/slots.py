@@ -20,6 +20,7 @@ from pyswarm.objects import Reason, Service, Task, TaskState, alive
 from pyswarm.specs import Canary, UpdateConfig, update_config
 from pyswarm.status import canary, restarts
 from pyswarm.status.reasons import same, task_waiting, with_waiting
+from pyswarm.status.stopping import stop_time
 from pyswarm.status.tasks import (
     SELF_ENDED,
     age_order,
@@ -37,7 +38,6 @@ from pyswarm.status.up_to_date import Matcher
 
 STOP_TIMEOUT = 60.0
 """Seconds that a replacement task waits for the old task to stop, unless the old task's stop grace period is longer."""
-GRACE_PERIOD = 10.0
 KILL_MARGIN = 10.0
 DEFAULT_MONITOR = 5.0
 _NEVER = float("inf")
@@ -386,8 +386,8 @@ def _stop_deadline(context: ServiceContext, slot: Slot, task: Task) -> float:
             continue
         if context.exclusive_volume:
             return _NEVER
-        grace = old.spec.container.stop_grace_period
-        timeout = max(STOP_TIMEOUT, (GRACE_PERIOD if grace is None else grace) + KILL_MARGIN)
+        proxied = old.proxied or bool(context.service.spec.domains)
+        timeout = max(STOP_TIMEOUT, stop_time(old.spec, proxied=proxied) + KILL_MARGIN)
         latest = max(latest, max(task.meta.created_at, task.not_before) + timeout)
     return latest
 
@@ -411,14 +411,15 @@ def failed_rollout(context: ServiceContext, task: Task) -> bool:
     """Return whether the task counts as a failure of a rolling update.
 
     A task counts if the update created it and the task exited within the update's `monitor` period. Exit code 0 counts
-    only with the restart condition `any`. The replacements of such a task are marked with `rollout="failed"`, and
-    always count.
+    only with a domain or the restart condition `any`. The replacements of such a task are marked with
+    `rollout="failed"`, and always count.
     """
     if task.rollout == "failed":
         return True
     if task.rollout not in ROLLED_OUT or task.status.state not in SELF_ENDED:
         return False
-    if task.status.state == TaskState.COMPLETE and context.service.spec.task.restart.condition != "any":
+    may_complete = context.service.spec.task.restart.condition != "any" and not task.route_ports
+    if task.status.state == TaskState.COMPLETE and may_complete:
         return False
     ran = ran_for(task)
     return ran is None or ran <= monitor_period(context.service)

@@ -7,6 +7,7 @@ from dataclasses import replace
 from manager.state import View
 from pyswarm.objects import Meta, Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import TaskSpec
+from pyswarm.status import route_ports
 from pyswarm.status.tasks import PAUSED_UPDATE, lost
 
 
@@ -58,6 +59,7 @@ def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task
         desired_state=TaskState.READY,
         slot_volumes=service.spec.volumes_per_slot,
         layer=service.id if service.spec.standalone else "",
+        route_ports=route_ports.of_spec(service.spec),
         proxied=bool(service.spec.domains),
     )
 

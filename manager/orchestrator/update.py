@@ -59,18 +59,21 @@ from pyswarm.status.reasons import (
     update_state,
     with_update_reason,
 )
+from pyswarm.status.stopping import drain_allowance
 from pyswarm.status.tasks import (
     PAUSED_UPDATE,
     SELF_ENDED,
     ended_at,
     fits_nowhere,
     held_up,
+    holds_resources,
     in_preflight,
     is_global,
     running,
     running_since,
     slot_key,
     updating,
+    wanted,
 )
 from pyswarm.validation.constraints import takes_new_tasks
 
@@ -332,11 +335,22 @@ def _stuck(
     last = max(
         _last_progress(context, slots, status),
         *(max(task.meta.created_at, task.not_before) for task in late),
+        _drained_at(context, slots, late),
     )
     if last + seconds > context.now:
         context.wake_at(context.service_key, last + seconds)
         return []
     return late
+
+
+def _drained_at(context: ServiceContext, slots: Sequence[Slot], late: Sequence[Task]) -> float:
+    """Return the time until which the `late` tasks had to wait, or may have to, for old tasks' open requests."""
+    allowance = drain_allowance(context.service.spec, context.service.previous_spec)
+    if not allowance:
+        return 0.0
+    old = (task for slot in slots for task in slot.tasks if not wanted(task) and running_since(task))
+    stopped_at = max((math.inf if holds_resources(task) else ended_at(task) for task in old), default=0.0)
+    return min(stopped_at, max(task.meta.created_at for task in late) + allowance)
 
 
 def _give_up_waiting(context: ServiceContext, slots: Sequence[Slot], task: Task) -> None:

@@ -14,6 +14,7 @@ from pyswarm.status.convergence.deadline import ProgressDeadline
 from pyswarm.status.convergence.progress import Progress, assess, monitor
 from pyswarm.status.reasons import reason
 from pyswarm.status.restarts import STABLE
+from pyswarm.status.stopping import drain_allowance
 from pyswarm.status.tasks import running, running_since
 from pyswarm.status.up_to_date import Known
 
@@ -128,6 +129,7 @@ def _planned_time(service: Service) -> float:
     config, canary = update_config(service.spec.update), service.spec.canary
     slots = max(service.replicas, service.update_status.total if service.update_status else 1)
     per_slot = config.delay + monitor(service) + (config.progress_deadline or 0.0)
+    per_slot += drain_allowance(service.spec, service.previous_spec)
     return slots * per_slot + (canary.duration if canary else 0.0)
 
 

@@ -128,6 +128,8 @@ defaults
   srvtcpka-intvl 5s
   srvtcpka-cnt 3
   option idle-close-on-response
+  # A stopping task waits for the proxies' connections, so close those that fall idle soon.
+  default-server pool-purge-delay 500ms
 """
 
 

@@ -1,13 +1,16 @@
 """Reads a container's open client connections and traffic counters from /proc/PID/net (proc(5)).
 
-Only the functions `clients` and `traffic` read files; the others are pure. The kernel's socket tables, such as
+Functions that take a pid read files; the others are pure. The kernel's socket tables, such as
 /proc/PID/net/tcp, give addresses as hexadecimal numbers in host byte order.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+import struct
+from collections.abc import Collection, Iterable, Sequence
+from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from pathlib import Path
+from typing import NamedTuple
 
 _LISTEN = "0A"
 _FINISHED_STATES = ("05", "06", "07")
@@ -15,11 +18,47 @@ _FINISHED_STATES = ("05", "06", "07")
 _TABLES = ("tcp", "tcp6", "udp", "udp6")
 
 
+class SocketAddress(NamedTuple):
+    host: IPv4Address | IPv6Address
+    port: int
+
+    def __str__(self) -> str:
+        return f"{self.host}:{self.port}" if self.host.version == 4 else f"[{self.host}]:{self.port}"
+
+
+def _parse(address: str) -> SocketAddress:
+    digits, _, port = address.partition(":")
+    words = [int(digits[start : start + 8], 16) for start in range(0, len(digits), 8)]
+    host = ip_address(struct.pack(f"={len(words)}I", *words))
+    mapped = host.ipv4_mapped if isinstance(host, IPv6Address) else None
+    return SocketAddress(mapped or host, int(port, 16))
+
+
+def _tcp_rows(pid: int) -> list[str]:
+    return [row for table in _TABLES[:2] for row in _rows(pid, table)]
+
+
+def listeners(pid: int) -> set[SocketAddress]:
+    """Return the addresses of the listening TCP sockets in the network namespace of process `pid`."""
+    return {_parse(local) for _, local, _, state, *_ in map(str.split, _tcp_rows(pid)) if state == _LISTEN}
+
+
+def has_outside_client(pid: int, ports: Collection[int], subnets: Iterable[str]) -> bool:
+    """Return whether a client outside `subnets` is connected to one of `ports`, or to any server if none is given."""
+    served = ports or {listener.port for listener in listeners(pid)}
+    inside = [ip_network(subnet, strict=False) for subnet in subnets]
+    peers = (
+        _parse(remote).host
+        for _, local, remote, state, *_ in map(str.split, _tcp_rows(pid))
+        if state not in (_LISTEN, *_FINISHED_STATES) and int(_port(local), 16) in served
+    )
+    return any(all(peer not in network for network in inside) for peer in peers)
+
+
 def clients(pid: int) -> bool:
     """Return whether any server in the network namespace of process `pid` may have a client that is waiting for a
     response."""
-    tcp = [row for table in _TABLES[:2] for row in _rows(pid, table)]
-    return connected(tcp) or bound(row for table in _TABLES[2:] for row in _rows(pid, table))
+    return connected(_tcp_rows(pid)) or bound(row for table in _TABLES[2:] for row in _rows(pid, table))
 
 
 def _rows(pid: int, table: str) -> Sequence[str]:
@@ -56,12 +95,7 @@ def _port(address: str) -> str:
 
 def _internal(address: str) -> bool:
     """Return whether the address is a loopback address, such as the resolver's 127.0.0.11."""
-    host = address.rpartition(":")[0]
-    if len(host) == 8:
-        return host.endswith("7F")
-    return host == "00000000000000000000000001000000" or (
-        host.startswith("0000000000000000FFFF0000") and host.endswith("7F")
-    )
+    return _parse(address).host.is_loopback
 
 
 def traffic(pid: int) -> tuple[int, int]:

@@ -16,7 +16,7 @@ import logging
 import os
 import shutil
 import socket
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -32,6 +32,7 @@ from node_agent.runtime import (
     exec_process,
     host,
     kernel_log,
+    listeners,
     seccomp,
     tmpfs_modes,
 )
@@ -48,7 +49,7 @@ from pyswarm.concurrency import Background
 from pyswarm.docker import human
 from pyswarm.errors import Invalid, NotFound, Unavailable
 from pyswarm.host.nodeconfig import CgroupDriver
-from pyswarm.objects import ContainerStats, Task
+from pyswarm.objects import ContainerStats, Reason, Task
 from pyswarm.specs import ContainerSpec
 from pyswarm.validation.signals import signal_number
 
@@ -323,6 +324,15 @@ class Conmon:
             and container.init is not None
             and alive(container.init)
         )
+
+    async def has_outside_client(self, task_id: str, ports: Collection[int], subnets: Sequence[str]) -> bool:
+        inside = (*subnets, "127.0.0.0/8", "::1")
+        return await asyncio.to_thread(
+            connections.has_outside_client, self._require(task_id).pid, ports, inside
+        )
+
+    async def closed_port(self, task_id: str, address: str, ports: Collection[int]) -> Reason | None:
+        return await asyncio.to_thread(listeners.closed_port, self._require(task_id).pid, address, ports)
 
     async def busy(self, task_id: str) -> bool:
         """Return whether a client may be waiting for a response from the container. That is assumed if the container

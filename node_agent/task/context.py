@@ -45,9 +45,11 @@ class WorkerOptions:
     responses. There is no delay if no other node sends traffic to the task.
     """
     proxy_drain_delay: float = 5.0
-    """The drain delay for a task that receives requests from the HTTP proxy, instead of `drain_delay`. It
-    lets the task finish the requests in progress.
+    """The drain delay for a task that receives requests from the HTTP proxy, instead of `drain_delay`.
+    Open requests extend it up to the task's `stop_grace_period`.
     """
+    closed_port_delay: float = 3.0
+    """How long a starting task may keep a route's port closed before its status reports that."""
     lookup_time: float = 0.1
     """Seconds for which a task that is about to stop waits for late connections. They come from clients that resolved
     the task's address just before it was removed from DNS.

@@ -19,7 +19,7 @@ from dataclasses import replace
 from typing import Any
 
 from node_agent.interfaces import Exit, ImageConfig, Launch
-from node_agent.task import hooks, lifecycle, offline_restart
+from node_agent.task import hooks, lifecycle, offline_restart, traffic
 from node_agent.task import readiness as readiness_probe
 from node_agent.task.container_health import ContainerHealth
 from node_agent.task.context import NodeContext
@@ -34,14 +34,10 @@ from pyswarm.specs import ContainerSpec, Hook, ResourceRequirements
 from pyswarm.status import external, restarts, standalone
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.status.stopping import grace_period
 
 _log = logging.getLogger(__name__)
 
-DEFAULT_GRACE = 10.0
-"""Seconds between the stop signal and SIGKILL (Docker's default)."""
-
-_BUSY_PAUSE = 0.01
-"""Initial interval, in seconds, for checking whether a stopping task still has clients."""
 STOP_PER_SPEC = StopOverrides()
 """The stop options without overrides: the container is stopped as its spec specifies."""
 _SLOW_PULL = 0.3
@@ -95,7 +91,7 @@ class Supervisor:
         """The asyncio task that executes the `run` method, or that last did so."""
         self.released = asyncio.Event()
         """Set when no other node sends traffic to the task any more."""
-        self._paths, self._node = context.paths, context.node
+        self._context, self._paths = context, context.paths
         self._clock, self._options = context.clock, context.options
         self._runtime, self._images = context.runtime, context.images
         self._storage, self._network = context.storage, context.network
@@ -122,6 +118,7 @@ class Supervisor:
         self._pause_lock = asyncio.Lock()
         """Held while the container is being paused or unpaused, and throughout a freeze."""
         self._frozen = False
+        self._passed_check = asyncio.Event()
         self.health = ContainerHealth(context.runtime, context.clock, task.id)
         self._current_step: asyncio.Future[None] | None = None
         """The current step, if a stop request may cancel it."""
@@ -143,8 +140,7 @@ class Supervisor:
     @property
     def grace(self) -> float:
         """Seconds from the stop signal to SIGKILL, according to the task's spec."""
-        period = self.task.spec.container.stop_grace_period
-        return DEFAULT_GRACE if period is None else period
+        return grace_period(self.task.spec)
 
     @property
     def added_groups(self) -> tuple[str, ...]:
@@ -160,6 +156,10 @@ class Supervisor:
     def running(self) -> bool:
         """Whether the container has started, has not exited, and has not been told to stop."""
         return self.container == "started" and not self.stopping and not terminal(self.status.state)
+
+    @property
+    def _awaits_ports(self) -> bool:
+        return bool(self.task.route_ports) and self.status.state < TaskState.RUNNING
 
     def wake(self) -> None:
         """Wake the supervisor, because the task's desired state may have changed."""
@@ -358,6 +358,7 @@ class Supervisor:
             self._health_policy() is None
             and not self.task.spec.container.post_start
             and self._readiness() is None
+            and not self.task.route_ports
         )
         self._set(
             TaskState.RUNNING if done else TaskState.STARTING,
@@ -594,6 +595,8 @@ class Supervisor:
             else:
                 exit_ = await waiter
                 state, error = lifecycle.exit_state(exit_), lifecycle.exit_error(exit_)
+                if error is None and self._awaits_ports:
+                    state, error = TaskState.FAILED, reason(Code.EXITED_BEFORE_SERVING)
         if not await self._restart_offline(state, exit_):
             self._record_exit(state, error, exit_)
 
@@ -628,7 +631,9 @@ class Supervisor:
             return error
         policy = self._health_policy()
         if policy is None:
-            if self.status.state < TaskState.RUNNING:
+            if self._awaits_ports:
+                await self._run_once_ports_open()
+            elif self.status.state < TaskState.RUNNING:
                 if readiness := self._readiness():
                     await readiness_probe.opened(self.status.pid, readiness)
                 self._set(TaskState.RUNNING, message="started", running_since=self._clock.now())
@@ -637,18 +642,41 @@ class Supervisor:
         if self.task.first_start_deadline is not None and self.status.state < TaskState.RUNNING:
             policy = replace(policy, first_start_deadline=self.task.first_start_deadline or math.inf)
         forever = not standalone.depends_on_health(self.task)
-        return await self.health.until_unhealthy(
+        checks = self.health.until_unhealthy(
             policy, self.status, self._unpaused, self._show_health, forever=forever
         )
+        async with run_concurrently(checks) as (unhealthy,):
+            if self._awaits_ports:
+                await first_result(self._run_once_ports_open(), until_first(unhealthy))
+            return await unhealthy
+
+    async def _run_once_ports_open(self) -> None:
+        """Report the task as RUNNING once it has passed its health check, if any, and its routes' ports are open."""
+        if self.status.health not in ("", "healthy"):
+            self._passed_check.clear()
+            await self._passed_check.wait()
+        await traffic.wait_for_ports(
+            self._context, replace(self.task, status=self.status), self._show_closed_port
+        )
+        self._set(
+            TaskState.RUNNING, message="started", running_since=self._clock.now(), **self._error_fields(None)
+        )
+
+    def _show_closed_port(self, cause: Reason) -> None:
+        if cause.text != self.status.err:
+            self._set(self.status.state, **self._error_fields(cause))
 
     def _show_health(self, policy: HealthPolicy, health: Health) -> None:
         """Report a change in the container's health, or in the reason why it is not healthy yet."""
         state, message = self.status.state, self.status.message
-        if health.state == "healthy" and state < TaskState.RUNNING:
+        if health.state == "healthy" and self._awaits_ports:
+            self._passed_check.set()
+            message = "starting container"
+        elif health.state == "healthy" and state < TaskState.RUNNING:
             now = self._clock.now()
             self._set(TaskState.RUNNING, message="started", health="healthy", running_since=now)
             return
-        if state < TaskState.RUNNING:
+        elif state < TaskState.RUNNING:
             message = lifecycle.waiting_message(policy, health)
         if health.state != self.status.health or message != self.status.message:
             self._set(state, message=message, health=health.state)
@@ -685,29 +713,18 @@ class Supervisor:
                 exit_ = await self._terminate(waiter, self.stop_overrides)
         self.container = "ended" if self.container != "absent" else "absent"
         fields = _exit_fields(exit_, self._clock.now()) if exit_ else {}
-        self._set(TaskState.SHUTDOWN, message="shutdown", **fields)
+        self._set(TaskState.SHUTDOWN, message="shutdown", **fields, **self._error_fields(None))
 
     async def _drain(self, waiter: asyncio.Future[Exit]) -> None:
-        """Before a task is stopped, wait for other nodes to stop sending it traffic and for it to answer the requests
-        in progress, up to the drain delay. Returns immediately if no other node can be sending it traffic.
-        """
-        tables = self._dependencies.tables
-        proxied = tables.behind_proxy(self.task)
-        reached = proxied or tables.reached_from(self.task, except_node=self._node.id)
-        if self.status.state != TaskState.RUNNING or not reached:
+        """Wait until the task has no more traffic, or its container exits."""
+        if self.status.state != TaskState.RUNNING:
             return
-        delay = self._options.proxy_drain_delay if proxied else self._options.drain_delay
-        async with run_concurrently(self._quiet()) as (quiet,):
-            await until_first(waiter, quiet, timeout=delay)
-
-    async def _quiet(self) -> None:
-        """Wait until no node sends traffic to the task and no client is waiting for a response."""
-        await self.released.wait()
-        await asyncio.sleep(self._options.lookup_time)
-        pause = _BUSY_PAUSE
-        while await self._runtime.busy(self.id):
-            await asyncio.sleep(pause)
-            pause = min(2 * pause, 0.1)
+        task = replace(self.task, status=self.status)
+        draining = traffic.drain(
+            self._context, task, self.released, lambda: self.stop_overrides.grace is not None
+        )
+        async with run_concurrently(draining) as (drained,):
+            await until_first(waiter, drained)
 
     def _fail_restart_request(self) -> None:
         """Fail a pending restart request, because the task has already ended."""

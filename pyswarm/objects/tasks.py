@@ -174,6 +174,9 @@ class Task(Message):
     first_start_deadline: float | None = None
     """If this is the service's very first start: the seconds for which failed health checks do not stop a container
     that has never been healthy, or 0 for no limit."""
+    route_ports: tuple[int, ...] = ()
+    """The container ports of the service's routes, which must be open before the task is RUNNING. 0 stands for the
+    image's port."""
 
     @property
     def short_id(self) -> str:

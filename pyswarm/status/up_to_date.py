@@ -18,6 +18,7 @@ from typing import Protocol
 
 from pyswarm.objects import Node, Service, Task
 from pyswarm.specs import EndpointSpec, PortConfig, ServiceSpec
+from pyswarm.status import route_ports
 from pyswarm.status.standalone import is_standalone
 from pyswarm.status.tasks import running_since
 from pyswarm.validation.constraints import node_matches
@@ -67,7 +68,11 @@ class Matcher:
         if task.spec_version == self.service.spec_version:
             return True
         same, same_placement = self._compared(task)
-        return same and (same_placement or self._meets_constraints(task))
+        return (
+            same
+            and route_ports.match(task, self.service.spec)
+            and (same_placement or self._meets_constraints(task))
+        )
 
     def _compared(self, task: Task) -> tuple[bool, bool]:
         known = self._equal.get(task.spec_version)
@@ -104,7 +109,9 @@ def _stale_before(cluster: Cluster, service: Service) -> float:
 
 def up_to_date(service: Service, task: Task) -> bool:
     """Return whether the task matches the service's spec, ignoring placement. For callers without cluster state."""
-    return task.spec_version == service.spec_version or same_work(task, service.spec)
+    return task.spec_version == service.spec_version or (
+        same_work(task, service.spec) and route_ports.match(task, service.spec)
+    )
 
 
 def same_work(task: Task, spec: ServiceSpec) -> bool:

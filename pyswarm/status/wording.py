@@ -122,6 +122,10 @@ TEXT: dict[str, Template] = {
     Code.EXITED: "task: non-zero exit ({exit_code})",  # Docker
     Code.OOM_KILLED: "task: non-zero exit ({exit_code}): OOM killed",  # Docker
     Code.UNHEALTHY: _with("task: unhealthy container (probe exited {exit_code})", "output", ": {output}"),
+    Code.NOT_LISTENING: "nothing listens on port {port}",
+    Code.LISTENS_ON_OTHER_ADDRESS: "listens on {addresses} only",
+    Code.LISTENS_ON_OTHER_PORT: "listens on {ports}, not {port}",
+    Code.EXITED_BEFORE_SERVING: "task: exited with 0 before it served its domain",
     Code.HOOK_FAILED: "task: {detail}",
     Code.IMAGE_UNAVAILABLE: "{detail}",
     Code.REGISTRY_DENIED: "{detail}",
@@ -364,6 +368,10 @@ ADVICE: Mapping[str, Template] = {
     Code.BIND_SOURCE_MISSING: "Constrain the service to the node that has {source}, or use a volume or a path in "
     "the project. An empty directory on another node would start the service without its data.",
     Code.UNHEALTHY: _health_advice,
+    Code.NOT_LISTENING: "The task gets requests once it listens on 0.0.0.0:{port}. See `pyswarm service logs {name}`.",
+    Code.LISTENS_ON_OTHER_ADDRESS: "Make the application listen on 0.0.0.0:{port}, so that the proxy can reach it.",
+    Code.LISTENS_ON_OTHER_PORT: "Set the domain's `port`, or make the application listen on 0.0.0.0:{port}.",
+    Code.EXITED_BEFORE_SERVING: "Run the server in the foreground. See `pyswarm service logs {name}`.",
     Code.DISK_FULL: "Free disk space on the node. See `pyswarm system df` and `pyswarm system prune`.",
     Code.EXITED: _exit_advice,
 }

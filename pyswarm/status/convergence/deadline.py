@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pyswarm.objects import Service
 from pyswarm.specs import update_config
 from pyswarm.status.convergence.progress import Progress, monitor
+from pyswarm.status.stopping import drain_allowance
 from pyswarm.status.tasks import updating
 
 BLOCKED_TIMEOUT = 30.0
@@ -94,7 +95,8 @@ def _deadline(service: Service) -> float:
     """Return the seconds without progress after which to stop waiting for a service; 0 means never."""
     config = update_config(service.spec.update)
     configured = DEADLINE if config.progress_deadline is None else config.progress_deadline
-    return configured and configured + config.delay + monitor(service) + _canary_time(service)
+    draining = drain_allowance(service.spec, service.previous_spec)
+    return configured and configured + draining + config.delay + monitor(service) + _canary_time(service)
 
 
 def _canary_time(service: Service) -> float:

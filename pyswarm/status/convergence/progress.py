@@ -188,7 +188,11 @@ class _Snapshot:
             ):
                 return task
         newest = slot[0]
-        completed = newest.status.state == TaskState.COMPLETE and not followed(newest, self.service)
+        completed = (
+            newest.status.state == TaskState.COMPLETE
+            and not newest.route_ports
+            and not followed(newest, self.service)
+        )
         return newest if completed and self._matcher.clean(newest) else None
 
     def runs_outdated(self, slot: Sequence[Task]) -> bool:

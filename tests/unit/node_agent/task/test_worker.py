@@ -52,6 +52,8 @@ from pyswarm.specs import (
     SecretSpec,
     TaskSpec,
 )
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from tests.agent_fakes import FakeImages, FakeNetwork, FakeRuntime, FakeStorage, Machine
 
 S = TaskState
@@ -928,3 +930,47 @@ async def test_a_snapshot_fails_if_a_container_of_its_volume_runs_meanwhile(
                     await worker.apply(delta(replace(task(stopped), desired_state=S.SHUTDOWN)))
                     await bench.reaches(stopped, S.SHUTDOWN)
                     users.remove(stopped)
+
+
+@pytest.mark.parametrize("check", [None, Healthcheck(test=("CMD", "true"), start_interval=0.01)])
+async def test_a_task_runs_only_once_its_route_ports_are_open(
+    bench: Bench, check: Healthcheck | None
+) -> None:
+    bench.options = WorkerOptions(closed_port_delay=0)
+    bench.machine.closed_ports["t1"] = reason(Code.NOT_LISTENING, port=80)
+    async with bench.agent() as worker:
+        await worker.apply(full(replace(task(healthcheck=check), route_ports=(80,))))
+        supervisor = worker._supervisors["t1"]
+        await bench.until(lambda: supervisor.status.err == "nothing listens on port 80")
+        assert supervisor.status.state == S.STARTING
+        bench.machine.closed_ports.clear()
+        await bench.reaches("t1", S.RUNNING)
+        assert (supervisor.status.err, supervisor.status.reason) == ("", None)
+
+
+async def test_exit_code_0_before_serving_a_domain_is_a_failure(bench: Bench) -> None:
+    bench.machine.closed_ports["t1"] = reason(Code.NOT_LISTENING, port=80)
+    async with bench.agent() as worker:
+        await worker.apply(full(replace(task(), route_ports=(80,))))
+        await bench.until(lambda: "t1" in bench.machine.started_in_all)
+        bench.machine.exit("t1", 0)
+        assert (await bench.reaches("t1", S.FAILED)).reason.code == Code.EXITED_BEFORE_SERVING
+
+
+@pytest.mark.parametrize("end", ["response", "fencing", "limit"])
+async def test_open_requests_delay_the_stop_signal(bench: Bench, end: str) -> None:
+    bench.options = WorkerOptions(proxy_drain_delay=0.01)
+    proxied = replace(task(stop_grace_period=0.05 if end == "limit" else 3600), proxied=True)
+    bench.machine.requests.add("t1")
+    async with bench.agent() as worker:
+        await worker.apply(full(proxied))
+        await bench.reaches("t1", S.RUNNING)
+        await worker.apply(delta(replace(proxied, desired_state=S.SHUTDOWN)))
+        if end != "limit":
+            await bench.until(lambda: bench.machine.journal.count("count requests t1") > 2)
+            assert not bench.happened("kill t1 SIGTERM")
+        if end == "response":
+            bench.machine.requests.clear()
+        elif end == "fencing":
+            worker.stop_task("t1", 1)
+        await bench.reaches("t1", S.SHUTDOWN)

@@ -1,0 +1,60 @@
+"""Finds out whether a container's ports accept connections from the network, and why not."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Collection
+from ipaddress import ip_address
+from pathlib import Path
+
+from node_agent.network import namespaces
+from node_agent.runtime import connections
+from node_agent.runtime.connections import SocketAddress
+from pyswarm.errors import PyswarmError
+from pyswarm.objects import Reason
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+
+_ANY_IPV4, _ANY_IPV6 = ip_address("0.0.0.0"), ip_address("::")
+_RESOLVER = ip_address("127.0.0.11")
+_CONNECT_TIMEOUT = 1.0
+_MAX_NAMED = 5
+
+
+def closed_port(pid: int, address: str, ports: Collection[int]) -> Reason | None:
+    """Return why one of `ports` is closed at the IPv4 `address` in the network namespace of process `pid`, or None
+    if all are open. Blocks."""
+    listeners = {listener for listener in connections.listeners(pid) if listener.host != _RESOLVER}
+    for port in sorted(ports):
+        hosts = {listener.host for listener in listeners if listener.port == port}
+        if hosts & {_ANY_IPV4, ip_address(address)}:
+            continue
+        # /proc does not show whether a socket on [::] accepts IPv4 too.
+        if _ANY_IPV6 not in hosts or not _accepts(pid, address, port):
+            return explain(
+                port, [other for other in listeners if other.port == port or other.port not in ports]
+            )
+    return None
+
+
+def _accepts(pid: int, address: str, port: int) -> bool:
+    try:
+        with namespaces.run_in(Path(f"/proc/{pid}/ns/net"), socket.socket) as probe:
+            probe.settimeout(_CONNECT_TIMEOUT)
+            probe.connect((address, port))
+    except (OSError, PyswarmError):  # also if the process has just exited
+        return False
+    return True
+
+
+def explain(port: int, listeners: Collection[SocketAddress]) -> Reason:
+    """Return why `port` is closed to the network in a container that has these listening sockets."""
+    if addresses := sorted(str(listener) for listener in listeners if listener.port == port):
+        return reason(
+            Code.LISTENS_ON_OTHER_ADDRESS, addresses=" and ".join(addresses[:_MAX_NAMED]), port=port
+        )
+    if others := sorted({listener.port for listener in listeners}):
+        return reason(
+            Code.LISTENS_ON_OTHER_PORT, ports=" and ".join(map(str, others[:_MAX_NAMED])), port=port
+        )
+    return reason(Code.NOT_LISTENING, port=port)

@@ -1,0 +1,73 @@
+"""Waits until a starting task can take the proxies' requests, and until a stopping task has answered its last one."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+
+from node_agent.network.plan.published_ports import answer_addresses
+from node_agent.tables import Tables
+from node_agent.task.context import NodeContext
+from pyswarm.concurrency import within
+from pyswarm.objects import Reason, Task
+from pyswarm.status import route_ports
+from pyswarm.status.stopping import grace_period
+
+_FIRST_PAUSE, _MAX_PAUSE = 0.01, 0.2
+
+
+async def wait_for_ports(context: NodeContext, task: Task, show: Callable[[Reason], None]) -> None:
+    """Wait until the ports of the task's routes are open to the proxies. If that takes long, `show` is told why."""
+    report_at = context.clock.monotonic() + context.options.closed_port_delay
+
+    async def closed() -> bool:
+        address = _proxied_address(task, context.dependencies.tables)
+        cause = await context.runtime.closed_port(task.id, address, route_ports.of_task(task))
+        if cause is not None and context.clock.monotonic() >= report_at:
+            show(cause)
+        return cause is not None
+
+    await _wait_while(closed)
+
+
+def _proxied_address(task: Task, tables: Tables) -> str:
+    """Return the task's address at which the proxies' connections arrive; 0.0.0.0 while that is unknown."""
+    for attachment in task.networks:
+        table = tables.networks.get(attachment.network_id)
+        if table is not None and table.network.spec.ingress and attachment.addresses:
+            address = attachment.addresses[0].partition("/")[0]
+            return answer_addresses([task], tables.networks).get(address, address)
+    return "0.0.0.0"
+
+
+async def drain(
+    context: NodeContext, task: Task, released: asyncio.Event, urgent: Callable[[], bool]
+) -> None:
+    """Wait until no node sends traffic to the task (`released`), and its clients have their responses.
+
+    Most clients get only a short delay, because their connections may be idle. The proxies close their idle
+    connections, so each remaining one carries a request. Those get the grace period, unless the stop is `urgent`.
+    """
+    options, runtime, tables = context.options, context.runtime, context.dependencies.tables
+    subnets = [address for attachment in task.networks for address in attachment.addresses]
+
+    async def quiet() -> None:
+        await released.wait()
+        await asyncio.sleep(options.lookup_time)
+        await _wait_while(lambda: runtime.busy(task.id))
+
+    async def has_requests() -> bool:
+        return not urgent() and await runtime.has_outside_client(task.id, route_ports.of_task(task), subnets)
+
+    if tables.behind_proxy(task):
+        await within(options.proxy_drain_delay, quiet())
+        await within(max(0.0, grace_period(task.spec) - options.proxy_drain_delay), _wait_while(has_requests))
+    elif tables.reached_from(task, except_node=context.node.id):
+        await within(options.drain_delay, quiet())
+
+
+async def _wait_while(condition: Callable[[], Awaitable[bool]]) -> None:
+    pause = _FIRST_PAUSE
+    while await condition():
+        await asyncio.sleep(pause)
+        pause = min(2 * pause, _MAX_PAUSE)

@@ -1,0 +1,24 @@
+"""The time limits for stopping a task, on which agents, managers and clients must agree."""
+
+from __future__ import annotations
+
+from pyswarm.specs import ServiceSpec, TaskSpec
+
+DEFAULT_GRACE = 10.0
+"""Seconds between the stop signal and SIGKILL (Docker's default)."""
+
+
+def grace_period(spec: TaskSpec) -> float:
+    """Return the seconds from the stop signal to SIGKILL. Open requests get as long before the signal."""
+    period = spec.container.stop_grace_period
+    return DEFAULT_GRACE if period is None else period
+
+
+def stop_time(spec: TaskSpec, *, proxied: bool) -> float:
+    """Return the seconds that a task may take to finish its requests, if it is `proxied`, and then to exit."""
+    return grace_period(spec) * (2 if proxied else 1)
+
+
+def drain_allowance(*specs: ServiceSpec | None) -> float:
+    """Return the seconds that deadlines add for an old task, of any of these specs, that has open requests."""
+    return max((grace_period(spec.task) for spec in specs if spec and spec.domains), default=0.0)
