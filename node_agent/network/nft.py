@@ -16,6 +16,7 @@ from node_agent.network.plan.addresses import TRANSIT6_PREFIX, Node
 from node_agent.network.plan.rules import TO_HOST, TRANSIT, TRANSIT_MARK, Ruleset
 from node_agent.network.resets import MARK
 from pyswarm.errors import MissingProgram, PyswarmError
+from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT
 
 
 class NftError(PyswarmError):
@@ -213,6 +214,7 @@ table ip {table} {{
     iifname "{transit}" ip daddr 127.0.0.0/8 ct state new drop
     iifname "{transit}" tcp dport @managers reject with tcp reset
   }}
+{_to_proxy(transit, "ip")}
 {_between(transit)}
   chain hide {{
     type nat hook postrouting priority 100; policy accept;
@@ -243,6 +245,7 @@ table ip6 {table} {{
     type filter hook input priority 0; policy accept;
     iifname "{transit}" tcp dport @managers reject with tcp reset
   }}
+{_to_proxy(transit, "ip6")}
 {_between(transit)}
   chain hide {{
     type nat hook postrouting priority 100; policy accept;
@@ -251,6 +254,14 @@ table ip6 {table} {{
   }}
 }}
 """
+
+
+def _to_proxy(transit: str, family: str) -> str:
+    """Return the chain that makes a container appear as its node to that node's proxy, as it does to other nodes."""
+    return f"""  chain to_proxy {{
+    type nat hook input priority 100; policy accept;
+    iifname "{transit}" tcp dport {{ {HTTP_PORT}, {HTTPS_PORT} }} snat to {family} daddr
+  }}"""
 
 
 def _between(transit: str) -> str:

@@ -1,4 +1,4 @@
-"""The managers' own ports are closed to containers, here and on other machines, and nothing else is."""
+"""Containers that call a node: only the managers' own ports are closed, and proxies see a node's address."""
 
 from __future__ import annotations
 
@@ -59,3 +59,21 @@ async def test_containers_do_not_reach_the_managers_ports(lab: Lab) -> None:
     assert (reached(2377), reached(2400)) == ([], everywhere)
     await machine.call("guard", manager_ports([], (2377, 2378), is_manager=False))
     assert reached(2377) == everywhere
+
+
+async def test_a_container_calls_the_proxy_of_any_node_from_its_own_nodes_address(lab: Lab) -> None:
+    (machine,) = lab.machines
+    machine.inside(lambda: have_address6(HERE6))
+    lab.in_outside(lambda: have_address6(OUTSIDE6))
+    net = Net("app", 4097, "10.0.1.0/24", ipv6=True, subnet6="fd00:1::/64")
+    net.member("web", "web", machine, 10)
+    net.member6("web", 10)
+    web = task("web", net)
+    for host in ("0.0.0.0", "::"):
+        for enter in (machine.inside, lab.in_outside):
+            lab.on_close(enter(lambda host=host: Echo("proxy", 443, host)).close)
+    await machine.call("apply", tables(net), (), by_id(web))
+    await machine.call("attach_many", [web])
+    nodes = (machine.addr, OUTSIDE, HERE6, OUTSIDE6)
+    sources = machine.in_task("web", lambda: [tcp(address, 443).split()[1] for address in nodes])
+    assert sources == [machine.addr, machine.addr, HERE6, HERE6]
