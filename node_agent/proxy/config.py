@@ -10,10 +10,12 @@ from dataclasses import dataclass
 
 from node_agent.proxy import clients, rules
 from node_agent.proxy.layout import Backend, Layout, server_name
+from pyswarm.specs import ProxySettings
 from pyswarm.validation.domains import MAX_TIMEOUT
 
 CONFIG = "haproxy.cfg"
 CERTIFICATES = "certificates.list"
+DEFAULT_CERTIFICATE = "default.pem"
 JAIL = "jail"
 """HAProxy's chroot directory."""
 FRONTEND = "web"
@@ -24,6 +26,8 @@ also the number of retries.
 
 _NO_TASK = "127.0.0.1:+1"
 """The address of a server that has no task. Nothing listens there."""
+_FIRST_RELAY_ID = 100
+"""The lowest id of the relay's listeners. HAProxy numbers the public ones from 1."""
 _HTTP2_HEADER = "X-Pyswarm-Http2"
 """Marks a relayed request whose client uses HTTP/2. Tasks never see it."""
 _SMALL_BODY = 16384
@@ -63,11 +67,12 @@ class Process:
 
 
 def files(layout: Layout, process: Process) -> dict[str, str]:
-    """Return the content of every file that HAProxy reads, by name."""
+    """Return the content of every file that HAProxy reads, by name, except the default certificate."""
     certificates = sorted(layout.certificates.items())
     return {
         CONFIG: "\n".join(_sections(layout, process)),
         _SCRIPT: _SCRIPT_TEXT,
+        **clients.files(layout.settings),
         CERTIFICATES: "".join(f"{name} {' '.join(each.names)}\n" for name, each in certificates),
         **{name: each.pem for name, each in certificates},
         **{
@@ -81,7 +86,7 @@ def _sections(layout: Layout, process: Process) -> Iterator[str]:
     if any(rules.REFUSE_BODY in backend.options.lines for backend in layout.backends):
         yield _section("global", f"lua-load {_SCRIPT}")
     yield _global(process)
-    yield _frontend(process, max(backend.options.timeout for backend in layout.backends))
+    yield _frontend(process, layout.settings, max(backend.options.timeout for backend in layout.backends))
     yield from _handover()
     for users in sorted({backend.options.users for backend in layout.backends if backend.options.users}):
         lines = (f"user {name} password {rules.quoted(password)}" for name, password in users)
@@ -133,8 +138,8 @@ defaults
 """
 
 
-def _frontend(process: Process, timeout: float) -> str:
-    tls = f"ssl crt-list {CERTIFICATES} strict-sni alpn h2,http/1.1"
+def _frontend(process: Process, settings: ProxySettings, timeout: float) -> str:
+    tls = f"ssl crt {DEFAULT_CERTIFICATE} crt-list {CERTIFICATES} alpn h2,http/1.1"
     challenge = f"path,bytes({len(rules.CHALLENGE_PATH)}),map(challenges.map)"
     unusual = "{ path_sub % // /. }"
     key = "concat(,txn.path,/)"
@@ -142,7 +147,11 @@ def _frontend(process: Process, timeout: float) -> str:
         f"frontend {FRONTEND}",
         *(f"bind {address} name http" for address in process.http),
         *(f"bind {address} name https {tls}" for address in process.https),
-        *(f"bind unix@{JAIL}/{name}.sock name {name} mode 666 accept-proxy" for name in ("http", "https")),
+        *(
+            f"bind unix@{JAIL}/{name}.sock name {name} id {id} mode 666 accept-proxy"
+            for id, name in enumerate(("http", "https"), _FIRST_RELAY_ID)
+        ),
+        *clients.proxy_protocol(settings),
         f"timeout client {timeout * 1000:.0f}",
         "log global",
         "option dontlognull",
@@ -150,6 +159,8 @@ def _frontend(process: Process, timeout: float) -> str:
         "# After a reload, this process no longer learns of new tasks. Its successor serves the next requests.",
         "http-request set-var-fmt(txn.backend) handover_%[so_name]_%[fc_http_major] if { stopping }",
         *_relay(),
+        *clients.health_check(),
+        *clients.visitor(settings),
         "http-request set-var(txn.host) req.fhdr(host),field(1,:/),lower,rtrim(.)",
         "http-request set-var(txn.uri) pathq,bytes(0,1024)",
         f"http-request return status 200 content-type text/plain lf-string %[{challenge}] "
@@ -180,7 +191,7 @@ def _relay() -> Iterator[str]:
     yield "acl direct method GET HEAD OPTIONS"
     # gRPC needs HTTP/2 throughout: over HTTP/1.1, a response that has only trailers loses its status.
     yield "acl direct req.hdr(content-type) -m reg '^application/grpc([+;]|$)'"
-    yield "acl relayed fc_rcvd_proxy"
+    yield f"acl relayed so_id ge {_FIRST_RELAY_ID}"
     yield "acl http2 fc_http_major 2"
     yield f"acl marked req.hdr({_HTTP2_HEADER}) -m found"
     yield "acl handover var(txn.backend) -m found"

@@ -21,7 +21,7 @@ from node_agent.proxy.layout import Backend, Certificate, Endpoint, Layout, Site
 from node_agent.proxy.traffic import Traffic
 from pyswarm.errors import MissingProgram, Unavailable
 from pyswarm.objects import ProxyCertificate, ProxyReport, ProxyService, ProxyTable, Reason
-from pyswarm.specs import PortConfig
+from pyswarm.specs import PortConfig, ProxySettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
@@ -65,7 +65,12 @@ class Driver:
         """
         self._unusable, self._failure = [], None
         sites = self._plan_sites(table.services, reachable)
-        wanted = Layout((), self._usable(table.certificates), layout.challenge_answers(table.challenges))
+        wanted = Layout(
+            (),
+            self._usable(table.certificates),
+            layout.challenge_answers(table.challenges),
+            table.settings or ProxySettings(),
+        )
         try:
             if not sites:
                 self.stop()
@@ -130,7 +135,7 @@ class Driver:
         """
         old = self._layout if self._haproxy.pid else None
         backends = layout.refitted(old.backends, sites) if old is not None else None
-        if old is None or backends is None:
+        if old is None or backends is None or old.settings != wanted.settings:
             return False
         new = replace(wanted, backends=backends)
         try:

@@ -20,7 +20,7 @@ from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
 
-from node_agent.proxy import config
+from node_agent.proxy import config, default_certificate
 from node_agent.proxy.commands import Command
 from node_agent.proxy.layout import Layout
 from node_agent.runtime.processes import read_pid, read_text
@@ -115,6 +115,7 @@ class HAProxy:
         )
         for name, text in config.files(layout, process).items():
             (self._directory / name).write_text(text)
+        (self._directory / config.DEFAULT_CERTIFICATE).write_bytes(default_certificate.create())
         ports = (str(port) for port in (self.http_port, self.https_port) if port not in held)
         self._file(generation, "ports").write_text(" ".join(ports))
 

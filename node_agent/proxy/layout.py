@@ -13,7 +13,7 @@ from node_agent.proxy import rules
 from node_agent.proxy.rules import Options
 from pyswarm.errors import Invalid
 from pyswarm.objects import ProxyCertificate, ProxyChallenge, ProxyService, ProxyTarget, Reason
-from pyswarm.specs import Route
+from pyswarm.specs import ProxySettings, Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.validation.domains import basic_auth_users, route_id
@@ -80,6 +80,7 @@ class Layout:
     certificates: Mapping[str, Certificate] = field(default_factory=dict[str, Certificate])
     """By file name."""
     challenges: Mapping[str, str] = field(default_factory=dict[str, str])
+    settings: ProxySettings = field(default_factory=ProxySettings)
 
     def maps(self) -> dict[str, Mapping[str, str]]:
         """Return the entries of HAProxy's maps, by file name."""

@@ -10,10 +10,12 @@ from __future__ import annotations
 
 import hashlib
 import ipaddress
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from pyswarm.specs import Route
+from pyswarm.validation.domains import parse_rate
 
 DEFAULT_TIMEOUT = 60.0
 CHALLENGE_PATH = "/.well-known/acme-challenge/"
@@ -23,7 +25,15 @@ that server's cookie value.
 """
 REFUSE_BODY = "http-request use-service lua.too_large if too_large"
 """The only rule that needs HAProxy's Lua support."""
-_HTTPS = "{ so_name https }"
+_HTTPS = "{ var(txn.scheme) -m str https }"
+_MAX_VISITORS = 100_000
+"""The size of a rate limit's table. When it is full, HAProxy forgets the visitors that it saw longest ago."""
+_COMPRESSED_TYPES = (
+    "text/html text/plain text/css text/csv text/javascript text/markdown text/xml application/javascript "
+    "application/json application/ld+json application/manifest+json application/xml application/xhtml+xml "
+    "application/atom+xml application/rss+xml application/wasm image/svg+xml font/otf font/ttf"
+)
+"""Streaming types such as `text/event-stream` are left out, because compression can hold back an event's end."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +52,13 @@ def options(route: Route, users: Mapping[str, str]) -> Options:
     """Return the configuration of a route's HAProxy backend. `users` maps user names to password hashes, as listed in
     the route's `basic_auth` secret."""
     allowed = tuple(sorted(users.items()))
-    lines = (*_access(route, allowed), *_request(route), *_response(route), *_sticky(route))
+    lines = (
+        *_access(route, allowed),
+        *_body_limit(route),
+        *_request(route),
+        *_response(route),
+        *_sticky(route),
+    )
     return Options(lines, allowed, route.timeout or DEFAULT_TIMEOUT)
 
 
@@ -65,32 +81,63 @@ def _literal(text: str) -> str:
 
 
 def _access(route: Route, users: tuple[tuple[str, str], ...]) -> Iterator[str]:
-    """Yield the HAProxy rules for allowed addresses, redirects, basic authentication and the body size."""
+    """Yield the HAProxy rules for allowed addresses, redirects, the rate limit and basic authentication."""
     for entry in route.allow:
         yield f"acl allowed src {ipaddress.ip_network(entry, strict=False)}"
     if route.allow:
         yield "http-request deny if !allowed"
+    if route.tls != "off" and route.https_redirect and not route.redirect:
+        yield _https_redirect(route)
+    yield from _rate_limit(route)
     if route.redirect:
         yield from _strip_prefix(route)
         yield f"http-request redirect code 308 location {_literal(route.redirect)}%[pathq]"
-    elif route.tls != "off" and route.https_redirect:
-        # Do not redirect an unknown ACME token: the CA would report a TLS error, which hides the real problem.
-        yield f"http-request return status 404 if !{_HTTPS} {{ path_beg {CHALLENGE_PATH} }}"
-        yield f"http-request redirect code 308 scheme https if !{_HTTPS}"
     if route.basic_auth:
         known = f" if !{{ http_auth({userlist_name(users)}) }}" if users else ""
         yield f"http-request auth realm {quoted(route.address)}{known}"
-    if route.max_body_size:
-        yield f"acl too_large req.hdr_val(content-length) gt {route.max_body_size}"
-        # The Lua service would first answer `100 Continue`.
-        yield "http-request deny deny_status 413 if too_large { req.hdr(expect) -m found }"
-        yield REFUSE_BODY
-        unsized = (
-            'http-request return status 411 content-type text/plain string "The request needs a Content-Length.\\n" '
-            "if !{ req.hdr(content-length) -m found }"
-        )
-        yield f"{unsized} {{ req.hdr(transfer-encoding) -m found }}"
-        yield f"{unsized} {{ fc_http_major 2 }} !{{ method GET HEAD OPTIONS DELETE CONNECT }}"
+
+
+def _https_redirect(route: Route) -> str:
+    """Return the redirect to HTTPS. It spares a task's own ACME challenges, unless a password would travel in clear."""
+    rule = f"http-request redirect code 308 location https://%[var(txn.host)]%[pathq] unless {_HTTPS}"
+    token = quoted(f"^{re.escape(CHALLENGE_PATH)}[A-Za-z0-9_-]+$")
+    return rule if route.basic_auth else f"{rule} || METH_GET {{ path_reg {token} }}"
+
+
+def _rate_limit(route: Route) -> Iterator[str]:
+    """Yield the rules for `rate_limit`. Only accepted requests count, so a client that retries is not locked out."""
+    if (rate := parse_rate(route.rate_limit)) is None:
+        return
+    requests, seconds = rate
+    yield f"stick-table type ipv6 size {_MAX_VISITORS} expire {seconds}s store gpc0_rate({seconds}s)"
+    # An IPv6 visitor can choose any address of its /64.
+    yield "http-request track-sc0 src,ipmask(32,64)"
+    yield (
+        'http-request return status 429 content-type text/plain string "Too many requests.\\n" '
+        f"hdr Retry-After {seconds} if {{ sc0_gpc0_rate ge {requests} }}"
+    )
+    yield "http-request sc-inc-gpc0(0)"
+
+
+def _body_limit(route: Route) -> Iterator[str]:
+    if not route.max_body_size:
+        return
+    yield f"acl too_large req.hdr_val(content-length) gt {route.max_body_size}"
+    yield "acl expects req.hdr(expect) -m found"
+    # The Lua service would first answer `100 Continue`.
+    yield "http-request deny deny_status 413 if too_large expects"
+    yield REFUSE_BODY
+    refuse = (
+        'http-request return status 411 content-type text/plain string "The request needs a Content-Length.\\n" '
+        "if !{ req.hdr(content-length) -m found }"
+    )
+    yield f"{refuse} {{ fc_http_major 2 }} !{{ method GET HEAD OPTIONS DELETE CONNECT }}"
+    # An HTTP/2 request without a body may end with an empty frame, and is then relayed as chunked. The wait also
+    # ends when the buffer is full, so the headers must leave room for the body's first byte.
+    yield "acl chunked req.hdr(transfer-encoding) -m found"
+    yield f"{refuse} chunked expects || chunked {{ req.hdrs,length gt 16384 }} || chunked {{ url_len gt 4096 }}"
+    yield "http-request wait-for-body time 30s at-least 1 if chunked"
+    yield f"{refuse} chunked !{{ req.body_len 0 }}"
 
 
 def _strip_prefix(route: Route) -> Iterator[str]:
@@ -112,6 +159,9 @@ def _request(route: Route) -> Iterator[str]:
 
 def _response(route: Route) -> Iterator[str]:
     yield from _headers("http-after-response", route.response_headers)
+    if route.compress:
+        yield "compression algo gzip"
+        yield f"compression type {_COMPRESSED_TYPES}"
 
 
 def _headers(phase: str, headers: Mapping[str, str]) -> Iterator[str]:

@@ -174,8 +174,8 @@ async def test_redirects_and_challenges(rig):
     ] == "https://shop.test/a%20b/cart?n=1"
     for host in ("shop.test", "www.shop.test"):
         assert await (await rig.fetch(f"{host}/.well-known/acme-challenge/t-1")).text() == "t-1.key"
-    await rig.serve(service("web", routes))
-    assert (await rig.fetch("shop.test/.well-known/acme-challenge/t-1")).status == 404
+    await rig.serve(service("web", routes, await rig.app("web")))
+    assert (await rig.seen("shop.test/.well-known/acme-challenge/t-1"))["task"] == "web"
 
 
 async def test_prefixes_are_stripped_and_headers_stay_text(rig):
