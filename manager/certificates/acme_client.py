@@ -139,7 +139,14 @@ class AcmeClient:
             for url in order.authorizations:
                 body = messages.Authorization.from_json(self._post_to(url, None).json())
                 if error := next((each.error for each in _offers(body) if each.error), None):
-                    raise AttemptFailed(reason(Code.CHALLENGE_FAILED, challenge=kind, detail=_detail(error)))
+                    raise AttemptFailed(
+                        reason(
+                            Code.CHALLENGE_FAILED,
+                            challenge=kind,
+                            type=error.typ.rpartition(":")[2],
+                            detail=_detail(error),
+                        )
+                    )
                 if body.status == messages.STATUS_PENDING:
                     found.append(self._challenge(body, kind))
         return found

@@ -17,7 +17,7 @@ from manager.proxy_nodes import proxy_nodes
 from manager.state import View
 from pyswarm.concurrency import within
 from pyswarm.host.subprocesses import spawn
-from pyswarm.objects import ProxyReport, Reason
+from pyswarm.objects import ProxyReport
 from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -101,19 +101,6 @@ async def resolve(host: str) -> list[str]:
     except OSError:
         return []
     return sorted({str(each[4][0]) for each in found})
-
-
-def dns_problem(view: View, host: str, addresses: Sequence[str]) -> Reason | None:
-    """Return a DNS problem that may keep the ACME CA from reaching the cluster at `host`, or None if there is none.
-
-    `addresses` are the IP addresses that the host name resolves to. It is a problem if there are none, or if one of
-    them does not belong to a node. Such a foreign address may be harmless, because NAT or a load balancer may forward
-    it to the nodes."""
-    if not addresses:
-        return reason(Code.DOMAIN_NOT_RESOLVED, host=host)
-    node_addresses = {address for node in view.nodes() for address in (node.status.addr, node.data_path_addr)}
-    foreign = [address for address in addresses if address not in node_addresses]
-    return reason(Code.DOMAIN_RESOLVES_ELSEWHERE, host=host, address=", ".join(foreign)) if foreign else None
 
 
 # ---------------------------------------------------------------------------------------------- DNS-01

@@ -79,6 +79,8 @@ def _in_use(record: Certificate, source: CertificateSource, inputs: str) -> Cert
         order=None,
         interrupted=None,
         failures=0,
+        failed_at=(),
+        dns_retries=0,
         retry_at=0.0,
         reason=None,
     )

@@ -12,6 +12,7 @@ MINUTE, HOUR, DAY = 60.0, 3600.0, 86_400.0
 BACKOFF = (MINUTE, 10 * MINUTE, 100 * MINUTE, DAY)
 """The seconds to wait before retrying a certificate order after its first, second, third and any later consecutive
 failure. Let's Encrypt recommends these delays, and allows five failures an hour."""
+FAILURES_PER_HOUR = 5
 MIN_BACKOFF = 15 * MINUTE
 """The back-off shrinks as the current certificate nears expiry, but not below this many seconds."""
 QUICK_RETRY = (5.0, 5 * MINUTE)
@@ -77,9 +78,16 @@ def issued(certificate: Certificate, new: Issued, sealed_key: bytes, now: float)
         order=None,
         interrupted=None,
         failures=0,
+        addresses=(),
+        dns_retries=0,
         retry_at=0.0,
         reason=None,
     )
+
+
+def allowed_at(failed_at: tuple[float, ...]) -> float:
+    """Return the earliest time at which another failure stays within the CA's hourly limit."""
+    return failed_at[-FAILURES_PER_HOUR] + HOUR if len(failed_at) >= FAILURES_PER_HOUR else 0.0
 
 
 def failed(certificate: Certificate, failure: AttemptFailed, now: float) -> Certificate:
@@ -91,18 +99,26 @@ def failed(certificate: Certificate, failure: AttemptFailed, now: float) -> Cert
     CA's limit on duplicate certificates."""
     reason = started(failure.reason, certificate.reason, now)
     assert reason is not None
-    failures, interrupted = certificate.failures, None
+    failures, failed_at, interrupted = certificate.failures, certificate.failed_at, None
     if reason.code in _COUNTED:
         wait = BACKOFF[min(failures, len(BACKOFF) - 1)]
         failures += 1
         if certificate.not_after > now:
             wait = min(wait, max((certificate.not_after - now) / 4, MIN_BACKOFF))
+        failed_at = (*failed_at, now)[-FAILURES_PER_HOUR:]
+        wait = max(wait, allowed_at(failed_at) - now)
     else:  # wait as long as it has been failing, which doubles the delay
         wait = min(max(now - reason.since, QUICK_RETRY[0]), QUICK_RETRY[1])
         interrupted = certificate.order
     retry_at = now + max(wait, failure.wait)
     return replace(
-        certificate, order=None, interrupted=interrupted, failures=failures, retry_at=retry_at, reason=reason
+        certificate,
+        order=None,
+        interrupted=interrupted,
+        failures=failures,
+        failed_at=failed_at,
+        retry_at=retry_at,
+        reason=reason,
     )
 
 

@@ -10,11 +10,11 @@ import asyncio
 import hashlib
 import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager, closing, suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from manager.certificates import challenges, pem, schedule
+from manager.certificates import challenges, dns, pem, schedule
 from manager.certificates.acme_order import AcmeOrder
 from manager.certificates.schedule import AttemptFailed, Issued
 from manager.certificates.sources import LETS_ENCRYPT
@@ -38,6 +38,10 @@ log = logging.getLogger(__name__)
 
 STORE_RETRY_DELAY = 1.0
 """Seconds before a job starts again after the store has failed."""
+DNS_PERIOD = 10.0
+"""Seconds between look-ups of the names whose HTTP challenge has failed."""
+DNS_WAIT = 2.0
+"""Seconds for which an attempt waits to learn its name's addresses."""
 _Job = tuple[str, str, float]
 """Identifies one job of the certificate worker, as a tuple of the host name, a digest of the certificate's settings
 (`Certificate.inputs`), and the time at which its order was opened. That time is 0 for a job that orders nothing and
@@ -58,6 +62,7 @@ class CertificateWorker:
     unseal: Callable[[bytes], bytes]
     resolve: Callable[[str], Awaitable[list[str]]] = challenges.resolve
     _wake: asyncio.Event = field(init=False, default_factory=asyncio.Event)
+    _records_changed: asyncio.Event = field(init=False, default_factory=asyncio.Event)
     _account: asyncio.Lock = field(init=False, default_factory=asyncio.Lock)
     """Keeps concurrent orders from creating the same account twice."""
     _renewal_info: asyncio.Lock = field(init=False, default_factory=asyncio.Lock)
@@ -67,6 +72,7 @@ class CertificateWorker:
         self.controller.observe(self._observe)
         running: dict[_Job, asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as group:
+            group.create_task(self._watch_dns())
             while True:
                 self._wake.clear()
                 used = await self.controller.read(
@@ -86,6 +92,37 @@ class CertificateWorker:
         del revision
         if any(isinstance(change.obj, Certificate) for change in changes):
             self._wake.set()
+            self._records_changed.set()
+
+    async def _watch_dns(self) -> None:
+        """Retry failed certificates when their names' addresses change."""
+        while True:
+            self._records_changed.clear()
+            hosts = await self.controller.read(
+                lambda view: [record.id for record in view.all(Certificate) if dns.is_watched(record)]
+            )
+            for host in hosts:
+                with suppress(Unavailable, Conflict):  # the next round tries again
+                    await self._retry_if_moved(host)
+            await (asyncio.sleep(DNS_PERIOD) if hosts else self._records_changed.wait())
+
+    async def _retry_if_moved(self, host: str) -> None:
+        addresses = await self.resolve(host)
+
+        def retry(tx: Transaction) -> None:
+            if record := dns.early_retry(tx.view, host, addresses, tx.now):
+                tx.put(record)
+
+        if await self.controller.read(lambda view: dns.early_retry(view, host, addresses, self.clock.now())):
+            log.info("%s now resolves to %s: ordering its certificate again", host, ", ".join(addresses))
+            await self.controller.submit(retry)
+
+    async def _addresses(self, record: Certificate) -> tuple[str, ...]:
+        """Return the addresses at which an ACME CA would look for the host, or the last known ones if DNS is slow."""
+        if record.source.kind == "acme" and not record.id.startswith("*."):
+            with suppress(TimeoutError):
+                return tuple(await asyncio.wait_for(self.resolve(record.id), DNS_WAIT))
+        return record.addresses
 
     async def _work(self, record: Certificate) -> None:
         try:
@@ -110,6 +147,7 @@ class CertificateWorker:
 
     async def _attempt(self, record: Certificate) -> None:
         obtain = {"acme": self._from_acme, "cluster": self._from_cluster_ca, "secret": self._from_secrets}
+        addresses = await self._addresses(record)  # first, so that a change during the attempt is noticed
         try:
             new = await obtain[record.source.kind](record)
         except (Unavailable, Conflict):
@@ -131,7 +169,9 @@ class CertificateWorker:
             )
             return
         log.warning("could not obtain a certificate for %s: %s", record.id, failure)
-        await self.update(record, lambda stored, now: schedule.failed(stored, failure, now))
+        await self.update(
+            record, lambda stored, now: schedule.failed(replace(stored, addresses=addresses), failure, now)
+        )
 
     async def _from_cluster_ca(self, record: Certificate) -> Issued:
         issuer = await self.controller.read(lambda view: view.get(Issuer, pem.CLUSTER_CA))
@@ -183,7 +223,9 @@ class CertificateWorker:
 
     async def _with_dns_hint(self, host: str, failure: Reason) -> Reason:
         addresses = await self.resolve(host)
-        hint = await self.controller.read(lambda view: challenges.dns_problem(view, host, addresses))
+        hint = await self.controller.read(
+            lambda view: dns.hint(view, host, addresses, failure.argument("type"))
+        )
         return reason(Code.CHALLENGE_FAILED, hint, **{each.name: each.value for each in failure.arguments})
 
     async def _fetch_renewal_time(self, record: Certificate) -> None:

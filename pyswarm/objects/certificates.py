@@ -73,6 +73,12 @@ class Certificate(Message):
     """Whether no domain route needs the certificate now. It is then neither served nor renewed."""
     interrupted: CertificateOrder | None = None
     """An order that is still open at the CA although its attempt failed. The next attempt continues it."""
+    addresses: tuple[str, ...] = ()
+    """The host's addresses in DNS when the last failed attempt began."""
+    failed_at: tuple[float, ...] = ()
+    """The times of the latest failures that count against the CA's hourly limit, oldest first."""
+    dns_retries: int = 0
+    """The number of attempts that a changed DNS answer has started since the last success."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -303,10 +303,14 @@ def _health_advice(fields: Fields) -> str:
 
 
 def _challenge_advice(fields: Fields) -> str:
+    if fields["type"] == "caa":
+        return "Allow this CA in the domain's CAA records."
     if fields["challenge"] == "dns-01":
         return (
             "Check that the DNS command publishes the TXT record, or raise `pyswarm domain acme --dns-wait`."
         )
+    if fields["type"] == "dns":
+        return "Check the domain's DNS records and name servers."
     return "Check that the CA can reach port 80 at every address of the domain."
 
 
@@ -347,7 +351,8 @@ ADVICE: Mapping[str, Template] = {
     Code.ADDRESS_TAKEN: "Remove the domain from one of the two services.",
     Code.CANARY: "To end the canary now, run `pyswarm service promote {name}` or `pyswarm service rollback {name}`.",
     Code.DOMAIN_NOT_RESOLVED: "Add an A or AAAA record for {host} with the address of a node.",
-    Code.DOMAIN_RESOLVES_ELSEWHERE: "Point {host} at the nodes, or forward ports 80 and 443 of {address} to them.",
+    Code.DOMAIN_RESOLVES_ELSEWHERE: "Point {host} at the nodes. If {address} is your CDN, load balancer or router, "
+    "check that it forwards ports 80 and 443 to them.",
     Code.CHALLENGE_FAILED: _challenge_advice,
     Code.WILDCARD_NEEDS_DNS: "Set a DNS command with `pyswarm domain acme --dns-command PATH`, or use your own "
     "certificate.",

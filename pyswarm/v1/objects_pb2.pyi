@@ -2156,7 +2156,7 @@ class CertificateOrder(_message.Message):
     def __init__(self, started_at: _Optional[float] = ..., url: _Optional[str] = ..., key: _Optional[bytes] = ..., challenges: _Optional[_Iterable[_Union[ProxyChallenge, _Mapping]]] = ...) -> None: ...
 
 class Certificate(_message.Message):
-    __slots__ = ("id", "meta", "source", "inputs", "issued_by", "chain", "key", "issuer", "not_before", "not_after", "renew_at", "ask_at", "order", "ordered_at", "failures", "retry_at", "reason", "unused", "interrupted")
+    __slots__ = ("id", "meta", "source", "inputs", "issued_by", "chain", "key", "issuer", "not_before", "not_after", "renew_at", "ask_at", "order", "ordered_at", "failures", "retry_at", "reason", "unused", "interrupted", "addresses", "failed_at", "dns_retries")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
@@ -2176,6 +2176,9 @@ class Certificate(_message.Message):
     REASON_FIELD_NUMBER: _ClassVar[int]
     UNUSED_FIELD_NUMBER: _ClassVar[int]
     INTERRUPTED_FIELD_NUMBER: _ClassVar[int]
+    ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    FAILED_AT_FIELD_NUMBER: _ClassVar[int]
+    DNS_RETRIES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     source: CertificateSource
@@ -2195,7 +2198,10 @@ class Certificate(_message.Message):
     reason: Reason
     unused: bool
     interrupted: CertificateOrder
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[CertificateSource, _Mapping]] = ..., inputs: _Optional[str] = ..., issued_by: _Optional[_Union[CertificateSource, _Mapping]] = ..., chain: _Optional[str] = ..., key: _Optional[bytes] = ..., issuer: _Optional[str] = ..., not_before: _Optional[float] = ..., not_after: _Optional[float] = ..., renew_at: _Optional[float] = ..., ask_at: _Optional[float] = ..., order: _Optional[_Union[CertificateOrder, _Mapping]] = ..., ordered_at: _Optional[float] = ..., failures: _Optional[int] = ..., retry_at: _Optional[float] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., unused: _Optional[bool] = ..., interrupted: _Optional[_Union[CertificateOrder, _Mapping]] = ...) -> None: ...
+    addresses: _containers.RepeatedScalarFieldContainer[str]
+    failed_at: _containers.RepeatedScalarFieldContainer[float]
+    dns_retries: int
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[CertificateSource, _Mapping]] = ..., inputs: _Optional[str] = ..., issued_by: _Optional[_Union[CertificateSource, _Mapping]] = ..., chain: _Optional[str] = ..., key: _Optional[bytes] = ..., issuer: _Optional[str] = ..., not_before: _Optional[float] = ..., not_after: _Optional[float] = ..., renew_at: _Optional[float] = ..., ask_at: _Optional[float] = ..., order: _Optional[_Union[CertificateOrder, _Mapping]] = ..., ordered_at: _Optional[float] = ..., failures: _Optional[int] = ..., retry_at: _Optional[float] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., unused: _Optional[bool] = ..., interrupted: _Optional[_Union[CertificateOrder, _Mapping]] = ..., addresses: _Optional[_Iterable[str]] = ..., failed_at: _Optional[_Iterable[float]] = ..., dns_retries: _Optional[int] = ...) -> None: ...
 
 class Issuer(_message.Message):
     __slots__ = ("id", "meta", "key", "root")

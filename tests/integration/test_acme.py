@@ -157,6 +157,21 @@ async def test_a_name_that_points_elsewhere_is_explained_and_backs_off(ca: Pebbl
     assert (failed.failures, failed.retry_at) == (1, failed.reason.since + 60)
 
 
+async def test_the_next_leader_retries_when_the_dns_answer_has_changed(ca: Pebble) -> None:
+    store = MemoryStore()
+    ca.resolve(HOST, "127.0.0.9")
+    async with leading(cluster(settings(ca)), store=store) as first:
+        first.addresses = ["127.0.0.9"]
+        await first.put(site(HOST))
+        failed = await first.settled(HOST)
+        assert failed.addresses == ("127.0.0.9",)
+        await first.put(replace(failed, retry_at=time.time() + schedule.DAY))
+    ca.resolve(HOST, "127.0.0.1")
+    async with leading(store=store) as second:
+        verify(await second.until(HOST, lambda record: record.chain), ca)
+    assert ca.orders() == 2
+
+
 async def test_the_ca_is_not_asked_to_validate_while_no_proxy_answers(ca: Pebble) -> None:
     async with leading(cluster(settings(ca))) as leader:
         leader.problems = (reason(Code.PROXY_PORT_HELD, port=80, holder="nginx"),)

@@ -12,7 +12,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.x509.verification import PolicyBuilder, Store
 
-from manager.certificates import pem, reconciler, schedule, sources, status
+from manager.certificates import dns, pem, reconciler, schedule, sources, status
 from manager.certificates.reconciler import CertificateReconciler
 from manager.certificates.schedule import DAY, AttemptFailed, Issued
 from manager.certificates.served import proxy_certificates
@@ -20,7 +20,7 @@ from manager.store import backup
 from pyswarm.api import Domain
 from pyswarm.errors import Invalid
 from pyswarm.objects import Certificate, Issuer, NodeDescription, ProxyReport, Reason, RouteTraffic, Service
-from pyswarm.specs import AcmeSettings, Route
+from pyswarm.specs import AcmeSettings, ProxySettings, Route
 from pyswarm.status.codes import Code
 from pyswarm.status.domains import problem
 from pyswarm.status.reasons import reason
@@ -151,6 +151,66 @@ def test_a_rate_limit_outlasts_a_redeploy_but_not_a_change_of_the_ca() -> None:
     planning.fail(Code.CA_RATE_LIMITED, wait=3 * DAY)
     planning.put(cluster(replace(PRIVATE, directory="https://other.internal/")))
     assert planning.open_orders() == [HOST]
+
+
+def fail_challenge(planning: Planning, *addresses: str) -> None:
+    failure = AttemptFailed(reason(Code.CHALLENGE_FAILED, challenge="http-01", detail="no"))
+    planning.put(schedule.failed(replace(planning.record(), addresses=addresses), failure, planning.now))
+
+
+def retries_for(planning: Planning, *addresses: str) -> bool:
+    if record := dns.early_retry(planning.view, HOST, addresses, planning.now):
+        planning.put(record)
+    return bool(planning.open_orders())
+
+
+def test_a_changed_dns_answer_restarts_the_back_off_but_does_not_end_a_rate_limit() -> None:
+    planning = Planning(HOST)
+    for _ in range(4):
+        planning.next_order()
+        fail_challenge(planning, "192.0.2.1", "2001:db8::1")
+    assert not retries_for(planning, "2001:db8::1", "192.0.2.1")
+    assert not retries_for(planning)
+    assert retries_for(planning, "192.0.2.1")
+    fail_challenge(planning, "192.0.2.1")
+    assert planning.next_order() == 60
+    planning.fail(Code.CA_RATE_LIMITED, wait=DAY)
+    assert not retries_for(planning, NODE.status.addr)
+
+
+@pytest.mark.parametrize(("other", "most"), [("192.0.2.2", 16), (NODE.status.addr, 60)])
+def test_rotating_answers_stay_within_the_cas_limits(other: str, most: int) -> None:
+    planning, failures = Planning(HOST), []
+    for minute in range(2 * 24 * 60):
+        address = other if minute % 2 else "192.0.2.1"
+        if retries_for(planning, address):
+            fail_challenge(planning, address)
+            failures.append(planning.now)
+        planning.advance(60)
+    assert 5 < len(failures) <= most
+    assert all(sixth - first >= 3600 for first, sixth in zip(failures, failures[5:], strict=False))
+    if other != NODE.status.addr:
+        assert retries_for(planning, NODE.status.addr)
+
+
+@pytest.mark.parametrize(
+    ("node", "addresses", "error_type", "blamed"),
+    [
+        ("11.0.0.1", ["11.0.0.1", "11.0.0.2"], "unauthorized", "11.0.0.2"),
+        ("10.0.0.1", ["10.0.0.2"], "connection", "10.0.0.2"),
+        ("11.0.0.1", ["11.0.0.2"], "caa", None),
+        ("11.0.0.1", ["11.0.0.1", "2001:db8::1"], "connection", None),
+        ("10.0.0.1", ["11.0.0.2"], "connection", None),
+        ("11.0.0.1", ["192.0.2.7"], "unauthorized", None),
+        ("11.0.0.1", [], "connection", None),
+    ],
+)
+def test_the_hint_blames_only_addresses_that_explain_the_error(node, addresses, error_type, blamed) -> None:
+    planning, stored = Planning(HOST), cluster(PRIVATE)
+    behind_cdn = replace(stored.spec, proxy=ProxySettings(trusted_proxies=("192.0.2.0/24",)))
+    planning.put(replace(stored, spec=behind_cdn), replace(NODE, status=replace(NODE.status, addr=node)))
+    hint = dns.hint(planning.view, HOST, addresses, error_type)
+    assert (hint.argument("address") if hint else None) == blamed
 
 
 def test_a_certificate_outlives_its_service_until_it_expires() -> None:
