@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import fields, replace
 
 from cli.migration import swarm_file
 from cli.migration.swarm_file import Entry, present
@@ -25,6 +25,7 @@ from pyswarm.specs import (
     FileReference,
     Mount,
     NetworkAttachmentSpec,
+    Route,
     ServiceSpec,
 )
 
@@ -109,6 +110,7 @@ class _Writer:
             and present(cron=cron.schedule, time_zone=cron.time_zone, concurrency=cron.concurrency),
             volumes_per_slot=spec.volumes_per_slot,
             pre_deploy=list(spec.pre_deploy),
+            domains=[self._domain(route) for route in spec.domains],
         )
         return swarm_file.service(docker) | present(
             image=container.image,
@@ -166,24 +168,40 @@ class _Writer:
         self, section: str, reference: FileReference, versions: Sequence[Secret | Config]
     ) -> str | Entry:
         found = next((each for each in versions if each.id == reference.source_id), None)
-        if found is None or found.spec.labels.get(STACK_LABEL) != self._stack:
-            key = self._declare(section, reference.source_name, None)
-        else:
-            name = declared_name(found.spec)
-            file = SourceFile(name=f"{section}/{self._key(name)}", kind="config", data=found.spec.data)
-            if isinstance(found, Secret):
-                file = replace(file, kind="secret", data=KEPT_SECRET + found.id.encode() + b"\n")
-            self.files[file.name] = file
-            templating = found.spec.templating
-            entry = present(
-                file=file.name,
-                template_driver=templating and templating.name,
-                labels=_own_labels(found.spec.labels),
-            )
-            key = self._declare(section, name, entry)
+        key = self._declare_file(section, reference.source_name, found)
         target = reference.target or reference.source_name
         return swarm_file.file_reference(
             key, {"Name": target, "UID": reference.uid, "GID": reference.gid, "Mode": reference.mode}
+        )
+
+    def _declare_file(self, section: str, name: str, source: Secret | Config | None) -> str:
+        """Declare a secret or config, as external unless it is the stack's own, and return its key."""
+        if source is None or source.spec.labels.get(STACK_LABEL) != self._stack:
+            return self._declare(section, name, None)
+        name = declared_name(source.spec)
+        file = SourceFile(name=f"{section}/{self._key(name)}", kind="config", data=source.spec.data)
+        if isinstance(source, Secret):
+            file = replace(file, kind="secret", data=KEPT_SECRET + source.id.encode() + b"\n")
+        self.files[file.name] = file
+        templating = source.spec.templating
+        entry = present(
+            file=file.name,
+            template_driver=templating and templating.name,
+            labels=_own_labels(source.spec.labels),
+        )
+        return self._declare(section, name, entry)
+
+    def _domain(self, route: Route) -> Entry:
+        """Return the route's options that differ from the defaults. Compose names them as `Route` does."""
+        secrets = {secret.spec.name: secret for secret in self._content.secrets}
+        route = route.with_secrets(lambda name: self._declare_file("secrets", name, secrets.get(name)))
+        default = Route(host="")
+        options = {field.name: getattr(route, field.name) for field in fields(route)}
+        return {name: value for name, value in options.items() if value != getattr(default, name)} | present(
+            timeout=route.timeout and f"{route.timeout}s",
+            allow=list(route.allow),
+            request_headers=dict(route.request_headers),
+            response_headers=dict(route.response_headers),
         )
 
 

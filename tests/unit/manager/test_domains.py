@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from cli.parsing import service_flags
+from cli.releases.generated import sources_of
 from compose.convert import convert_stack
 from compose.errors import ComposeErrors
 from compose.load import load_project
@@ -17,10 +18,10 @@ from manager.orchestrator.config_gc import in_use
 from node_agent.network.plan.addresses import Node
 from node_agent.network.plan.proxy_ports import assign, with_proxy_ports
 from node_agent.network.plan.published_ports import PortPlan
-from pyswarm.api import Empty, InfoResponse, NodeCommand, RemoveRequest
+from pyswarm.api import Empty, InfoResponse, NodeCommand, RemoveRequest, RevisionContent
 from pyswarm.errors import Conflict, InUse, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import Grant, NodeState, ProxyReport, RouteTraffic, Secret, Service, TaskState
-from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig, Route, SecretSpec, ServiceSpec
+from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig, ProxySettings, Route, SecretSpec, ServiceSpec
 from pyswarm.status.up_to_date import same_work
 from tests.unit import rounds
 from tests.unit.engine_api.test_rest_metrics import samples, value
@@ -68,6 +69,11 @@ def routed(spec, *addresses, **options):
             Route(host="www.a.test", redirect="https://a.test"),
         ),
         (
+            "{host: a.test, protocol: https, compress: true, rate_limit: 100/5m}",
+            "a.test,protocol=https,compress,rate-limit=100/5m",
+            Route(host="a.test", protocol="https", compress=True, rate_limit="100/5m"),
+        ),
+        (
             "{host: a.test, certificate: users}",
             "a.test,certificate=shop_users",
             Route(host="a.test", tls="secret", certificate="shop_users"),
@@ -91,9 +97,13 @@ def routed(spec, *addresses, **options):
         ),
     ],
 )
-def test_the_file_and_the_flag_give_the_same_route(stack, entry, flag, expected):
+def test_the_file_the_flag_and_an_export_give_the_same_route(stack, tmp_path, entry, flag, expected):
     assert stack(f"[{entry}]").services[0].domains == (expected,)
     assert service_flags.apply(ServiceSpec(), {"domain_add": (flag,)}, {}).domains == (expected,)
+    sources, _ = sources_of("shop", RevisionContent(services=tuple(stack(f"[{entry}]").services)))
+    (tmp_path / "export.yml").write_bytes(sources.files[0].data)
+    exported = load_project([tmp_path / "export.yml"], environ={}, project_name="p")
+    assert convert_stack(exported, "shop").services[0].domains == (expected,)
 
 
 @pytest.mark.parametrize(
@@ -117,6 +127,10 @@ def test_the_file_and_the_flag_give_the_same_route(stack, entry, flag, expected)
         ("{host: a.test, tls: secret}", "tls", "needs `certificate`"),
         ("{host: a.test, basic_auth: nobody}", "basic_auth", "not defined"),
         ("{host: a.test, basic_auth: md5}", "basic_auth", "htpasswd -nB"),
+        *(
+            (f"{{host: a.test, rate_limit: {rate}}}", "rate_limit", "10/s")
+            for rate in ("often", "0/s", "1/0s", "1/25h")
+        ),
         ("OK.test/", "", "listed twice"),
     ],
 )
@@ -349,3 +363,18 @@ async def test_each_nodes_requests_become_metrics():
     assert value(found, "pyswarm_domain_requests_total", **labels) == 5
     assert value(found, "pyswarm_domain_errors_total", **labels, code="5xx") == 2
     assert value(found, "pyswarm_domain_response_seconds", **labels) == 0.25
+
+
+def test_nodes_follow_the_trusted_proxies():
+    cell = TrackedCluster()
+    cell.open("a")
+    owner = rounds.service("web")
+    for number, settings in enumerate(
+        (ProxySettings(trusted_proxies=("192.0.2.0/24",)), ProxySettings()) * 2
+    ):
+        current = cell.rounds.view.cluster
+        cell.rounds.put(replace(current, spec=replace(current.spec, proxy=settings)))
+        cell.deltas()
+        cell.rounds.put(replace(owner, spec=routed(owner.spec, f"site{number}.test")))
+        cell.deltas()
+        assert cell.tables["a"].proxy.settings == settings
