@@ -7,6 +7,7 @@ import json
 import socket
 import ssl
 import struct
+import subprocess
 from contextlib import closing
 from http.client import HTTPConnection
 from pathlib import Path
@@ -86,6 +87,20 @@ async def test_each_request_on_a_cdns_connection_has_its_own_visitor(rig):
     await until(lambda: rig.log.read_text().count('"client"') == 2 * len(CHAINS))
     logged = [json.loads(line)["client"] for line in rig.log.read_text().splitlines() if '"client"' in line]
     assert sorted(logged) == sorted([*CHAINS.values()] * 2)
+
+
+async def test_each_stream_of_a_cdns_http2_connection_has_its_own_visitor(rig):
+    await rig.serve(
+        service("web", [plain("shop.test", allow=(VISITOR,))], await rig.app("web")), settings=SETTINGS
+    )
+    arguments = []
+    for method in ("GET", "POST"):
+        for visitor in (VISITOR, "", "192.0.2.1"):
+            arguments += ["--next", "-sk", "--http2", "--noproxy", "*", "-X", method, "-o", "/dev/null"]
+            arguments += ["-H", "Host: shop.test", "-H", f"X-Forwarded-For: {visitor}"]
+            arguments += ["-w", "%{num_connects}:%{http_code} ", rig.url(CDN, "https")]
+    output = await asyncio.to_thread(subprocess.check_output, ["curl", *arguments[1:]], text=True)
+    assert output.split() == ["1:200", "0:403", "0:403", "0:200", "0:403", "0:403"]
 
 
 async def test_redirects_and_allow_follow_the_visitor_only_while_the_cdn_is_trusted(rig):
