@@ -7,6 +7,7 @@ from typing import Literal, cast
 
 from compose import model
 from pyswarm.specs import Route, TlsMode
+from pyswarm.status.route_ports import first_http
 from pyswarm.validation.domains import redirect_url, split_address
 
 
@@ -54,6 +55,6 @@ def route(domain: model.Domain, service: model.Service, secret_name: Callable[[s
 
 
 def _exposed(service: model.Service) -> int:
-    """Return the first single TCP port under `expose`, or 0."""
+    """Return the first single TCP port under `expose` that may serve HTTP, or 0."""
     ports = (entry.removesuffix("/tcp") for entry in service.expose)
-    return next((int(port) for port in ports if port.isdecimal()), 0)
+    return first_http(int(port) for port in ports if port.isdecimal())

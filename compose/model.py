@@ -408,7 +408,7 @@ class Domain(Part, extensions=False):
     path = TEXT
     """A prefix of whole path segments. The longest matching prefix wins. Default: `/`."""
     port = Int(low=1)
-    """The container's port. Default: the first of `expose`, of `ports`, or of the image's `EXPOSE`; otherwise 80."""
+    """The container's port. Default: the first HTTP port of `expose`, `ports` or the image's `EXPOSE`; else 80."""
     protocol = Enum("http", "https", "h2c")
     """The protocol that the container serves; gRPC needs `h2c`. `https` accepts any certificate. Default: `http`."""
     strip_prefix = BOOL

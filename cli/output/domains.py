@@ -57,6 +57,10 @@ async def show_addresses(
     for domain in found:
         if described.needs_attention(domain) or (wait and domain.state == "pending"):
             explain(domain)
+        if wait and domain.chosen_port:
+            warn(
+                f"{domain.address} uses the container's port {domain.chosen_port}. Set `port` to change that."
+            )
     if any(each.tls == "cluster" for each in found):
         warn(
             "Domains that are not public get their certificate from the cluster's own CA. "

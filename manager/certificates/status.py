@@ -14,6 +14,7 @@ from manager.state import View
 from pyswarm.api import Domain, DomainState
 from pyswarm.objects import Certificate, ProxyReport, Reason, RouteTraffic, Service
 from pyswarm.specs import STACK_LABEL, Route
+from pyswarm.status import route_ports
 from pyswarm.status.codes import Code
 from pyswarm.status.domains import utc
 from pyswarm.status.reasons import reason
@@ -154,6 +155,7 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         errors=sum(each.errors for each in traffic),
         latency=_mean_latency(traffic),
         traffic=tuple(traffic),
+        chosen_port=_chosen_port(view, service, route),
     )
     if record is None:
         return domain
@@ -166,6 +168,14 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         renew_at=schedule.due_at(record) or 0.0,
         attempt_failed=record.reason is not None,
     )
+
+
+def _chosen_port(view: View, service: Service, route: Route) -> int:
+    if route.port or route.redirect:
+        return 0
+    serving = filter(healthy, view.tasks_of_service(service.id))
+    newest = max(serving, key=lambda task: task.meta.created_at, default=None)
+    return route_ports.published_port(service.spec) or (route_ports.image_port(newest) if newest else 0)
 
 
 def _mean_latency(traffic: Sequence[RouteTraffic]) -> float:

@@ -46,6 +46,8 @@ class Domain(Message):
     """Requests, errors and latency for each node that serves the route."""
     probing: bool = False
     """Whether a proxy has yet to report whether it reaches a new task."""
+    chosen_port: int = 0
+    """The container port that gets the requests of a route without `port`; otherwise 0."""
 
     @property
     def address(self) -> str:

@@ -20,18 +20,19 @@ _NOT_HTTP = frozenset(
 )
 
 
-def _first_http(ports: Iterable[int]) -> int:
+def first_http(ports: Iterable[int]) -> int:
+    """Return the first port that is not well known for another protocol, or 0."""
     return next((port for port in ports if port not in _NOT_HTTP), 0)
 
 
 def published_port(spec: ServiceSpec) -> int:
     """Return the container port of the first published TCP port that may serve HTTP, or 0."""
-    return _first_http(port.target_port for port in spec.endpoint.ports if port.protocol == "tcp")
+    return first_http(port.target_port for port in spec.endpoint.ports if port.protocol == "tcp")
 
 
 def image_port(task: Task) -> int:
     """Return the lowest port that the task's image exposes and that may serve HTTP, or else 80."""
-    return _first_http(task.status.image_ports) or _DEFAULT_PORT
+    return first_http(task.status.image_ports) or _DEFAULT_PORT
 
 
 def of_spec(spec: ServiceSpec) -> tuple[int, ...]:

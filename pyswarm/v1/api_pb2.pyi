@@ -1006,7 +1006,7 @@ class FiguresResponse(_message.Message):
     def __init__(self, nodes: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., machines: _Optional[_Iterable[_Union[Use, _Mapping]]] = ...) -> None: ...
 
 class Domain(_message.Message):
-    __slots__ = ("host", "path", "service_id", "service", "stack", "tls", "state", "reasons", "tasks", "issuer", "not_before", "not_after", "renew_at", "attempt_failed", "requests", "errors", "latency", "traffic", "probing")
+    __slots__ = ("host", "path", "service_id", "service", "stack", "tls", "state", "reasons", "tasks", "issuer", "not_before", "not_after", "renew_at", "attempt_failed", "requests", "errors", "latency", "traffic", "probing", "chosen_port")
     HOST_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1026,6 +1026,7 @@ class Domain(_message.Message):
     LATENCY_FIELD_NUMBER: _ClassVar[int]
     TRAFFIC_FIELD_NUMBER: _ClassVar[int]
     PROBING_FIELD_NUMBER: _ClassVar[int]
+    CHOSEN_PORT_FIELD_NUMBER: _ClassVar[int]
     host: str
     path: str
     service_id: str
@@ -1045,7 +1046,8 @@ class Domain(_message.Message):
     latency: float
     traffic: _containers.RepeatedCompositeFieldContainer[_objects_pb2.RouteTraffic]
     probing: bool
-    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., service_id: _Optional[str] = ..., service: _Optional[str] = ..., stack: _Optional[str] = ..., tls: _Optional[str] = ..., state: _Optional[str] = ..., reasons: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., tasks: _Optional[int] = ..., issuer: _Optional[str] = ..., not_before: _Optional[float] = ..., not_after: _Optional[float] = ..., renew_at: _Optional[float] = ..., attempt_failed: _Optional[bool] = ..., requests: _Optional[int] = ..., errors: _Optional[int] = ..., latency: _Optional[float] = ..., traffic: _Optional[_Iterable[_Union[_objects_pb2.RouteTraffic, _Mapping]]] = ..., probing: _Optional[bool] = ...) -> None: ...
+    chosen_port: int
+    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., service_id: _Optional[str] = ..., service: _Optional[str] = ..., stack: _Optional[str] = ..., tls: _Optional[str] = ..., state: _Optional[str] = ..., reasons: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., tasks: _Optional[int] = ..., issuer: _Optional[str] = ..., not_before: _Optional[float] = ..., not_after: _Optional[float] = ..., renew_at: _Optional[float] = ..., attempt_failed: _Optional[bool] = ..., requests: _Optional[int] = ..., errors: _Optional[int] = ..., latency: _Optional[float] = ..., traffic: _Optional[_Iterable[_Union[_objects_pb2.RouteTraffic, _Mapping]]] = ..., probing: _Optional[bool] = ..., chosen_port: _Optional[int] = ...) -> None: ...
 
 class DomainsResponse(_message.Message):
     __slots__ = ("domains",)

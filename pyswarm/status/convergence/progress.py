@@ -49,6 +49,8 @@ Needs = Literal["", "turn", "service", "deploy", "place", "repair"]
 """What a slot (replica) is waiting for. "": nothing. `turn`: its turn in the update. `service`: a service that it
 depends on. `deploy`: a service that it depends on but that is not deployed. `place`: a suitable node. `repair`: a fix
 for a task that fails on every start."""
+_SLOW_START = 120.0
+"""Seconds for which a starting task's closed port does not make its service unhealthy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -306,12 +308,16 @@ def _lagging(snapshot: _Snapshot, slot: Sequence[Task]) -> Lagging:
         cause = restart_delay(task, snapshot.now, _previous_error(slot, task))
     if not needs and snapshot.keeps_completing(slot, monitor(snapshot.service)):
         needs, cause = "repair", reason(Code.KEEPS_COMPLETING)
-    troubled = (bool(task.status.err) and not in_preflight(task)) or _is_retrying(
-        task, previous, snapshot.now
-    )
+    troubled = _has_error(task, snapshot.now) or _is_retrying(task, previous, snapshot.now)
     return Lagging(
         _name(task), task.status.state.name.lower(), str(cause or ""), task.id, needs, troubled, cause
     )
+
+
+def _has_error(task: Task, now: float) -> bool:
+    status = task.status
+    opening_ports = status.state == TaskState.STARTING and now - status.started_at < _SLOW_START
+    return bool(status.err) and not in_preflight(task) and not opening_ports
 
 
 def _is_retrying(task: Task, previous: Task | None, now: float) -> bool:

@@ -20,8 +20,19 @@ from node_agent.network.plan.proxy_ports import assign, with_proxy_ports
 from node_agent.network.plan.published_ports import PortPlan
 from pyswarm.api import Empty, InfoResponse, NodeCommand, RemoveRequest, RevisionContent
 from pyswarm.errors import Conflict, InUse, Invalid, NotFound, PermissionDenied
-from pyswarm.objects import Grant, NodeState, ProxyReport, RouteTraffic, Secret, Service, TaskState
+from pyswarm.objects import (
+    Grant,
+    NodeState,
+    ProxyReport,
+    RouteTraffic,
+    Secret,
+    Service,
+    Task,
+    TaskState,
+    TaskStatus,
+)
 from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig, ProxySettings, Route, SecretSpec, ServiceSpec
+from pyswarm.status import route_ports
 from pyswarm.status.up_to_date import same_work
 from tests.unit import rounds
 from tests.unit.engine_api.test_rest_metrics import samples, value
@@ -317,7 +328,7 @@ def test_nodes_follow_the_healthy_tasks_of_services_with_domains():
     assert "ingress" in cell.tables["b"].networks
     assert [secret.id for secret in cell.tables["b"].proxy.services[0].secrets] == ["sec"]
     first, second = cell.rounds.tasks(owner)
-    for task, ports in ((first, ()), (second, (3000, 9000))):
+    for task, ports in ((first, ()), (second, (22, 3000, 9000))):
         cell.rounds.put(
             replace(task, status=replace(task.status, state=TaskState.RUNNING, image_ports=ports))
         )
@@ -378,3 +389,20 @@ def test_nodes_follow_the_trusted_proxies():
         cell.rounds.put(replace(owner, spec=routed(owner.spec, f"site{number}.test")))
         cell.deltas()
         assert cell.tables["a"].proxy.settings == settings
+
+
+@pytest.mark.parametrize(
+    ("ports", "state", "route", "stays"),
+    [
+        ((0,), TaskState.RUNNING, {"port": 3000}, True),
+        ((0,), TaskState.RUNNING, {"port": 81}, False),
+        ((81,), TaskState.RUNNING, {"redirect": "https://b.test"}, True),
+        ((80, 81), TaskState.RUNNING, {"port": 80}, True),
+        ((80, 81), TaskState.STARTING, {"port": 80}, False),
+        ((), TaskState.RUNNING, {"port": 81}, True),
+    ],
+)
+def test_a_route_to_another_port_replaces_tasks(ports, state, route, stays):
+    status = TaskStatus(state=state, image_ports=(22, 3000), running_since=float(state == TaskState.RUNNING))
+    spec = replace(service(), domains=(Route(host="a.test", **route),))
+    assert route_ports.match(Task(id="t", route_ports=ports, status=status), spec) == stays
