@@ -17,7 +17,7 @@ from pyswarm.status.reasons import reason
 PROMPT_RETRIES = 3
 """The number of changed answers that are retried at once. Later ones wait ever longer: some names rotate through
 addresses forever, and Let's Encrypt pauses a name after too many consecutive failures."""
-PROMPT_RETRIES_AT_CLUSTER = 30
+PROMPT_RETRIES_AT_CLUSTER = 20
 """The same limit for an answer that changes from other addresses to the cluster's."""
 _WRONG_SERVER = ("connection", "unauthorized", "incorrectResponse", "tls")
 """The ACME error types (RFC 8555, 6.7) that a wrong address can cause."""

@@ -121,7 +121,8 @@ class CertificateWorker:
         """Return the addresses at which an ACME CA would look for the host, or the last known ones if DNS is slow."""
         if record.source.kind == "acme" and not record.id.startswith("*."):
             with suppress(TimeoutError):
-                return tuple(await asyncio.wait_for(self.resolve(record.id), DNS_WAIT))
+                async with asyncio.timeout(DNS_WAIT):
+                    return tuple(await self.resolve(record.id))
         return record.addresses
 
     async def _work(self, record: Certificate) -> None:
