@@ -31,7 +31,7 @@ from pyswarm.objects import (
     kind_of,
     unique_name,
 )
-from pyswarm.specs import ClusterSpec, FileReference, TaskSpec, domain_secrets
+from pyswarm.specs import ClusterSpec, FileReference, TaskSpec
 from pyswarm.status.tasks import slot_key
 
 ObjectT = TypeVar("ObjectT", bound=Object)
@@ -117,8 +117,13 @@ class Tables:
         self.tasks_by_file = self._index(Task, lambda task: _files(task.spec))
         self.services_by_network = self._index(Service, lambda s: [n.target for n in s.spec.task.networks])
         self.services_by_secret = self._index(Service, lambda s: _ids(s.spec.task.container.secrets))
-        self.services_by_domain_secret = self._index(Service, lambda s: domain_secrets(s.spec))
-        self.services_with_domains = self._index(Service, lambda s: ("",) if s.spec.domains else ())
+        self.services_by_domain_secret = self._index(
+            Service, lambda s: dict.fromkeys(name for route in s.routes for name in route.secrets)
+        )
+        self.services_with_domains = self._index(Service, lambda s: ("",) if s.routes else ())
+        self.services_handing_over = self._index(
+            Service, lambda s: ("",) if s.outgoing_routes and not s.pending_delete else ()
+        )
         self.services_by_config = self._index(Service, lambda s: _ids(s.spec.task.container.configs))
         self.services_by_volume = self._index(Service, lambda s: named_volumes(s.spec.task))
         self.services_by_dependency = self._index(Service, lambda s: [d.service for d in s.spec.depends_on])
@@ -263,6 +268,10 @@ class View:
 
     def services_with_domains(self) -> list[Service]:
         return self._tables.services_with_domains.get("")
+
+    def services_handing_over(self) -> list[Service]:
+        """Return the services that still serve a route which is moving to another service."""
+        return self._tables.services_handing_over.get("")
 
     def services_with_config(self, config_id: str) -> list[Service]:
         return self._tables.services_by_config.get(config_id)

@@ -32,12 +32,12 @@ def explain(domain: Domain) -> None:
 async def wait_until_settled(
     client: Client, chosen: Callable[[Domain], bool], seconds: float = WAIT
 ) -> Sequence[Domain]:
-    """Return the chosen domains once none is pending, or after `seconds`."""
+    """Return the chosen domains once none is pending or being probed, or after `seconds`."""
     now = asyncio.get_running_loop().time
     end = now() + seconds
     while True:
         found = list(filter(chosen, await client.domains()))
-        if all(each.state != "pending" for each in found) or now() >= end:
+        if all(domain.state != "pending" and not domain.probing for domain in found) or now() >= end:
             return found
         await asyncio.sleep(_POLL)
 

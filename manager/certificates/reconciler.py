@@ -59,7 +59,7 @@ class CertificateReconciler:
 
 
 def _routes(service: Service | None) -> tuple[Route, ...]:
-    return service.spec.domains if service is not None and not service.pending_delete else ()
+    return service.routes if service is not None and not service.pending_delete else ()
 
 
 def _in_use(record: Certificate, source: CertificateSource, inputs: str) -> Certificate:

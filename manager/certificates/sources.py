@@ -34,6 +34,7 @@ def routes(view: View) -> Iterator[tuple[Service, Route]]:
 def wanted(view: View) -> dict[str, CertificateSource]:
     """Return the certificate source for each host that is served over HTTPS."""
     secure = [route for _, route in routes(view) if route.tls != "off"]
+    secure += (r for s in view.services_handing_over() for r in s.outgoing_routes if r.tls != "off")
     secure.sort(key=lambda route: (_PRECEDENCE.index(route.tls), route.path), reverse=True)
     return {route.host: source_of(route, view.settings.acme) for route in secure}
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from manager.certificates import schedule, sources
 from manager.dispatcher.members import healthy
 from manager.proxy_nodes import proxy_nodes, supports_domains
+from manager.reachability import Reach, Reachability
 from manager.state import View
 from pyswarm.api import Domain, DomainState
 from pyswarm.objects import Certificate, ProxyReport, Reason, RouteTraffic, Service
@@ -86,6 +87,9 @@ class _Proxies:
 
     def __init__(self, view: View, reports: Mapping[str, ProxyReport]) -> None:
         self._view = view
+        self.reachability = Reachability(view, reports)
+        self.previous_owners = {r.address: s for s in view.services_handing_over() for r in s.outgoing_routes}
+        """The services that still serve the addresses that are moving."""
         self.traffic: dict[tuple[str, str], list[RouteTraffic]] = defaultdict(list)
         """Each node's counters, by host and path."""
         self._proxies: list[_Proxy] = []
@@ -134,9 +138,12 @@ class _Proxies:
 def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: float) -> Domain:
     record = view.get(Certificate, route.host) if route.tls != "off" else None
     tasks = sum(healthy(task) and view.is_ready(task.node_id) for task in view.tasks_of_service(service.id))
+    reach = proxies.reachability.of(service, route)
+    previous = proxies.previous_owners.get(route.address)
     findings = [
         *(_certificate_findings(record, now) if record is not None else ()),
-        *proxies.findings(service, route, record is not None and bool(record.chain)),
+        *proxies.findings(previous or service, route, record is not None and bool(record.chain)),
+        *_reach_findings(service, reach, previous),
     ]
     if not tasks and not route.redirect:
         findings.append(("idle", reason(Code.NO_HEALTHY_TASK, service=service.spec.name)))
@@ -149,8 +156,9 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         service=service.spec.name,
         stack=service.spec.labels.get(STACK_LABEL, ""),
         state=findings[0][0] if findings else "ready",
-        reasons=tuple(why for _, why in findings),
+        reasons=tuple(dict.fromkeys(why for _, why in findings)),
         tasks=tasks,
+        probing=reach.incomplete,
         requests=sum(each.requests for each in traffic),
         errors=sum(each.errors for each in traffic),
         latency=_mean_latency(traffic),
@@ -176,6 +184,16 @@ def _chosen_port(view: View, service: Service, route: Route) -> int:
     serving = filter(healthy, view.tasks_of_service(service.id))
     newest = max(serving, key=lambda task: task.meta.created_at, default=None)
     return route_ports.published_port(service.spec) or (route_ports.image_port(newest) if newest else 0)
+
+
+def _reach_findings(service: Service, reach: Reach, previous: Service | None) -> Iterator[_Finding]:
+    for problem in reach.problems:
+        yield "failed" if reach.cut_off and previous is None else "warning", problem
+    if previous is not None:
+        moving = reason(Code.DOMAIN_MOVING, previous=previous.spec.name, service=service.spec.name)
+        yield "warning" if reach.problems else "pending", moving
+    elif reach.untested:
+        yield "pending", reason(Code.PROXY_PENDING)
 
 
 def _mean_latency(traffic: Sequence[RouteTraffic]) -> float:

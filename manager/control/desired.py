@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
 from manager.allocator import check_ports
-from manager.control import query
+from manager.control import handover, query
 from manager.control.domains import check_domains
 from manager.orchestrator.canary import promoted
 from manager.orchestrator.jobs_state import only_retrying
@@ -126,6 +126,7 @@ def create_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
     """Create a service. Raises Conflict if its name or a published port is taken. `id` makes a repeated request
     idempotent."""
     service = new_service(tx, spec, id)
+    handover.begin(tx, [service])
     check_addresses(tx.view, service)
     return service
 
@@ -151,6 +152,8 @@ def update_service(tx: Transaction, service: Service, spec: ServiceSpec, *, forc
     if changed is service:
         changed = replace(service, same_updates=service.same_updates + 1)
         tx.put(changed)
+    if changed.spec.domains != service.spec.domains:
+        handover.begin(tx, [changed])
     check_addresses(tx.view, changed)
     return changed
 

@@ -9,6 +9,7 @@ from manager.state import View
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service
 from pyswarm.specs import ServiceSpec
+from pyswarm.status.revisions import recorded_stack
 from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT, hosts_overlap
 
 
@@ -31,7 +32,7 @@ def check_domains(view: View, service: Service) -> None:
         if other.id != service.id and (address := next(taken, "")):
             raise Conflict(
                 f"service {spec.name}: domain {address} is already used by service {other.spec.name}: "
-                "use another host or path, or remove it there first"
+                f"use another host or path, or {_how_to_move(spec, other.spec)}"
             )
         for routed, published in ((spec, other.spec), (other.spec, spec)):
             if routed.domains and (port := _proxy_port(published)):
@@ -40,6 +41,12 @@ def check_domains(view: View, service: Service) -> None:
                     f"domain {routed.domains[0].host} of service {routed.name}: publish another port, or give "
                     f"{published.name} a domain instead"
                 )
+
+
+def _how_to_move(spec: ServiceSpec, owner: ServiceSpec) -> str:
+    if recorded_stack(spec) and recorded_stack(spec) == recorded_stack(owner):
+        return "remove it there in the same deploy"
+    return f"move it with the domain's option `take_from: {owner.name}`"
 
 
 def _check_managers(view: View, spec: ServiceSpec) -> None:

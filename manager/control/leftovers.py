@@ -17,6 +17,11 @@ def _written(spec: ServiceSpec, types: Collection[str]) -> set[str]:
     return {mount.source for mount in mounts if mount.type in types and mount.source and not mount.read_only}
 
 
+def share_data(one: ServiceSpec, other: ServiceSpec) -> bool:
+    """Return whether both services write to the same volume or directory."""
+    return bool(_written(one, ["volume", "bind"]) & _written(other, ["volume", "bind"]))
+
+
 def refuse_shared_volumes(
     leftovers: Iterable[ServiceSpec], created: Sequence[ServiceSpec], advice: str
 ) -> None:
@@ -40,12 +45,10 @@ def start_after_removed(tx: Transaction, ids: Iterable[str]) -> None:
     """Make these services wait for their stack's removed services that write to the same volumes or directories."""
     removed = [old for old in tx.view.services() if old.pending_delete and recorded_stack(old.spec)]
     for service in filter(None, [tx.view.get(Service, id) for id in ids]):
-        written = _written(service.spec, ["volume", "bind"])
         replaces = sorted(
             old.id
             for old in removed
-            if recorded_stack(old.spec) == recorded_stack(service.spec)
-            and written & _written(old.spec, ["volume", "bind"])
+            if recorded_stack(old.spec) == recorded_stack(service.spec) and share_data(old.spec, service.spec)
         )
         if replaces:
             tx.put(replace(service, replaces=tuple(replaces)))

@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from manager.control import leftovers, query
+from manager.control import handover, leftovers, query
 from manager.control.data_warnings import data_warnings
 from manager.control.desired import (
     RemovalPending,
@@ -137,7 +137,11 @@ class Builder:
         deployed = [tx.view.get(Service, action.id) for action in actions if action.kind == "service"]
         existing = [service for service in deployed if service is not None]
         if request.prune:  # first, so that a renamed service can keep its ports and domains
-            actions += self._prune(tx, request, names, warnings)
+            kept = {spec.name for spec in request.services} | _one_off_jobs(tx.view)
+            actions += _remove_stack_objects(tx, request.stack, "service", kept, warnings)
+        warnings += handover.begin(tx, existing, request.stack)
+        if request.prune:
+            actions += self._prune_resources(tx, request, names, warnings)
         problems += _port_problems(tx.view, existing)
         unprotected = volume_groups.problems(request.volumes, request.services)
         problems += [f"volume {problem.volume}: {problem.text}" for problem in unprotected]
@@ -223,7 +227,7 @@ class Builder:
         names[kind, spec.labels.get(VERSION_OF_LABEL, spec.name)] = name
         return DeployAction(kind=kind, name=name, id=created.id, action=action)
 
-    def _prune(
+    def _prune_resources(
         self,
         tx: Transaction,
         request: DeployRequest,
@@ -231,7 +235,6 @@ class Builder:
         warnings: list[str],
     ) -> list[DeployAction]:
         keep: dict[Kind, set[str]] = {
-            "service": {s.name for s in request.services} | _one_off_jobs(tx.view),
             "network": {n.name for n in request.networks},
             "secret": _kept_versions(tx.view, request.stack, "secret", names),
             "config": _kept_versions(tx.view, request.stack, "config", names),
@@ -240,7 +243,7 @@ class Builder:
             keep["secret"].add(source.settings.secret)
         return [
             action
-            for kind in ("service", "network", "secret", "config")
+            for kind in ("network", "secret", "config")
             for action in _remove_stack_objects(tx, request.stack, kind, keep[kind], warnings)
         ]
 
@@ -335,6 +338,9 @@ def _deploy_service(tx: Transaction, spec: ServiceSpec) -> DeployAction:
     found = tx.view.by_name(Service, spec.name)
     if found is None:
         return replace(done, id=new_service(tx, spec).id)
+    if found.retiring:
+        found = replace(found, retiring=False)
+        tx.put(found)
     spec = replace(spec, task=replace(spec.task, force_update=found.spec.task.force_update))
     if changed_service(tx, found, spec) is not found:
         return replace(done, id=found.id, action="update")

@@ -21,6 +21,7 @@ from pyswarm.objects import (
     Service,
     Task,
 )
+from pyswarm.specs import Route
 from pyswarm.status import canary
 from pyswarm.status.route_ports import image_port, published_port
 from pyswarm.status.up_to_date import up_to_date
@@ -30,21 +31,41 @@ T = TypeVar("T")
 
 def proxy_service(view: View, service: Service, network_id: str) -> ProxyService:
     """Return the service's reverse proxy routes and healthy tasks. `network_id` is the id of the ingress network."""
-    previous = _previous_ports(service)
+    others = (other for other in view.services_handing_over() if other.id != service.id)
+    incoming = {route.address for other in others for route in other.outgoing_routes}
+    routes = tuple(route for route in service.routes if route.address not in incoming)
+    standby = (
+        target
+        for route in service.spec.domains
+        if route.address in incoming
+        for target in route_targets(view, service, route, network_id)
+    )
+    passwords = sorted({route.basic_auth for route in routes if route.basic_auth})
+    return ProxyService(
+        service_id=service.id,
+        name=service.spec.name,
+        routes=routes,
+        standby=tuple(dict.fromkeys(standby)),
+        targets=_weighted(view, service, _targets(view, service, routes, network_id)),
+        secrets=tuple(filter(None, (view.by_name(Secret, name) for name in passwords))),
+        rolled_back=service.update_status is not None and service.update_status.state.startswith("rollback_"),
+    )
+
+
+def route_targets(view: View, service: Service, route: Route, network_id: str) -> list[ProxyTarget]:
+    """Return the tasks that can serve the route, each with the route's `port`."""
+    targets = () if route.redirect else _targets(view, service, [route], network_id)
+    return [replace(target, port=target.port_for(0, route), route_ports=()) for target in targets]
+
+
+def _targets(view: View, service: Service, routes: Sequence[Route], network_id: str) -> list[ProxyTarget]:
+    previous = _previous_ports(service, routes)
     targets = (
         _target(service, task, target.address, previous)
         for task in view.tasks_of_service(service.id)
         if (target := ingress_target(view, task, network_id)) is not None
     )
-    passwords = sorted({route.basic_auth for route in service.spec.domains if route.basic_auth})
-    return ProxyService(
-        service_id=service.id,
-        name=service.spec.name,
-        routes=service.spec.domains,
-        targets=_weighted(view, service, sorted(targets, key=lambda target: target.task_id)),
-        secrets=tuple(filter(None, (view.by_name(Secret, name) for name in passwords))),
-        rolled_back=service.update_status is not None and service.update_status.state.startswith("rollback_"),
-    )
+    return sorted(targets, key=lambda target: target.task_id)
 
 
 def _weighted(view: View, service: Service, targets: Sequence[ProxyTarget]) -> tuple[ProxyTarget, ...]:
@@ -72,16 +93,16 @@ class _Ports(NamedTuple):
     route_ports: tuple[int, ...]
 
 
-def _previous_ports(service: Service) -> _Ports | None:
-    """Return the container ports from the service's previous spec, with one entry for each current proxy route.
+def _previous_ports(service: Service, routes: Sequence[Route]) -> _Ports | None:
+    """Return the container ports from the service's previous spec, with one entry for each of the `routes`.
 
     Returns None if the previous spec had no routes, or the ports are unchanged."""
     spec, previous = service.spec, service.previous_spec
     if previous is None or not previous.domains:
         return None
     by_address = {route.address: route.port for route in previous.domains}
-    old = _Ports(published_port(previous), tuple(by_address.get(r.address, r.port) for r in spec.domains))
-    return None if old == (published_port(spec), tuple(route.port for route in spec.domains)) else old
+    old = _Ports(published_port(previous), tuple(by_address.get(r.address, r.port) for r in routes))
+    return None if old == (published_port(spec), tuple(route.port for route in routes)) else old
 
 
 def _target(service: Service, task: Task, address: str, previous: _Ports | None) -> ProxyTarget:
@@ -132,8 +153,10 @@ class ProxyTracker:
             self.note_task(change.obj)
         elif isinstance(change.obj, Certificate):
             self._stale_tls = True
-        elif any(service is not None and service.spec.domains for service in change.of(Service)):
+        elif any(service is not None and service.routes for service in change.of(Service)):
             self._stale.add(change.obj.id)
+            if any(service is not None and service.outgoing_routes for service in change.of(Service)):
+                self._stale.update(self._services)  # one of them may get the routes now
 
     def note_task(self, task: Task) -> None:
         if task.service_id in self._services:
@@ -162,7 +185,7 @@ class ProxyTracker:
         return {
             id: proxy_service(view, service, network.id if network is not None else "")
             for id in self._stale
-            if (service := view.get(Service, id)) and service.spec.domains and not service.pending_delete
+            if (service := view.get(Service, id)) and service.routes and not service.pending_delete
         }
 
     def _refresh_tls(self, view: View, change: ProxyTable) -> ProxyTable:

@@ -9,7 +9,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from manager.certificates import status as certificates
+from manager.reachability import UNREACHABLE
 from manager.state import View
+from pyswarm.api import Domain
 from pyswarm.objects import (
     GitSource,
     ImageWatch,
@@ -193,6 +195,7 @@ def _volume_problems(cluster: Cluster) -> Iterator[Problem]:
 
 def _domain_problems(view: View, reports: Mapping[str, ProxyReport], cluster: Cluster) -> Iterator[Problem]:
     found = certificates.domains(view, reports, cluster.now, lambda service: True)
+    yield from _unreachable_domains(found, cluster)
     for each in found:
         expiring = any(why.code in _EXPIRY for why in each.reasons)
         if expiring or each.attempt_failed:
@@ -206,6 +209,21 @@ def _domain_problems(view: View, reports: Mapping[str, ProxyReport], cluster: Cl
             )
         elif any(why.code == Code.CERTIFICATE_PENDING for why in each.reasons):
             yield Problem(f"certificate/{each.host}")
+
+
+def _unreachable_domains(routes: Sequence[Domain], cluster: Cluster) -> Iterator[Problem]:
+    """Yield one problem for each service, however many domains it has."""
+    problems: dict[str, Problem] = {}
+    for domain in reversed(routes):
+        key = f"service/{domain.service_id}/unreachable"
+        if any(why.code in UNREACHABLE for why in domain.reasons):
+            title = f"Requests for {domain.address} cannot reach a task of {domain.service}"
+            problems[key] = Problem(
+                key, _notice("service", title, diagnosis.domain(domain, cluster), domain.stack)
+            )
+        elif domain.probing or domain.state in ("pending", "idle"):
+            problems.setdefault(key, Problem(key))
+    yield from problems.values()
 
 
 def _update_problems(view: View) -> Iterator[Problem]:

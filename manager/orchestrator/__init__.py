@@ -1,8 +1,8 @@
 """The reconcilers that decide which tasks run and when. Each is a pure function of a view of the cluster state.
 
 `reconcilers` lists them in the order in which they run in each iteration of the leader's control loop: clock
-correction; volumes; eviction from nodes; autoscaling; canaries; services; cron; rebalancing; garbage collection; root
-CA rotation; and domains' certificates. The allocator and the scheduler run after them."""
+correction; volumes; eviction from nodes; autoscaling; canaries; services; moving domains; cron; rebalancing; garbage
+collection; root CA rotation; and domains' certificates. The allocator and the scheduler run after them."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from manager.orchestrator.clock_skew import ClockSkewReconciler
 from manager.orchestrator.config_gc import VersionCollector
 from manager.orchestrator.constraints import ConstraintEnforcer
 from manager.orchestrator.cron import CronOrchestrator
+from manager.orchestrator.handover import HandoverReconciler
 from manager.orchestrator.reaper import TaskReaper
 from manager.orchestrator.rebalance import Rebalancer
 from manager.orchestrator.rotation import RootRotation
@@ -50,6 +51,7 @@ def reconcilers(
         Autoscaler(use if use is not None else {}),
         CanaryReconciler(proxies if proxies is not None else {}),
         ServiceOrchestrator(),
+        HandoverReconciler(proxies if proxies is not None else {}),
         CronOrchestrator(),
         Rebalancer(),
         TaskReaper(),

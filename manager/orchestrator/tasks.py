@@ -59,8 +59,8 @@ def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task
         desired_state=TaskState.READY,
         slot_volumes=service.spec.volumes_per_slot,
         layer=service.id if service.spec.standalone else "",
-        route_ports=route_ports.of_spec(service.spec),
-        proxied=bool(service.spec.domains),
+        route_ports=route_ports.of_spec(service.routed_spec),
+        proxied=bool(service.routes),
     )
 
 

@@ -27,8 +27,10 @@ _File = TypeVar("_File", Secret, Config)
 
 
 def services_of(view: View, stack: str) -> list[Service]:
-    """Return the stack's services, without one-off jobs, sorted by name."""
-    found = (s for s in view.services() if recorded_stack(s.spec) == stack and not s.pending_delete)
+    """Return the stack's services, without one-off jobs and retiring services, sorted by name."""
+    found = (
+        s for s in view.services() if recorded_stack(s.spec) == stack and not (s.pending_delete or s.retiring)
+    )
     return sorted(found, key=lambda service: service.spec.name)
 
 

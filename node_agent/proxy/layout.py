@@ -112,8 +112,7 @@ def _cookies(backend: Backend) -> Iterator[tuple[str, str]]:
 def _endpoint(service: ProxyService, position: int, target: ProxyTarget) -> Endpoint:
     """Return the address and port to which the proxy sends a route's requests for one task (`target`). `position` is
     the route's index in `service.routes`."""
-    port = target.route_ports[position] if target.route_ports else service.routes[position].port
-    return target.address, port or target.port
+    return target.address, target.port_for(position, service.routes[position])
 
 
 def task_endpoints(services: Iterable[ProxyService]) -> set[Endpoint]:

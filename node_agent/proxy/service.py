@@ -9,8 +9,10 @@ import os
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
+from node_agent.proxy import probes
 from node_agent.proxy.driver import Driver
 from node_agent.proxy.haproxy import HAProxy
 from node_agent.proxy.layout import Endpoint, task_endpoints
@@ -53,6 +55,9 @@ class Proxy:
         a previous agent started keeps running unchanged.
         """
         self._endpoints: set[Endpoint] = set()
+        self._prober = probes.Prober(lambda: self._report.tasks, self._note_probes)
+        self._avoided: set[str] = set()
+        """The ids of the tasks that get requests only if their service has no others."""
         self._pending = asyncio.Event()
         self._applied = asyncio.Event()
         self._applied.set()
@@ -89,6 +94,16 @@ class Proxy:
                 yield sent
 
     async def run(self) -> None:
+        """Keep HAProxy configured, and probe its tasks."""
+        await first_result(self._follow_tables(), self._prober.run())
+
+    def _note_probes(self) -> None:
+        self._publish(self._report)
+        if self._prober.unreached != self._avoided:
+            self._avoided = self._prober.unreached
+            self._pending.set()
+
+    async def _follow_tables(self) -> None:
         """Apply each new routing table. If several tables arrive while one is being applied, only the newest of
         them is applied next.
         """
@@ -106,7 +121,8 @@ class Proxy:
 
     async def _apply(self, table: ProxyTable) -> None:
         self._pending.clear()
-        endpoints = task_endpoints(table.services)
+        table, probed = probes.prefer_reached(table, self._avoided), probes.task_ports(table.services)
+        endpoints = task_endpoints(table.services) | {port.endpoint for port in probed}
         try:
             # The previous tasks stay reachable for the requests that are already on their way to them.
             reachable = await self._open_tasks(endpoints | self._endpoints if table.services else ())
@@ -116,6 +132,7 @@ class Proxy:
             await asyncio.sleep(PERIOD)
             return
         self._endpoints = endpoints
+        self._prober.follow(probed, reachable)
         await unbroken(asyncio.to_thread(self._driver.apply, table, reachable))
         self._publish(self._driver.report())
         if not self._pending.is_set():
@@ -126,6 +143,7 @@ class Proxy:
         supervisor.trim(self._access_log)
 
     def _publish(self, report: ProxyReport) -> None:
+        report = replace(report, probing=bool(report.routes), probes=self._prober.results)
         if report == self._report:
             return
         for problem in report.problems:

@@ -26,6 +26,10 @@ class ProxyTarget(Message):
     routes, in the same order. It is set for the old tasks during an update that changes a route's port, because they
     still listen on the old port."""
 
+    def port_for(self, position: int, route: Route) -> int:
+        """Return the task's port for the route at this position among its service's routes."""
+        return (self.route_ports[position] if self.route_ports else route.port) or self.port
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProxyService(Message):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import field, replace
 from typing import Literal
 
 from pyswarm.objects.meta import Meta, Reason
@@ -122,6 +122,11 @@ class Service(Message):
     def routes(self) -> tuple[Route, ...]:
         """Return the routes of the spec, and the outgoing ones."""
         return (*self.spec.domains, *self.outgoing_routes)
+
+    @property
+    def routed_spec(self) -> ServiceSpec:
+        """Return the spec with all `routes`, whose ports a task must open."""
+        return replace(self.spec, domains=self.routes) if self.outgoing_routes else self.spec
 
     @property
     def replicas(self) -> int:

@@ -70,7 +70,7 @@ class Matcher:
         same, same_placement = self._compared(task)
         return (
             same
-            and route_ports.match(task, self.service.spec)
+            and route_ports.match(task, self.service.routed_spec)
             and (same_placement or self._meets_constraints(task))
         )
 
@@ -110,7 +110,7 @@ def _stale_before(cluster: Cluster, service: Service) -> float:
 def up_to_date(service: Service, task: Task) -> bool:
     """Return whether the task matches the service's spec, ignoring placement. For callers without cluster state."""
     return task.spec_version == service.spec_version or (
-        same_work(task, service.spec) and route_ports.match(task, service.spec)
+        same_work(task, service.spec) and route_ports.match(task, service.routed_spec)
     )
 
 

@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 
 from cli.machine.lab import Machine
+from pyswarm.api import Domain
 from pyswarm.docker.time_parsing import duration
 from pyswarm.host import supervisor
 from pyswarm.objects import NodeState
@@ -208,6 +209,60 @@ def changes(swarm: LabCluster, version: str) -> Iterator[str]:
     swarm.wait_running("shop_web", 3)
     yield "a drain"
     swarm.cli("node", "update", "--availability", "active", drained)
+
+
+def test_a_node_that_cannot_reach_a_task_says_so_and_uses_the_others(swarm: LabCluster) -> None:
+    def domain() -> Domain:
+        return swarm.ask(lambda client: client.domains())[0]
+
+    hosts = set(swarm.where(swarm.running("shop_web")))
+    blocked = swarm.lab.machine(max(hosts))
+    chain = "add table inet fw; add chain inet fw in { type filter hook input priority 0; }"
+    assert blocked.exec("nft", f"{chain}; add rule inet fw in udp dport 4789 drop").returncode == 0
+    try:
+        others = ", ".join(machine.name for machine in swarm.lab.machines if machine.name != blocked.name)
+        text = f"{others} cannot reach its tasks on {blocked.name} over UDP port 4789"
+        until(lambda: text in [why.text for why in domain().reasons], "the probes fail")
+        for command in (["domain", "ls"], ["why", "shop_web"], ["stack", "deploy", "-c", "-", "shop"]):
+            result = swarm.run_cli(*command, input=json.dumps({"services": STACK}))
+            assert text in " ".join((result.stdout + result.stderr).split())
+        assert {get(blocked)["node"] for _ in range(6)} == {blocked.name}
+    finally:
+        blocked.exec("nft", "delete table inet fw")
+    until(lambda: domain().state == "ready", "the domain recovers")
+
+
+def test_a_domain_moves_without_a_failed_request(swarm: LabCluster) -> None:
+    def site(version: str, **route: object) -> dict[str, object]:
+        return {
+            **APP,
+            "environment": {"NODE": "", "VERSION": version},
+            "deploy": {"update_config": QUICK},
+            "x-pyswarm": {"domains": [{"host": SHOP, "https_redirect": False, **route}]},
+        }
+
+    def deploy(stack: str, **services: object) -> None:
+        swarm.cli("stack", "deploy", "--prune", "-c", "-", stack, input=json.dumps({"services": services}))
+
+    def check(version: str, removed: str = "") -> None:
+        until(lambda: get(swarm.first).get("version") == version, f"version {version} answers")
+        until(lambda: all(task.service_name != removed for task in swarm.tasks()), f"{removed} is gone")
+        traffic.check(f"the move to version {version}")
+        assert expiry() == first_expiry
+
+    def expiry() -> float:
+        return swarm.ask(lambda client: client.domains())[0].not_after
+
+    first_expiry = expiry()
+    with Traffic([machine.address for machine in swarm.lab.machines], SHOP) as traffic:
+        deploy("shop", site=site("renamed"), steady=STACK["steady"])
+        check("renamed", removed="shop_web")
+        swarm.cli("stack", "rollback", "shop")
+        check("0", removed="shop_site")
+        deploy("next", web=site("taken", take_from="shop_web"))
+        check("taken")
+    swarm.cli("stack", "rm", "next")
+    assert not traffic.failures
 
 
 def test_repeatable_requests_survive_the_death_of_a_task_and_of_a_node(swarm: LabCluster) -> None:

@@ -205,7 +205,7 @@ async def test_an_address_belongs_to_one_service_and_can_move_in_one_deploy():
         with pytest.raises(Conflict, match=r"service blog_web: domain a\.test/api .* by service shop_api"):
             await c.create(ROOT, service=routed(service("blog"), "a.test/api"))
         with pytest.raises(Invalid, match="already used by service shop_web"):
-            await c.deploy(ROOT, "shop", routed(api, "a.test"))
+            await c.deploy(ROOT, "shop", routed(api, "a.test"), routed(web, "a.test"))
         await c.deploy(ROOT, "shop", routed(api, "a.test"), routed(web, "a.test/api"))
 
 

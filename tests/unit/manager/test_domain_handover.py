@@ -1,0 +1,167 @@
+"""A domain moves between services only when the new one is ready, and its status follows the proxies' probes."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from cli.output import domains as output
+from manager.certificates import status
+from manager.dispatcher.proxy_table import ProxyTracker
+from manager.notifications import problems
+from manager.orchestrator.handover import HandoverReconciler
+from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.objects import Cluster, Grant, ProbeResult, ProxyReport, RouteTraffic, TaskState
+from tests.unit import rounds, stack_releases
+from tests.unit.manager.control.auth import test_rbac as rbac
+from tests.unit.manager.dispatcher.test_assignments import TrackedCluster
+from tests.unit.manager.releases.test_order_and_scope import CRASH, held, release
+from tests.unit.manager.test_domains import routed
+from tests.unit.stack_releases import project, service, specs
+
+__all__ = ["held", "project", "release"]
+
+SITE = {"x-pyswarm": {"domains": [{"host": "a.test", "tls": "off"}]}}
+
+
+@pytest.fixture
+def swarm(tmp_path, project, monkeypatch):
+    monkeypatch.setattr(output, "WAIT", 0.0)
+    monkeypatch.setattr("manager.orchestrator.handover.PERIOD", 0.02)
+    objects = (Cluster(id="c" * 25), *stack_releases.NODES, rounds.network("ingress", ingress=True))
+    with stack_releases.running(tmp_path / "run", *objects) as manager:
+        yield manager
+
+
+def serving(view):
+    """Return the services that the proxies send requests to."""
+    return [entry.name for entry in ProxyTracker(view).value.services if entry.routes and entry.targets]
+
+
+@pytest.mark.parametrize(("flags", "rest"), [(["--prune"], {}), ([], {}), ([], {"web": service()})])
+def test_the_old_service_serves_until_the_new_one_is_ready_also_in_a_rollback(
+    swarm, release, held, flags, rest
+):
+    release(web=service(**SITE))
+    held.add("shop_site")
+    assert "moves from shop_web to shop_site" in release("--detach", *flags, site=service(**SITE), **rest)
+    assert swarm.objects(serving) == ["shop_web"]
+    held.clear()
+    swarm.wait_for(lambda view: serving(view) == ["shop_site"] or None)
+    assert ("shop_web" in specs(swarm)) == (not flags)
+    swarm("stack", "rollback", "--detach", "shop", "1")
+    assert len(swarm.objects(serving)) == 1
+    swarm.wait_for(lambda view: serving(view) == ["shop_web"] or None)
+    assert set(specs(swarm)) == {"shop_web"}
+
+
+@pytest.mark.parametrize("flags", [["--prune"], []])
+@pytest.mark.parametrize("undo", ["", "stack rollback shop", "service rm shop_site"])
+def test_a_failed_move_leaves_the_old_task_serving(swarm, release, flags, undo):
+    release(web=service(**SITE))
+    release(*flags, *([] if undo else ["--atomic"]), site=service(**SITE, **CRASH), code=1)
+    assert swarm.objects(serving) == ["shop_web"]
+    if undo:
+        swarm(*undo.split())
+    assert swarm.objects(serving) == ["shop_web"]
+    assert {name: len(spec.domains) for name, spec in specs(swarm).items()} == {"shop_web": 1}
+    assert [task.service_name for task in swarm.started].count("shop_web") == 1
+
+
+def test_a_second_attempt_takes_over_from_the_service_that_still_serves(swarm, release):
+    release(web=service(**SITE, ports=["8080:80"]))
+    release("--prune", site=service(**SITE, **CRASH, ports=["8080:80"]), code=1)
+    release("--prune", third=service(**SITE))
+    swarm.wait_for(lambda view: serving(view) == ["shop_third"] or None)
+    assert set(specs(swarm)) == {"shop_third"}
+
+
+def test_an_update_of_the_old_service_does_not_interrupt_it(swarm, release):
+    release(web=service(**SITE))
+    release("--detach", web=service(2, **CRASH), site=service(**SITE, **CRASH))
+    swarm.wait_for(lambda view: view.service_named("shop_web").update_status.state != "updating" or None)
+    assert swarm.objects(serving) == ["shop_web"]
+
+
+def test_services_that_write_to_one_volume_do_not_overlap(swarm, release, held):
+    stateful = service(**SITE, volumes=["data:/data"])
+    release(web=stateful)
+    held.add("shop_site")
+    release("--detach", "--prune", site=stateful)
+    assert set(specs(swarm)) == {"shop_site"}
+
+
+async def test_another_stacks_domain_moves_only_by_name_and_with_rights_on_both():
+    async with rbac.cluster() as c:
+        await c.deploy(rbac.ROOT, "blog", routed(rbac.service("blog"), "a.test"))
+        with pytest.raises(Invalid, match="take_from: blog_web"):
+            await c.deploy(rbac.ROOT, "shop", routed(rbac.service(), "a.test", take_from="blog_api"))
+        taking = routed(rbac.service(), "a.test", take_from="blog_web")
+        ann = await c.user("ann", rbac.SHOP)
+        with pytest.raises(PermissionDenied):
+            await c.deploy(ann, "shop", taking)
+        with pytest.raises(PermissionDenied):
+            await c.create(ann, service=taking)
+        await c.deploy(await c.user("bob", rbac.SHOP, Grant(role="operator", stack="blog")), "shop", taking)
+        old = c.leader.controller.state.view.service_named("blog_web")
+        assert old.outgoing_routes and not old.spec.domains
+
+
+def running_site(cell, name):
+    """Start a service with one task on node a, and return it."""
+    owner = rounds.service(name)
+    owner = replace(owner, spec=routed(owner.spec, "a.test", tls="off", port=3000))
+    [task] = rounds.tasks_of(owner, 1, state=TaskState.NEW, node_id="a")
+    cell.rounds.put(owner, replace(task, proxied=True))
+    cell.rounds.set_state(*cell.rounds.tasks(owner), state=TaskState.RUNNING)
+    return cell.rounds.get(owner)
+
+
+def probe(cell, owner, outcome):
+    return ProbeResult(
+        service_id=owner.id, task_id=cell.rounds.tasks(owner)[0].id, port=3000, outcome=outcome
+    )
+
+
+@pytest.mark.parametrize(
+    ("outcomes", "state", "text"),
+    [
+        ("reached reached 0.3.0", "ready", ""),
+        ("reached reached none", "pending", "waiting for the nodes' proxies"),
+        ("reached timeout reached", "warning", "host-b cannot reach its tasks on host-a over UDP port 4789"),
+        (
+            "refused refused refused",
+            "failed",
+            "on host-a refuses connections to port 3000 from host-a, host-b",
+        ),
+        ("timeout timeout 0.3.0", "warning", "on host-a does not answer connections to port 3000"),
+    ],
+)
+def test_the_state_and_the_notification_follow_the_probes(outcomes, state, text):
+    cell = TrackedCluster()
+    web, view = running_site(cell, "web"), cell.rounds.view
+    reports = {
+        node_id: ProxyReport(
+            routes=(RouteTraffic(service_id=web.id, host="a.test"),),
+            probing=outcome != "0.3.0",
+            probes=() if outcome in ("none", "0.3.0") else (probe(cell, web, outcome),),
+        )
+        for node_id, outcome in zip("abc", outcomes.split(), strict=True)
+    }
+    [domain] = status.domains(view, reports, rounds.NOW, lambda service: True)
+    assert domain.state == state and all(text in why.text for why in domain.reasons)
+    notices = [
+        problem.notice for problem in problems.find(view, reports, rounds.NOW).values() if problem.notice
+    ]
+    assert [text in notice.body for notice in notices] == [True] * (state in ("warning", "failed"))
+
+
+@pytest.mark.parametrize("outcome", ["reached", "refused"])
+def test_a_domain_does_not_move_to_tasks_that_a_proxy_cannot_reach(outcome):
+    cell = TrackedCluster()
+    old, new = running_site(cell, "old"), running_site(cell, "new")
+    cell.rounds.put(replace(old, spec=routed(old.spec), outgoing_routes=old.spec.domains))
+    report = ProxyReport(probing=True, probes=(probe(cell, old, "reached"), probe(cell, new, outcome)))
+    plan = HandoverReconciler({"b": report}).plan(cell.rounds.view, (), rounds.NOW + 3600)
+    assert bool(plan.puts) == (outcome == "reached")
