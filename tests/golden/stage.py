@@ -1,7 +1,7 @@
 """The cluster for golden scenarios: real reconcilers, fake nodes that always succeed, and a scripted clock.
 
 A container's image decides its behavior: `hang` stays STARTING, `missing` cannot be pulled, `crash` fails as soon as it
-runs, and `once` completes as soon as it runs. Any other container runs until the scenario ends it.
+runs, `once` completes as soon as it runs, and `busy` never stops. Any other container runs until the scenario ends it.
 """
 
 from __future__ import annotations
@@ -196,6 +196,8 @@ class Stage:
         return volume if phase is None else replace(volume, move=replace(volume.move, phase=phase))  # type: ignore[arg-type,type-var]
 
     def _next_state(self, task: Task) -> TaskState | None:
+        if task.spec.container.image.startswith("busy") and task.status.state == TaskState.RUNNING:
+            return None
         node = self.view.get(Node, task.node_id) if task.node_id else None
         state = task.status.state
         if node is None or node.status.state != NodeState.READY or not alive(state):
@@ -579,6 +581,8 @@ def _set(spec: ServiceSpec, key: str, value: str) -> ServiceSpec:
     if key == "canary":
         canary = Canary(weight=float(value), duration=60.0) if value else None
         return replace(spec, domains=(Route(host=f"{spec.name}.localhost", tls="off"),), canary=canary)
+    if key == "domain_port":
+        return replace(spec, domains=(Route(host=f"{spec.name}.localhost", tls="off", port=int(value)),))
     if key == "mode":
         return replace(spec, mode=replace(mode, kind=_MODES[value]))  # type: ignore[arg-type]
     if key in ("replicas", "max_concurrent", "total_completions"):
