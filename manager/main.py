@@ -307,7 +307,7 @@ class Manager:
             if isinstance(cluster, Cluster):
                 self._revoke(frozenset(r.serial for r in cluster.root_ca.revoked))
                 if self._ui_socket is not None:
-                    self._ui_socket.follow(cluster.spec)
+                    self._ui_socket.follow(cluster)
                 self._lock(cluster)
                 log_settings.save(self._etcd.config.directory, cluster.spec.raft)
 

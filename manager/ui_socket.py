@@ -6,11 +6,13 @@ import asyncio
 import logging
 import socket
 from collections.abc import Callable
+from typing import NamedTuple
 
 from manager.socket_activation import serve
 from pyswarm.concurrency import run_concurrently
 from pyswarm.host.nodeconfig import NodeConfig, write_private
-from pyswarm.specs import ClusterSpec
+from pyswarm.objects import Cluster, UiLink
+from pyswarm.validation.domains import UI_LINK_PORT
 
 log = logging.getLogger(__name__)
 
@@ -18,8 +20,14 @@ BACKLOG = 128
 RETRY_DELAY = 10.0
 """Seconds before retrying an address that another program uses."""
 
-Settings = tuple[str, str, bytes]
-"""The web UI's settings: (listen address, certificate, encrypted private key)."""
+
+class Settings(NamedTuple):
+    """The web UI's settings, with their keys encrypted."""
+
+    address: str = ""
+    cert: str = ""
+    key: bytes = b""
+    link: UiLink | None = None
 
 
 class WebUISocket:
@@ -31,12 +39,12 @@ class WebUISocket:
         self._config = config
         self._control = control
         self._unseal = unseal
-        self._wanted: Settings = ("", "", b"")
+        self._wanted = Settings()
         self._changed = asyncio.Event()
 
-    def follow(self, spec: ClusterSpec) -> None:
+    def follow(self, cluster: Cluster) -> None:
         """Apply the web UI's address and certificate from the cluster's settings."""
-        wanted = (spec.ui_addr, spec.ui_cert, spec.ui_key)
+        wanted = Settings(cluster.spec.ui_addr, cluster.spec.ui_cert, cluster.spec.ui_key, cluster.ui_link)
         if wanted != self._wanted:
             self._wanted = wanted
             self._changed.set()
@@ -45,16 +53,21 @@ class WebUISocket:
         """Serve the web UI until cancelled."""
         while True:
             self._changed.clear()
-            async with run_concurrently(self._serve(self._wanted)):
+            wanted = self._wanted
+            async with run_concurrently(
+                self._serve("page", wanted.address, wanted),
+                self._serve("link", f"0.0.0.0:{UI_LINK_PORT}" if wanted.link else "", wanted),
+            ):
                 await self._changed.wait()
 
-    async def _serve(self, wanted: Settings) -> None:
-        address, cert, key = wanted
+    async def _serve(self, kind: str, address: str, wanted: Settings) -> None:
+        """Serve browsers (`page`) or the nodes' proxies (`link`). Neither depends on the other's port."""
         if not address:
             return
         while True:
             try:
-                self._write_certificate(cert, key)
+                self._write_certificate(wanted.cert, wanted.key)
+                self._write_link(wanted.link)
                 listening = _listen(address)
                 break
             except OSError as error:
@@ -62,7 +75,11 @@ class WebUISocket:
             await asyncio.sleep(RETRY_DELAY)
         log.info("serving the web UI at https://%s", address)
         with listening:
-            await serve("web.main", (self._config.state_dir, self._control), {"page": listening})
+            await serve("web.main", (self._config.state_dir, self._control), {kind: listening})
+
+    def _write_link(self, link: UiLink | None) -> None:
+        if link is not None:
+            write_private(self._config.ui_link_credentials, self._unseal(link.manager) + link.root.encode())
 
     def _write_certificate(self, cert: str, key: bytes) -> None:
         """Write the certificate and key to the tmpfs, where the web UI's process reads them."""

@@ -873,6 +873,9 @@ class ClusterSpec(Message):
     acme: AcmeSettings = field(default_factory=AcmeSettings)
     proxy: ProxySettings | None = None
     """In an update, None keeps the current settings: clients before 0.4.0 do not send them."""
+    ui_domain: str | None = None
+    """The host name at which the nodes' proxies serve the web UI and git webhooks; "" disables it. In an update, None
+    keeps the current one."""
 
 
 def update_config(config: UpdateConfig | None) -> UpdateConfig:

@@ -184,6 +184,7 @@ async def _session(call: Call) -> web.StreamResponse:
             "cluster": {
                 "id": info.cluster.id if info.cluster else "",
                 "name": info.cluster.spec.name if info.cluster else "",
+                "ui_domain": info.cluster.spec.ui_domain if info.cluster else None,
             },
             "node": info.node_id,
             "version": info.version,

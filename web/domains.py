@@ -8,6 +8,7 @@ from aiohttp import web
 
 from pyswarm.api import Domain
 from pyswarm.status import domains as described
+from pyswarm.validation.domains import UI_SERVICE_ID
 from web import dismissal
 from web.request import Call, Route, json_response
 
@@ -31,6 +32,7 @@ def _domain(domain: Domain, now: float) -> Mapping[str, object]:
         "latency",
     )
     return {name: getattr(domain, name) for name in copied_fields} | {
+        "web_ui": domain.service_id == UI_SERVICE_ID,
         "certificate": described.certificate(domain),
         "expires": described.expiry(domain, now),
         "needs_attention": described.needs_attention(domain),

@@ -2,13 +2,14 @@
 
 The manager listens on the web UI's port (see `manager.ui_socket`). On the first connection, it starts this process and
 passes it the listening socket as `FD`. This process uses the manager's control API, and exits after a period without
-connections.
+connections. With `link=FD` it serves the nodes' proxies instead, and stays, because they expect a prompt handshake.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import socket
 import ssl
 import sys
@@ -26,7 +27,7 @@ from pyswarm.host import nodeconfig, telemetry
 from pyswarm.host.limits import raise_file_limit
 from pyswarm.host.nodeconfig import NodeConfig
 from web import git_webhook
-from web.app import application, serving
+from web.app import Next, application, serving
 from web.password_auth import PasswordAuth
 
 log = logging.getLogger(__name__)
@@ -123,6 +124,36 @@ async def _run_until_idle(runner: web.AppRunner, certificate: Certificate, idle:
         quiet, before = 0.0 if busy else quiet + CHECK_PERIOD, server.requests_count
 
 
+def link_context(credentials: Path) -> ssl.SSLContext:
+    """Return a TLS context that admits only the nodes' proxies."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(credentials)
+    context.load_verify_locations(credentials)
+    context.verify_mode = ssl.CERT_REQUIRED
+    return context
+
+
+async def serve_proxies(config: NodeConfig, control: str, listening: socket.socket) -> None:
+    """Serve the web UI's domain until the process receives SIGTERM."""
+    clock, context = SystemClock(), link_context(config.ui_link_credentials)
+    async with Client(control) as client:
+        app = application(PasswordAuth(client, clock), clock, any_host)
+        app.middlewares.append(_as_visitor)
+        git_webhook.add_route(app, client)
+        runner = await serving(app)
+        try:
+            await web.SockSite(runner, listening, ssl_context=context, backlog=BACKLOG).start()
+            await until_terminated(asyncio.sleep(math.inf))
+        finally:
+            await runner.cleanup()
+
+
+@web.middleware
+async def _as_visitor(request: web.Request, handler: Next) -> web.StreamResponse:
+    """Take the client's address from the header that the proxy always overwrites."""
+    return await handler(request.clone(remote=request.headers.get("X-Real-IP", "")))
+
+
 async def serve(config: NodeConfig, control: str, listening: socket.socket) -> None:
     """Serve until the server is idle or receives SIGTERM."""
     clock, certificate = SystemClock(), Certificate(config)
@@ -144,11 +175,12 @@ def main(arguments: Sequence[str]) -> int:
     telemetry.setup("page", nodeconfig.log_format(Path(state)))
     raise_file_limit()
     kind, _, descriptor = page.partition("=")
-    if kind != "page":
-        raise Fatal(f"invalid argument {page!r}: expected page=FD, the file descriptor of a listening socket")
+    server = {"page": serve, "link": serve_proxies}.get(kind)
+    if server is None:
+        raise Fatal(f"invalid argument {page!r}: expected page=FD or link=FD, with a listening socket")
     listening = socket.socket(fileno=int(descriptor))
     listening.setblocking(False)
-    return telemetry.exit_code(lambda: asyncio.run(serve(nodeconfig.load(Path(state)), control, listening)))
+    return telemetry.exit_code(lambda: asyncio.run(server(nodeconfig.load(Path(state)), control, listening)))
 
 
 if __name__ == "__main__":

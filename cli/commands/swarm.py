@@ -65,6 +65,11 @@ def swarm() -> None:
     help='Serve the web UI on this address on every manager (default port 8443); "" disables it.',
 )
 @click.option(
+    "--ui-domain",
+    metavar="HOST",
+    help='Serve the web UI and git webhooks at this domain, with an automatic certificate; "" disables it.',
+)
+@click.option(
     "--ui-cert",
     metavar="FILE",
     help="PEM file of the web UI's certificate; \"\" uses the node's certificate.",
@@ -113,7 +118,7 @@ async def update(
         raise click.UsageError(
             "specify a setting to change: --autolock, --cert-expiry, --dispatcher-heartbeat, "
             "--external-ca, --max-snapshots, --rebalance, --snapshot-interval, --stack-history-limit, "
-            "--task-history-limit, --trusted-proxy, --proxy-protocol, --ui-addr, --ui-cert"
+            "--task-history-limit, --trusted-proxy, --proxy-protocol, --ui-addr, --ui-cert, --ui-domain"
         )
     cluster = await cluster_of(client)
     changes["raft"] = replace(cluster.spec.raft, **log)
@@ -121,15 +126,33 @@ async def update(
         changes["proxy"] = proxy_flags.apply(cluster.spec.proxy, ranges)
     await client.update(cluster, replace(cluster.spec, **changes))
     click.echo("Swarm updated.")
+    if changes.get("ui_domain"):
+        await _show_ui_domain(client)
     if changes.get("ui_addr"):
         click.echo(UI_HINT.format(port=changes["ui_addr"].rpartition(":")[2]))
     if changes.get("autolock") and not cluster.spec.autolock:
         click.echo(UNLOCK_HINT.format(key=await client.unlock_key()), nl=False)
 
 
+async def _show_ui_domain(client: Client) -> None:
+    from cli.output.domains import show_addresses
+    from pyswarm.errors import Conflict
+    from pyswarm.specs import Route, ServiceSpec
+    from pyswarm.validation.domains import UI_SERVICE_NAME
+
+    if not (host := (await cluster_of(client)).spec.ui_domain):
+        raise Conflict("the managers are too old for --ui-domain: run `pyswarm upgrade` first")
+    await show_addresses(client, [ServiceSpec(name=UI_SERVICE_NAME, domains=(Route(host=host),))], wait=True)
+    click.echo("Create a user to sign in with: `pyswarm user create NAME --role viewer`")
+
+
 def _read_ui_flags(given: dict[str, Any]) -> None:
     """Convert the --ui-* flags in `given` to cluster settings, in place. Raises UsageError if only one of --ui-cert and
     --ui-key is set."""
+    from pyswarm.validation.domains import canonical_host
+
+    if host := given["ui_domain"]:
+        given["ui_domain"] = canonical_host(host) or host
     cert, key, address = given.pop("ui_cert"), given.pop("ui_key"), given["ui_addr"]
     if bool(cert) != bool(key):
         raise click.UsageError("--ui-cert and --ui-key must be used together")

@@ -33,7 +33,8 @@ if TYPE_CHECKING:
 @connected
 async def ui(client: Client, port: int, opens: bool) -> None:
     """Open the cluster's web UI. It is served only to this machine, until you press Ctrl-C."""
-    user = (await client.info()).user  # fail early if the cluster is unreachable
+    info = await client.info()  # fail early if the cluster is unreachable
+    user, domain = info.user, info.cluster.spec.ui_domain if info.cluster else None
     from aiohttp import web
 
     from web import state
@@ -60,6 +61,8 @@ async def ui(client: Client, port: int, opens: bool) -> None:
 
         address = invite()
         _explain(number)
+        if domain:
+            click.echo(f"Users with a password can sign in at https://{domain}", err=True)
         if opens and _has_browser():
             loop.run_in_executor(None, webbrowser.open, address)
         if sys.stdin.isatty():

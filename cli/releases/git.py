@@ -318,10 +318,12 @@ async def disconnect(client: Client, name: str) -> None:
 @connected
 async def webhook(client: Client, name: str, rotate: bool) -> None:
     """Show the webhook URL and secret to enter in the git server's settings."""
+    from cli.releases.webhook import webhook_origin
+    from pyswarm.specs import ClusterSpec
+
     key, info = await client.git_webhook_key(name, rotate=rotate), await client.info()
-    address = info.cluster.spec.ui_addr if info.cluster is not None else ""
-    host, _, port = (address or ":PORT").rpartition(":")
-    host = info.node_addr if host in ("", "0.0.0.0", "[::]") else host
-    click.echo(f"URL:    https://{host}:{port}/hooks/git/{name}\nSecret: {key}")
-    if not address:
-        warn("warning: webhooks need the web UI's port: open it with `pyswarm swarm update --ui-addr :PORT`")
+    spec = info.cluster.spec if info.cluster is not None else ClusterSpec()
+    origin, warning = webhook_origin(spec, info.node_addr, await client.domains() if spec.ui_domain else ())
+    click.echo(f"URL:    {origin}/hooks/git/{name}\nSecret: {key}")
+    if warning:
+        warn(f"warning: {warning}")

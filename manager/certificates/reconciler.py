@@ -30,7 +30,7 @@ class CertificateReconciler:
             case Certificate():
                 affected = True
             case Secret() | Cluster():
-                affected = next(view.all(Certificate), None) is not None
+                affected = bool(view.settings.ui_domain) or next(view.all(Certificate), None) is not None
             case _:
                 affected = False
         return (_KEY,) if affected else ()

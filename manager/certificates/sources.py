@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterable, Iterator
 
+from manager import ui_domain
 from manager.state import View
 from pyswarm.objects import CertificateSource, Secret, Service
 from pyswarm.specs import AcmeSettings, Route, TlsMode
@@ -26,7 +27,9 @@ _PRECEDENCE: tuple[TlsMode, ...] = ("secret", "acme", "cluster", "auto")
 
 def routes(view: View) -> Iterator[tuple[Service, Route]]:
     """Yield every reverse proxy route (an entry of `x-pyswarm.domains`) in the cluster, with its service."""
-    return (
+    if ui := ui_domain.service(view):
+        yield ui, ui.spec.domains[0]
+    yield from (
         (s, route) for s in view.services_with_domains() if not s.pending_delete for route in s.spec.domains
     )
 

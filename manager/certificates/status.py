@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from manager import ui_domain
 from manager.certificates import schedule, sources
 from manager.dispatcher.members import healthy
 from manager.proxy_nodes import proxy_nodes, supports_domains
@@ -19,7 +20,7 @@ from pyswarm.status import route_ports
 from pyswarm.status.codes import Code
 from pyswarm.status.domains import utc
 from pyswarm.status.reasons import reason
-from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT
+from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT, UI_SERVICE_ID
 
 EXPIRY_WARNING = 21 * schedule.DAY
 """A certificate gets a warning when it expires within this many seconds, or within a seventh of its lifetime if that is
@@ -87,6 +88,7 @@ class _Proxies:
 
     def __init__(self, view: View, reports: Mapping[str, ProxyReport]) -> None:
         self._view = view
+        self.reports = reports
         self.reachability = Reachability(view, reports)
         self.previous_owners = {r.address: s for s in view.services_handing_over() for r in s.outgoing_routes}
         """The services that still serve the addresses that are moving."""
@@ -145,6 +147,9 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         *proxies.findings(previous or service, route, record is not None and bool(record.chain)),
         *_reach_findings(service, reach, previous),
     ]
+    if service.id == UI_SERVICE_ID:
+        tasks = len(ui_domain.targets(view))
+        findings += ui_domain.findings(view, proxies.reports)
     if not tasks and not route.redirect:
         findings.append(("idle", reason(Code.NO_HEALTHY_TASK, service=service.spec.name)))
     findings.sort(key=lambda each: _SEVERITY.index(each[0]))

@@ -24,6 +24,8 @@ def check_domains(view: View, service: Service) -> None:
     spec = service.spec
     if not spec.domains and not _proxy_port(spec):
         return
+    if view.settings.ui_domain:
+        check_ui_domain(view.settings.ui_domain, spec)
     if spec.domains and not (service.previous_spec and service.previous_spec.domains):
         _check_managers(view, spec)
     addresses = {route.address for route in spec.domains}
@@ -57,6 +59,19 @@ def _check_managers(view: View, spec: ServiceSpec) -> None:
                 f"{node.description.engine_version}, which does not support domains; none would be served "
                 "while that manager is the leader: run `pyswarm upgrade` first"
             )
+
+
+def check_ui_domain(host: str, spec: ServiceSpec) -> None:
+    """Raise Conflict if the service is in the way of the web UI at `host`. Any path there would get its cookies."""
+    if any(route.host == host for route in spec.domains):
+        raise Conflict(
+            f"service {spec.name} and the web UI cannot share {host}: give one of them another host"
+        )
+    if port := _proxy_port(spec):
+        raise Conflict(
+            f"service {spec.name} publishes port {port}, which every node's proxy needs for the web UI at {host}: "
+            f"publish another port, or give {spec.name} a domain instead"
+        )
 
 
 def services_at(view: View, host: str) -> Iterator[Service]:

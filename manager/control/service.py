@@ -34,6 +34,7 @@ from manager.control.notifications import ChannelService
 from manager.control.release_logs import ReleaseLogService
 from manager.control.stacks import Builder
 from manager.control.ui_certificate import with_ui_key
+from manager.control.ui_domain import with_ui_link
 from manager.controller import Controller
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.dispatcher.service import Dispatcher
@@ -106,7 +107,7 @@ from pyswarm.objects import (
     User,
     Volume,
 )
-from pyswarm.specs import ServiceSpec
+from pyswarm.specs import ClusterSpec, ServiceSpec
 from pyswarm.status.revisions import in_progress
 from pyswarm.status.tasks import last_made
 from pyswarm.transport.rpc import Peer
@@ -415,9 +416,7 @@ class Control:
             case Node() if spec.node is not None:
                 return nodes.update_node(tx, obj, spec.node)
             case Cluster() if spec.cluster is not None:
-                wanted = with_ui_key(obj.spec, spec.cluster, self._builder.seal)
-                wanted = replace(wanted, proxy=wanted.proxy or obj.spec.proxy)
-                return desired.update_cluster(tx, obj, wanted, lambda c: self._manager_info.locked(c, False))
+                return self._update_cluster(tx, obj, spec.cluster)
             case Volume() if request.back_up:
                 return volumes.request_backup(tx, obj)
             case Volume() if request.snapshot:
@@ -438,6 +437,13 @@ class Control:
                 return desired.update_labels(tx, obj, spec.config.labels, same)
             case _:
                 raise Invalid(f"a {request.kind} cannot be updated")
+
+    def _update_cluster(self, tx: Transaction, cluster: Cluster, spec: ClusterSpec) -> Cluster:
+        spec = with_ui_key(cluster.spec, spec, self._builder.seal)
+        host = cluster.spec.ui_domain if spec.ui_domain is None else spec.ui_domain
+        spec = replace(spec, proxy=spec.proxy or cluster.spec.proxy, ui_domain=host)
+        cluster = with_ui_link(tx, cluster, host, self._builder.seal)
+        return desired.update_cluster(tx, cluster, spec, lambda c: self._manager_info.locked(c, False))
 
     def _update_service(self, tx: Transaction, service: Service, request: UpdateRequest) -> Service:
         if request.rollback:

@@ -7,11 +7,14 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple, TypeVar
 
+from manager import ui_domain
 from manager.certificates.served import proxy_certificates, proxy_challenges
 from manager.dispatcher.members import ingress_network, ingress_target
 from manager.state import Changed, View
 from pyswarm.objects import (
     Certificate,
+    Cluster,
+    Node,
     ProxyCertificate,
     ProxyChallenge,
     ProxyService,
@@ -25,6 +28,7 @@ from pyswarm.specs import Route
 from pyswarm.status import canary
 from pyswarm.status.route_ports import image_port, published_port
 from pyswarm.status.up_to_date import up_to_date
+from pyswarm.validation.domains import UI_SERVICE_ID
 
 T = TypeVar("T")
 
@@ -121,9 +125,13 @@ def unsealed(table: ProxyTable, unseal: Callable[[bytes], bytes]) -> ProxyTable:
     def decrypted(secret: Secret) -> Secret:
         return replace(secret, spec=replace(secret.spec, data=unseal(secret.spec.data)))
 
+    def opened(service: ProxyService) -> ProxyService:
+        link = service.link and replace(service.link, proxy=unseal(service.link.proxy))
+        return replace(service, secrets=tuple(map(decrypted, service.secrets)), link=link)
+
     return replace(
         table,
-        services=tuple(replace(each, secrets=tuple(map(decrypted, each.secrets))) for each in table.services),
+        services=tuple(map(opened, table.services)),
         certificates=tuple(replace(each, key=unseal(each.key)) for each in table.certificates),
     )
 
@@ -151,6 +159,8 @@ class ProxyTracker:
     def note(self, change: Changed) -> None:
         if isinstance(change.obj, Task):
             self.note_task(change.obj)
+        elif isinstance(change.obj, (Cluster, Node)):
+            self._stale.add(UI_SERVICE_ID)
         elif isinstance(change.obj, Certificate):
             self._stale_tls = True
         elif any(service is not None and service.routes for service in change.of(Service)):
@@ -163,6 +173,7 @@ class ProxyTracker:
             self._stale.add(task.service_id)
 
     def note_all(self, view: View) -> None:
+        self._stale.add(UI_SERVICE_ID)
         self._stale.update(self._services, (service.id for service in view.services_with_domains()))
         self._stale_tls = True
 
@@ -170,7 +181,10 @@ class ProxyTracker:
         """Bring the reverse proxies' routing table up to date with the cluster state in `view`. Only the entries
         affected by changes that were reported through `note` are recomputed. Returns a table with only the differences,
         or None if there are none."""
-        services, removed_services = _update(self._services, self._read_services(view), self._stale)
+        current = self._read_services(view)
+        if UI_SERVICE_ID in self._stale and (ui := ui_domain.proxy_service(view)):
+            current[UI_SERVICE_ID] = ui
+        services, removed_services = _update(self._services, current, self._stale)
         change = ProxyTable(services=services, removed_services=removed_services)
         if view.settings.proxy != self._settings:
             self._settings = view.settings.proxy

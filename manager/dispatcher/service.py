@@ -16,6 +16,7 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
+from manager import ui_domain
 from manager.bundles.fetching import read_bundle
 from manager.controller import Controller
 from manager.dispatcher import registration
@@ -413,7 +414,10 @@ class Dispatcher:
         if not has_0_3_features(self._controller.state.view, node_id):
             assignments = with_single_ports(assignments)
         if assignments.proxy is not None:
-            assignments = replace(assignments, proxy=unsealed(assignments.proxy, self._unseal))
+            table = assignments.proxy
+            if not ui_domain.is_supported(self._controller.state.view.node(node_id)):
+                table = ui_domain.for_old_agent(table)
+            assignments = replace(assignments, proxy=unsealed(table, self._unseal))
         if not assignments.secrets:
             return assignments
         secrets = [

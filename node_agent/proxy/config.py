@@ -74,6 +74,7 @@ def files(layout: Layout, process: Process) -> dict[str, str]:
         _SCRIPT: _SCRIPT_TEXT,
         **clients.files(layout.settings),
         CERTIFICATES: "".join(f"{name} {' '.join(each.names)}\n" for name, each in certificates),
+        **dict(file for backend in layout.backends for file in backend.options.files),
         **{name: each.pem for name, each in certificates},
         **{
             name: "".join(f"{key} {value}\n" for key, value in sorted(entries.items()))

@@ -103,7 +103,16 @@ class Driver:
                 planned = (service, *layout.sites_of(service, reachable))
             self._sites[service.service_id] = planned
             self._unusable += planned[2]
-        return [site for _, sites, _ in self._sites.values() for site in sites]
+        # A rollback may restore a path of the web UI's host, which would get the UI's cookies.
+        reserved = {
+            site.route.host for owner, sites, _ in self._sites.values() if owner.link for site in sites
+        }
+        return [
+            site
+            for owner, sites, _ in self._sites.values()
+            for site in sites
+            if owner.link or site.route.host not in reserved
+        ]
 
     def _usable(self, certificates: Iterable[ProxyCertificate]) -> dict[str, Certificate]:
         """Return the certificates by file name, without those that OpenSSL rejects: HAProxy would not start with

@@ -9,7 +9,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from node_agent.proxy import rules
+from node_agent.proxy import rules, ui_link
 from node_agent.proxy.rules import Options
 from pyswarm.errors import Invalid
 from pyswarm.objects import ProxyCertificate, ProxyChallenge, ProxyService, ProxyTarget, Reason
@@ -145,7 +145,7 @@ def sites_of(
         Site(
             service.service_id,
             route,
-            rules.options(route, users.get(route.basic_auth, {})),
+            ui_link.secured(rules.options(route, users.get(route.basic_auth, {})), service.link),
             tuple(
                 Server(t.task_id, reachable[_endpoint(service, position, t)], t.weight)
                 for t in service.targets

@@ -46,6 +46,8 @@ class Options:
     users: tuple[tuple[str, str], ...] = ()
     """The (name, password hash) pairs for basic authentication."""
     timeout: float = DEFAULT_TIMEOUT
+    files: tuple[tuple[str, str], ...] = ()
+    """The name and content of each file that the lines refer to."""
 
 
 def options(route: Route, users: Mapping[str, str]) -> Options:

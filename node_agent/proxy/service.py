@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from node_agent.proxy import probes
+from node_agent.proxy import probes, ui_link
 from node_agent.proxy.driver import Driver
 from node_agent.proxy.haproxy import HAProxy
 from node_agent.proxy.layout import Endpoint, task_endpoints
@@ -123,6 +123,8 @@ class Proxy:
         self._pending.clear()
         table, probed = probes.prefer_reached(table, self._avoided), probes.task_ports(table.services)
         endpoints = task_endpoints(table.services) | {port.endpoint for port in probed}
+        managers = ui_link.manager_endpoints(table.services)
+        endpoints -= managers
         try:
             # The previous tasks stay reachable for the requests that are already on their way to them.
             reachable = await self._open_tasks(endpoints | self._endpoints if table.services else ())
@@ -132,6 +134,7 @@ class Proxy:
             await asyncio.sleep(PERIOD)
             return
         self._endpoints = endpoints
+        reachable = {**reachable, **{endpoint: endpoint for endpoint in managers}}
         self._prober.follow(probed, reachable)
         await unbroken(asyncio.to_thread(self._driver.apply, table, reachable))
         self._publish(self._driver.report())

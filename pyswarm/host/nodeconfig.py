@@ -132,6 +132,11 @@ class NodeConfig:
         return self.run / "docker.sock"
 
     @property
+    def ui_link_credentials(self) -> Path:
+        """The key, certificate and CA with which the web UI accepts the proxies' connections."""
+        return self.page_certificate.with_name("ui-link.pem")
+
+    @property
     def page_certificate(self) -> Path:
         """The file with the web UI's certificate and key (PEM), used if the UI is not served with the node's own
         certificate."""

@@ -6,6 +6,7 @@ from dataclasses import field
 from typing import Literal
 
 from pyswarm.objects.meta import Meta
+from pyswarm.objects.proxy import UiLink
 from pyswarm.specs import ClusterSpec
 from pyswarm.transport.message import Message, dataclass
 
@@ -121,3 +122,5 @@ class Cluster(Message):
     """The key that locks the managers' keys on disk while autolock is enabled; encrypted at rest."""
     users: tuple[User, ...] = ()
     """The registered users, sorted by name."""
+    ui_link: UiLink | None = None
+    """Set while the web UI has a domain."""

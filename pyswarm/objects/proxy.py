@@ -32,6 +32,19 @@ class ProxyTarget(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class UiLink(Message):
+    """The credentials for mutual TLS between the proxies and the managers' web UI. They have a CA of their own, so
+    that HAProxy holds no key that the cluster's API accepts."""
+
+    root: str = ""
+    """The CA's certificate in PEM. Its key is discarded."""
+    manager: bytes = b""
+    """The managers' certificate and key in PEM, encrypted at rest. It is never sent to agents."""
+    proxy: bytes = b""
+    """The proxies' certificate and key in PEM, encrypted until the dispatcher sends it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ProxyService(Message):
     """The data that the reverse proxy needs in order to route requests to one service."""
 
@@ -48,6 +61,8 @@ class ProxyService(Message):
     service."""
     standby: tuple[ProxyTarget, ...] = ()
     """The task ports of routes that are moving to this service. The proxy only probes them."""
+    link: UiLink | None = None
+    """Set only for the web UI, whose targets are the managers' own addresses."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

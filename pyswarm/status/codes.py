@@ -145,6 +145,8 @@ class Code(StrEnum):
     OVERLAY_BLOCKED = auto()
     TASK_PORT_REFUSED = auto()
     TASK_PORT_SILENT = auto()
+    UI_UNREACHABLE = auto()
+    UI_NEEDS_UPGRADE = auto()
     NO_HEALTHY_TASK = auto()
     CERTIFICATE_PENDING = auto()
     CERTIFICATE_EXPIRING = auto()

@@ -192,6 +192,8 @@ TEXT: dict[str, Template] = {
     Code.OVERLAY_BLOCKED: "{nodes} cannot reach its tasks on {node} over UDP port {port}",
     Code.TASK_PORT_REFUSED: "a task on {node} refuses connections to port {port} from {nodes}",
     Code.TASK_PORT_SILENT: "a task on {node} does not answer connections to port {port} from {nodes}",
+    Code.UI_UNREACHABLE: "{nodes} cannot reach manager {node} on port {port}/tcp",
+    Code.UI_NEEDS_UPGRADE: "pyswarm on {nodes} is too old to serve the web UI",
     Code.NO_HEALTHY_TASK: "{service} has no healthy task",
     Code.CERTIFICATE_PENDING: "waiting for its certificate",
     Code.CERTIFICATE_EXPIRING: _with(
@@ -353,6 +355,8 @@ ADVICE: Mapping[str, Template] = {
     Code.DOMAIN_NOT_RESOLVED: "Add an A or AAAA record for {host} with the address of a node.",
     Code.DOMAIN_RESOLVES_ELSEWHERE: "Point {host} at the nodes. If {address} is your CDN, load balancer or router, "
     "check that it forwards ports 80 and 443 to them.",
+    Code.UI_UNREACHABLE: "Open port {port}/tcp on {node} to all nodes, and check that its manager runs.",
+    Code.UI_NEEDS_UPGRADE: "Upgrade all nodes with `pyswarm upgrade`.",
     Code.CHALLENGE_FAILED: _challenge_advice,
     Code.WILDCARD_NEEDS_DNS: "Set a DNS command with `pyswarm domain acme --dns-command PATH`, or use your own "
     "certificate.",

@@ -944,7 +944,7 @@ class ProxySettings(_message.Message):
     def __init__(self, trusted_proxies: _Optional[_Iterable[str]] = ..., proxy_protocol_from: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ClusterSpec(_message.Message):
-    __slots__ = ("name", "labels", "task_history_limit", "stack_history_limit", "heartbeat_period", "heartbeat_grace", "node_cert_expiry", "default_log_driver", "autolock", "rebalance", "default_address_pool", "subnet_size", "data_path_port", "ingress_node_selector", "external_cas", "ui_addr", "ui_cert", "ui_key", "left", "raft", "ca_force_rotate", "acme", "proxy")
+    __slots__ = ("name", "labels", "task_history_limit", "stack_history_limit", "heartbeat_period", "heartbeat_grace", "node_cert_expiry", "default_log_driver", "autolock", "rebalance", "default_address_pool", "subnet_size", "data_path_port", "ingress_node_selector", "external_cas", "ui_addr", "ui_cert", "ui_key", "left", "raft", "ca_force_rotate", "acme", "proxy", "ui_domain")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -975,6 +975,7 @@ class ClusterSpec(_message.Message):
     CA_FORCE_ROTATE_FIELD_NUMBER: _ClassVar[int]
     ACME_FIELD_NUMBER: _ClassVar[int]
     PROXY_FIELD_NUMBER: _ClassVar[int]
+    UI_DOMAIN_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
     task_history_limit: int
@@ -998,7 +999,8 @@ class ClusterSpec(_message.Message):
     ca_force_rotate: int
     acme: AcmeSettings
     proxy: ProxySettings
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task_history_limit: _Optional[int] = ..., stack_history_limit: _Optional[int] = ..., heartbeat_period: _Optional[float] = ..., heartbeat_grace: _Optional[float] = ..., node_cert_expiry: _Optional[float] = ..., default_log_driver: _Optional[_Union[Driver, _Mapping]] = ..., autolock: _Optional[bool] = ..., rebalance: _Optional[str] = ..., default_address_pool: _Optional[_Iterable[str]] = ..., subnet_size: _Optional[int] = ..., data_path_port: _Optional[int] = ..., ingress_node_selector: _Optional[_Iterable[str]] = ..., external_cas: _Optional[_Iterable[_Union[ExternalCA, _Mapping]]] = ..., ui_addr: _Optional[str] = ..., ui_cert: _Optional[str] = ..., ui_key: _Optional[bytes] = ..., left: _Optional[bool] = ..., raft: _Optional[_Union[RaftSettings, _Mapping]] = ..., ca_force_rotate: _Optional[int] = ..., acme: _Optional[_Union[AcmeSettings, _Mapping]] = ..., proxy: _Optional[_Union[ProxySettings, _Mapping]] = ...) -> None: ...
+    ui_domain: str
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task_history_limit: _Optional[int] = ..., stack_history_limit: _Optional[int] = ..., heartbeat_period: _Optional[float] = ..., heartbeat_grace: _Optional[float] = ..., node_cert_expiry: _Optional[float] = ..., default_log_driver: _Optional[_Union[Driver, _Mapping]] = ..., autolock: _Optional[bool] = ..., rebalance: _Optional[str] = ..., default_address_pool: _Optional[_Iterable[str]] = ..., subnet_size: _Optional[int] = ..., data_path_port: _Optional[int] = ..., ingress_node_selector: _Optional[_Iterable[str]] = ..., external_cas: _Optional[_Iterable[_Union[ExternalCA, _Mapping]]] = ..., ui_addr: _Optional[str] = ..., ui_cert: _Optional[str] = ..., ui_key: _Optional[bytes] = ..., left: _Optional[bool] = ..., raft: _Optional[_Union[RaftSettings, _Mapping]] = ..., ca_force_rotate: _Optional[int] = ..., acme: _Optional[_Union[AcmeSettings, _Mapping]] = ..., proxy: _Optional[_Union[ProxySettings, _Mapping]] = ..., ui_domain: _Optional[str] = ...) -> None: ...
 
 class Meta(_message.Message):
     __slots__ = ("version", "created_at", "updated_at")
@@ -2116,7 +2118,7 @@ class User(_message.Message):
     def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., grants: _Optional[_Iterable[_Union[Grant, _Mapping]]] = ..., password: _Optional[bytes] = ..., sessions: _Optional[_Iterable[_Union[SignedIn, _Mapping]]] = ..., created_at: _Optional[float] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("id", "meta", "spec", "root_ca", "schema_version", "unlock_key", "users")
+    __slots__ = ("id", "meta", "spec", "root_ca", "schema_version", "unlock_key", "users", "ui_link")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -2124,6 +2126,7 @@ class Cluster(_message.Message):
     SCHEMA_VERSION_FIELD_NUMBER: _ClassVar[int]
     UNLOCK_KEY_FIELD_NUMBER: _ClassVar[int]
     USERS_FIELD_NUMBER: _ClassVar[int]
+    UI_LINK_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: ClusterSpec
@@ -2131,7 +2134,8 @@ class Cluster(_message.Message):
     schema_version: int
     unlock_key: bytes
     users: _containers.RepeatedCompositeFieldContainer[User]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ...) -> None: ...
+    ui_link: UiLink
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ..., ui_link: _Optional[_Union[UiLink, _Mapping]] = ...) -> None: ...
 
 class CertificateSource(_message.Message):
     __slots__ = ("kind", "directory", "secrets")
@@ -2229,8 +2233,18 @@ class ProxyTarget(_message.Message):
     route_ports: _containers.RepeatedScalarFieldContainer[int]
     def __init__(self, task_id: _Optional[str] = ..., address: _Optional[str] = ..., port: _Optional[int] = ..., weight: _Optional[int] = ..., route_ports: _Optional[_Iterable[int]] = ...) -> None: ...
 
+class UiLink(_message.Message):
+    __slots__ = ("root", "manager", "proxy")
+    ROOT_FIELD_NUMBER: _ClassVar[int]
+    MANAGER_FIELD_NUMBER: _ClassVar[int]
+    PROXY_FIELD_NUMBER: _ClassVar[int]
+    root: str
+    manager: bytes
+    proxy: bytes
+    def __init__(self, root: _Optional[str] = ..., manager: _Optional[bytes] = ..., proxy: _Optional[bytes] = ...) -> None: ...
+
 class ProxyService(_message.Message):
-    __slots__ = ("service_id", "name", "routes", "targets", "secrets", "rolled_back", "standby")
+    __slots__ = ("service_id", "name", "routes", "targets", "secrets", "rolled_back", "standby", "link")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     ROUTES_FIELD_NUMBER: _ClassVar[int]
@@ -2238,6 +2252,7 @@ class ProxyService(_message.Message):
     SECRETS_FIELD_NUMBER: _ClassVar[int]
     ROLLED_BACK_FIELD_NUMBER: _ClassVar[int]
     STANDBY_FIELD_NUMBER: _ClassVar[int]
+    LINK_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     name: str
     routes: _containers.RepeatedCompositeFieldContainer[Route]
@@ -2245,7 +2260,8 @@ class ProxyService(_message.Message):
     secrets: _containers.RepeatedCompositeFieldContainer[Secret]
     rolled_back: bool
     standby: _containers.RepeatedCompositeFieldContainer[ProxyTarget]
-    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., targets: _Optional[_Iterable[_Union[ProxyTarget, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ..., rolled_back: _Optional[bool] = ..., standby: _Optional[_Iterable[_Union[ProxyTarget, _Mapping]]] = ...) -> None: ...
+    link: UiLink
+    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., targets: _Optional[_Iterable[_Union[ProxyTarget, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ..., rolled_back: _Optional[bool] = ..., standby: _Optional[_Iterable[_Union[ProxyTarget, _Mapping]]] = ..., link: _Optional[_Union[UiLink, _Mapping]] = ...) -> None: ...
 
 class ProxyCertificate(_message.Message):
     __slots__ = ("id", "names", "chain", "key")

@@ -18,6 +18,10 @@ from pyswarm.status.tasks import JOB_KINDS
 Problems = Iterator[FieldProblem]
 
 HTTP_PORT, HTTPS_PORT = 80, 443
+UI_LINK_PORT = 2381
+"""The managers' port for the proxies' requests to the web UI."""
+UI_SERVICE_ID, UI_SERVICE_NAME = "web-ui", "web UI"
+"""The service in the route and status of the web UI's domain. No real service can have this id or name."""
 MAX_ROUTES = 1000
 """The most routes that one service can have."""
 MAX_HEADERS, MAX_TEXT, MAX_ALLOWED = 32, 2048, 1000
@@ -182,6 +186,12 @@ def proxy_problems(settings: ProxySettings) -> Problems:
         *_ranges("proxy_protocol_from", settings.proxy_protocol_from),
     ):
         yield FieldProblem(("proxy", *path), text)
+
+
+def ui_domain_problems(host: str | None) -> Problems:
+    if host and (host.startswith("*") or any(_address(Route(host=host)))):
+        text = "write a name such as ui.example.com, without a scheme, port, path or wildcard"
+        yield FieldProblem(("ui_domain",), f"{host[:253]!r} is not a host name: {text}")
 
 
 def _ranges(field: str, entries: tuple[str, ...]) -> _Found:

@@ -40,6 +40,7 @@ from pyswarm.validation import domains, lan_networks, templating
 from pyswarm.validation.acme import acme_problems
 from pyswarm.validation.capabilities import canonical
 from pyswarm.validation.constraints import parse_all
+from pyswarm.validation.domains import ui_domain_problems
 from pyswarm.validation.log_drivers import problem as log_problem
 from pyswarm.validation.schedules import parse as parse_schedule
 from pyswarm.validation.signals import signal_number
@@ -240,6 +241,7 @@ def _cluster(spec: ClusterSpec) -> Problems:
     if spec.default_log_driver is not None and (text := log_problem(spec.default_log_driver)):
         yield FieldProblem(("default_log_driver",), text)
     yield from _pools(spec.default_address_pool)
+    yield from ui_domain_problems(spec.ui_domain)
     yield from acme_problems(spec.acme)
     if spec.proxy is not None:
         yield from domains.proxy_problems(spec.proxy)

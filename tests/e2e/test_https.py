@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hmac
 import json
 import os
 import signal
@@ -11,14 +12,16 @@ import sys
 import threading
 from collections import Counter
 from collections.abc import Generator, Iterator
-from contextlib import contextmanager
-from http.client import HTTPResponse
+from contextlib import closing, contextmanager
+from http.client import HTTPResponse, HTTPSConnection
 from pathlib import Path
 
 import pytest
 
 from cli.machine.lab import Machine
 from pyswarm.host import supervisor
+from tests import git_server
+from tests.e2e import ui_domain
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import SERVE, LabCluster
 from tests.e2e.test_managers import leader
@@ -136,6 +139,50 @@ def load(swarm: LabCluster, host: str, root: str) -> Generator[list[tuple[int, s
     finally:
         stop.set()
         thread.join()
+
+
+def test_the_web_ui_and_webhooks_are_served_on_a_domain(swarm: LabCluster, ca: Pebble) -> None:
+    host, root, machines = ui_domain.HOST, ca.root(), swarm.lab.machines
+    assert f"web UI is at https://{host}\n" in swarm.cli("swarm", "update", "--ui-domain", host.upper())
+    assert f"https://{host}" in swarm.cli("domain", "ls", "-q").split()
+    swarm.cli("user", "create", "ann", "--role", "admin", "--password-stdin", input=ui_domain.PASSWORD)
+
+    def sign_in(machine: Machine, password: str = ui_domain.PASSWORD, origin: str = host) -> int:
+        headers = {"Origin": f"https://{origin}", "X-Real-IP": "192.0.2.9", "X-Forwarded-For": "192.0.2.9"}
+        body = json.dumps({"name": "ann", "password": password}).encode()
+        return ui_domain.post(machine, root, "/api/session", body, headers)
+
+    assert [sign_in(machine) for machine in machines] == [200] * 3
+    assert (sign_in(machines[1], origin="shop.example.com"), sign_in(machines[1], "wrong")) == (403, 403)
+    logs = "".join((machine.state / "log" / "manager.log").read_text() for machine in machines)
+    assert f"failed sign-in for 'ann' from {swarm.lab.gateway}" in logs
+    direct = HTTPSConnection(machines[0].address, 2381, context=ssl._create_unverified_context(), timeout=60)
+    with closing(direct), pytest.raises((ssl.SSLError, ConnectionError)):  # only proxies are admitted
+        direct.request("GET", "/")
+        direct.getresponse()
+
+    with git_server.serving(swarm.directory / "hooked", swarm.lab.gateway) as repository:
+        web = {"image": "site", "command": SERVE, "init": True}
+        repository.push("Start", {"compose.yml": json.dumps({"services": {"web": web}})})
+        swarm.cli("stack", "deploy", "--git", repository.url, "--follow", "--poll", "0s", "hooked")
+        task = swarm.cli("service", "ps", "-q", "--no-trunc", "hooked_web").strip()
+        ui_domain.browse(machines[2], machines[1], root, task, swarm.directory)
+        _, url, _, secret = swarm.cli("stack", "git", "webhook", "hooked").split()
+        assert url == f"https://{host}/hooks/git/hooked"
+        commit = repository.push("Announced", {"README": "new"})
+        for key, status in (("wrong", 403), (secret, 202)):
+            signed = {"X-Hub-Signature-256": "sha256=" + hmac.new(key.encode(), b"{}", "sha256").hexdigest()}
+            assert ui_domain.post(machines[2], root, "/hooks/git/hooked", b"{}", signed) == status
+        until(lambda: commit[:7] in swarm.cli("stack", "git", "ls"), "the announced commit is fetched")
+        swarm.cli("stack", "rm", "hooked")
+
+    follower = next(machine for machine in machines[1:] if machine.address != leader(swarm).address)
+    os.kill(supervisor.holder(follower.run / "manager.lock"), signal.SIGKILL)
+    until(lambda: sign_in(follower) == 200, "another manager answers")
+    assert [sign_in(follower) for _ in machines] == [200] * 3
+    until(lambda: follower.exec("pyswarm", "node", "ls").returncode == 0, "the manager is back")
+    swarm.cli("swarm", "update", "--ui-domain", "")
+    assert host not in swarm.cli("domain", "ls")
 
 
 def test_one_certificate_is_served_by_every_node_renewed_under_load_and_kept(

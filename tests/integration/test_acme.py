@@ -3,6 +3,7 @@ only loopback. Rate limits and renewal information, which Debian 12's pebble lac
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import ctypes
 import json
@@ -20,18 +21,21 @@ from aiohttp import web
 from cryptography import x509
 from cryptography.x509.verification import PolicyBuilder, Store
 
-from manager.certificates import pem, schedule
+from manager.certificates import pem, schedule, status
 from manager.certificates.served import proxy_challenges
+from manager.dispatcher.proxy_table import ProxyTracker, unsealed
+from node_agent.proxy.service import Proxy
 from pyswarm.clock import rfc3339
+from pyswarm.concurrency import run_concurrently
 from pyswarm.objects import Certificate, CertificateSource, Issuer
-from pyswarm.specs import AcmeSettings
+from pyswarm.specs import AcmeSettings, Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.transport import pki
 from tests.memory_store import MemoryStore
 from tests.pebble import Pebble, pebble
-from tests.unit.certificate_leader import Certifying, certifying, cluster, secret, site
-from tests.unit.leader import SEAL
+from tests.unit.certificate_leader import NODE, Certifying, certifying, cluster, secret, site
+from tests.unit.leader import SEAL, unseal
 
 pytestmark = pytest.mark.root
 HOST = "shop.example.com"
@@ -170,6 +174,40 @@ async def test_the_next_leader_retries_when_the_dns_answer_has_changed(ca: Pebbl
     async with leading(store=store) as second:
         verify(await second.until(HOST, lambda record: record.chain), ca)
     assert ca.orders() == 2
+
+
+@pytest.mark.needs("haproxy")
+async def test_a_first_certificate_is_issued_when_a_cdn_redirects_to_https(
+    ca: Pebble, tmp_path: Path
+) -> None:
+    states = set()
+
+    async def cdn(request: web.BaseRequest) -> web.Response:
+        (domain,) = status.domains(leader.controller.state.view, leader.reports, time.time(), lambda _: True)
+        states.add(domain.state)
+        return web.Response(status=301, headers={"Location": f"https://{HOST}{request.path}"})
+
+    async def report() -> None:
+        async for latest in proxy.reports():
+            leader.reports[NODE.id] = latest
+
+    def send_table(*_: object) -> None:
+        proxy.take(unsealed(ProxyTracker(leader.controller.state.view).value, unseal))
+
+    proxy = Proxy(tmp_path / "proxy", tmp_path / "access.log", lambda _: asyncio.sleep(0, {}), (8080, 443))
+    try:
+        async with (
+            serving(80, cdn),
+            certifying([cluster(settings(ca))]) as leader,
+            run_concurrently(proxy.run(), report()),
+        ):
+            leader.silent = True
+            leader.controller.observe(send_table)
+            await leader.put(site(Route(host=HOST, redirect="https://example.com")))
+            verify(await leader.settled(HOST), ca)
+    finally:
+        await proxy.remove()
+    assert (states, ca.orders()) == ({"pending"}, 1)
 
 
 async def test_the_ca_is_not_asked_to_validate_while_no_proxy_answers(ca: Pebble) -> None:

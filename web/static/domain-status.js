@@ -4,12 +4,13 @@ import { fetchJson } from "./api.js";
 import { cluster } from "./cluster.js";
 import { pruneDismissals } from "./dismissed.js";
 import { h } from "./dom.js";
+import { session } from "./session.js";
 
 const POLL_INTERVAL = 3000; // milliseconds
 
 let known = [];
 
-export const hasDomains = () => cluster.all("service").some((service) => service.spec.domains?.length);
+export const hasDomains = () => Boolean(session.cluster.ui_domain) || cluster.all("service").some((service) => service.spec.domains?.length);
 
 /** Returns the domains as web/domains.py describes them. */
 export const domains = () => (hasDomains() ? known : []);

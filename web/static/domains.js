@@ -57,7 +57,7 @@ function row(domain) {
     { key: domain.address },
     h("td", { class: "break" }, domainLink(domain.url)),
     h("td", { "data-label": "State" }, h("div", {}, badge(STATES[domain.state] ?? STATES.pending), !domain.needs_attention && note(domain.problem))),
-    h("td", { "data-label": "Service", class: "break" }, h("div", {}, h("a", { href: `/services/${encodeURIComponent(domain.service)}` }, domain.service), note(plural(domain.tasks, "healthy task")))),
+    h("td", { "data-label": "Service", class: "break" }, h("div", {}, domain.web_ui ? domain.service : h("a", { href: `/services/${encodeURIComponent(domain.service)}` }, domain.service), note(plural(domain.tasks, domain.web_ui ? "manager" : "healthy task")))),
     h("td", { "data-label": "Certificate" }, h("div", {}, domain.certificate, note(domain.expires && `Expiry ${domain.expires}`))),
     h("td", { "data-label": "Traffic" }, h("div", {}, plural(domain.requests, "request"), note(domain.requests > 0 && `${plural(domain.errors, "server error")}, ${Math.round(domain.latency * 1000)} ms on average`))),
     h("td", { class: "end" }, renewable && h("button", { class: "round", title: "Renew certificate", "aria-label": `Renew certificate: ${domain.address}`, onclick: () => renew(domain) }, icon("restart"))),
