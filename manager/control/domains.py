@@ -16,7 +16,7 @@ from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT, hosts_overlap
 def check_domains(view: View, service: Service) -> None:
     """Raise Conflict if the service's domains cannot be served, or its ports are in the way of domains. The cases are:
 
-    - another service already uses the same host and path;
+    - another service already uses the same host and path, or the web UI uses the host;
     - a service publishes port 80 or 443, which the reverse proxies need as soon as any service has a domain;
     - a manager runs a version that does not support domains.
 

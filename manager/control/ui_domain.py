@@ -23,14 +23,17 @@ def with_ui_link(
     if host == cluster.spec.ui_domain and cluster.ui_link is not None:
         return cluster
     _check(tx.view, host)
-    root = pki.create_root(tx.now, "pyswarm web UI link")
+    return replace(cluster, ui_link=new_link(cluster.id, tx.now, seal))
+
+
+def new_link(cluster_id: str, now: float, seal: Callable[[bytes], bytes]) -> UiLink:
+    root = pki.create_root(now, "pyswarm web UI link")
 
     def credentials(role: pki.Role) -> bytes:
-        pair = pki.issue(root, pki.Subject("web-ui", role, cluster.id, ()), tx.now, pki.ROOT_LIFE)
+        pair = pki.issue(root, pki.Subject("web-ui", role, cluster_id, ()), now, pki.ROOT_LIFE)
         return seal(pair.cert + pair.key)
 
-    link = UiLink(root=root.cert.decode(), manager=credentials("manager"), proxy=credentials("client"))
-    return replace(cluster, ui_link=link)
+    return UiLink(root=root.cert.decode(), manager=credentials("manager"), proxy=credentials("client"))
 
 
 def _check(view: View, host: str) -> None:

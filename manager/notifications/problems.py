@@ -216,7 +216,7 @@ def _unreachable_domains(routes: Sequence[Domain], cluster: Cluster) -> Iterator
     problems: dict[str, Problem] = {}
     for domain in reversed(routes):
         key = f"service/{domain.service_id}/unreachable"
-        if any(why.code in UNREACHABLE for why in domain.reasons):
+        if any(why.code in (*UNREACHABLE, Code.UI_UNREACHABLE) for why in domain.reasons):
             title = f"Requests for {domain.address} cannot reach a task of {domain.service}"
             problems[key] = Problem(
                 key, _notice("service", title, diagnosis.domain(domain, cluster), domain.stack)
