@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import NamedTuple
 
 from node_agent.proxy.config import CERTIFICATES
@@ -16,11 +18,11 @@ class Command(NamedTuple):
 
     line: str
     success: str = ""
-    """Text that a successful response contains; "" if a successful response is empty."""
+    """A regular expression that is found in a successful response; "" if a successful response is empty."""
     payload: str = ""
 
     def succeeded(self, response: str) -> bool:
-        return self.success in response if self.success else not response.strip()
+        return bool(re.search(self.success, response)) if self.success else not response.strip()
 
 
 def commands(old: Layout, new: Layout) -> list[Command]:
@@ -43,15 +45,20 @@ def commands(old: Layout, new: Layout) -> list[Command]:
 def _changed_slots(old: Backend, new: Backend) -> Iterator[tuple[str, Server | None, Server | None]]:
     for slot, (was, now) in enumerate(zip(old.slots, new.slots, strict=True) if old is not new else ()):
         if was != now:
-            yield f"{new.name}/{server_name(slot)}", was, now
+            yield f"{new.retry_name}/{server_name(slot)}", was, now
+            if was is None or now is None:
+                yield f"{new.name}/{server_name(slot)}", was, now and replace(now, weight=0)
 
 
 def _serve(name: str, was: Server | None, now: Server) -> Iterator[Command]:
     yield Command(f"set server {name} weight {now.weight}")
     if was is None:
         address, port = now.endpoint
-        # The port is an offset, as in the configuration file (see `config._backend`).
-        yield Command(f"set server {name} addr {address} port +{port}", "by 'stats socket command'")
+        # The port is an offset, as in the configuration file (see `config._servers`).
+        # HAProxy 3 answers "nothing changed" if the slot had this address before.
+        yield Command(
+            f"set server {name} addr {address} port +{port}", "by 'stats socket command'|nothing changed"
+        )
         yield Command(f"set server {name} state ready")
 
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from node_agent.proxy import clients, rules
-from node_agent.proxy.layout import Backend, Layout, server_name
+from node_agent.proxy import clients, rules, turns
+from node_agent.proxy.layout import RETRY_MAP, Backend, Layout, server_name
 from pyswarm.specs import ProxySettings
 from pyswarm.validation.domains import MAX_TIMEOUT
 
@@ -20,10 +20,10 @@ JAIL = "jail"
 """HAProxy's chroot directory."""
 FRONTEND = "web"
 HOLD_SECONDS = 10
-"""Seconds for which a request waits while its service has no task. The request is retried once a second, so this is
-also the number of retries.
-"""
+"""Seconds for which a request waits while its service has no task."""
 
+_RECONNECTS = 7
+"""How often a retry connects again. An attempt takes up to a second, so unreachable tasks cause a 503 after 9."""
 _NO_TASK = "127.0.0.1:+1"
 """The address of a server that has no task. Nothing listens there."""
 _FIRST_RELAY_ID = 100
@@ -86,13 +86,16 @@ def files(layout: Layout, process: Process) -> dict[str, str]:
 def _sections(layout: Layout, process: Process) -> Iterator[str]:
     if any(rules.REFUSE_BODY in backend.options.lines for backend in layout.backends):
         yield _section("global", f"lua-load {_SCRIPT}")
+    yield _section("global", *(turns.start(backend.name) for backend in layout.backends))
     yield _global(process)
     yield _frontend(process, layout.settings, max(backend.options.timeout for backend in layout.backends))
     yield from _handover()
+    yield _retry_frontend()
     for users in sorted({backend.options.users for backend in layout.backends if backend.options.users}):
         lines = (f"user {name} password {rules.quoted(password)}" for name, password in users)
         yield _section(f"userlist {rules.userlist_name(users)}", *lines)
     yield from map(_backend, layout.backends)
+    yield from map(_retry_backend, layout.backends)
 
 
 def _section(head: str, *lines: str) -> str:
@@ -113,6 +116,8 @@ def _global(process: Process) -> str:
   hard-stop-after 1h
   tune.bufsize 32768
   tune.maxrewrite 6144
+  # An upload sends one window per round trip. This is Linux's limit for TCP, and HAProxy allocates nothing for it.
+  tune.h2.initial-window-size 4194304
   ssl-load-extra-files none
   ssl-default-bind-options ssl-min-ver TLSv1.2
   ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
@@ -120,13 +125,13 @@ def _global(process: Process) -> str:
 defaults
   mode http
   balance roundrobin
-  timeout connect 2s
+  timeout connect 1s
   timeout http-request 30s
   timeout http-keep-alive 60s
   timeout client-fin 30s
   timeout tunnel 1h
   retries {HOLD_SECONDS}
-  retry-on conn-failure empty-response
+  retry-on conn-failure
   option redispatch 1
   # Notice a dead node even while no manager reports it.
   option srvtcpka
@@ -156,6 +161,8 @@ def _frontend(process: Process, settings: ProxySettings, timeout: float) -> str:
         f"timeout client {timeout * 1000:.0f}",
         "log global",
         "option dontlognull",
+        "# Evaluated only for a retry, to tell the retry frontend the route and the turn that failed.",
+        "unique-id-format %[var(txn.route),sha1,hex,lower]:%[var(txn.turn,0)]",
         f"log-format '{_LOG_FORMAT}'",
         "# After a reload, this process no longer learns of new tasks. Its successor serves the next requests.",
         "http-request set-var-fmt(txn.backend) handover_%[so_name]_%[fc_http_major] if { stopping }",
@@ -190,13 +197,16 @@ def _relay() -> Iterator[str]:
     which makes clients send the request again. Only the last pass routes, counts and logs the request.
     """
     yield "acl direct method GET HEAD OPTIONS"
-    # gRPC needs HTTP/2 throughout: over HTTP/1.1, a response that has only trailers loses its status.
-    yield "acl direct req.hdr(content-type) -m reg '^application/grpc([+;]|$)'"
+    # HAProxy can retry only a request that had arrived completely when it was sent.
+    yield "acl streamed req.hdr_val(content-length) gt 0"
+    yield "acl streamed req.hdr(transfer-encoding) -m found"
+    yield "acl streamed req.hdr(upgrade) -m found"
     yield f"acl relayed so_id ge {_FIRST_RELAY_ID}"
     yield "acl http2 fc_http_major 2"
     yield f"acl marked req.hdr({_HTTP2_HEADER}) -m found"
+    yield "acl reused http_first_req -m int 0"  # true for every HTTP/2 request
     yield "acl handover var(txn.backend) -m found"
-    yield "http-request set-var-fmt(txn.backend) handover_%[so_name]_1 if !direct !{ http_first_req } || !direct http2"
+    yield "http-request set-var-fmt(txn.backend) handover_%[so_name]_1 if reused !direct || reused streamed"
     yield f"http-request del-header {_HTTP2_HEADER} if !relayed"
     yield f"http-request set-header {_HTTP2_HEADER} 1 if handover http2"
     yield "http-request set-log-level silent if handover"
@@ -204,6 +214,8 @@ def _relay() -> Iterator[str]:
     yield "http-request set-var(txn.protocol) capture.req.ver"
     yield "http-request set-var(txn.protocol) str(HTTP/2.0) if http2 || relayed marked"
     yield f"http-request del-header {_HTTP2_HEADER} if relayed"
+    # See `rules._protocol`.
+    yield "http-response set-status 200 if { status 204 } !relayed { res.hdr(grpc-status) -m found }"
     # Otherwise each of these requests would leave an idle connection open at its task. Uploads are exempt: a task
     # that answers early would close with the body unread, and the resulting TCP reset can destroy the response.
     yield f"acl upload req.hdr_val(content-length) gt {_SMALL_BODY}"
@@ -219,7 +231,6 @@ def _handover() -> Iterator[str]:
         for version in (1, 2):
             yield _section(
                 f"backend handover_{scheme}_{version}",
-                "retry-on conn-failure",
                 "http-reuse never",
                 "option http-server-close",
                 f"timeout server {MAX_TIMEOUT:.0f}s",
@@ -228,25 +239,67 @@ def _handover() -> Iterator[str]:
 
 
 def _backend(backend: Backend) -> str:
-    """Return a backend's section.
+    """Return the backend that applies a route's rules and makes a request's first attempt.
+
+    HAProxy has one limit for failed connections and dropped requests, and after the last retry it makes most clients
+    repeat the request. So the only retry here goes to `_retry_backend`, which always answers: the tasks have weight 0,
+    which leaves the balancer no other choice.
+    """
+    retry = "unix@/retry.sock send-proxy-v2 proxy-v2-options unique-id pool-max-conn 0"
+    return _section(
+        f"backend {backend.name}",
+        "retries 1",
+        "retry-on conn-failure empty-response",
+        "http-request disable-l7-retry if !{ method GET HEAD OPTIONS PUT DELETE }",
+        # With only one server to choose from, HAProxy would wait a second before the retry.
+        f"server retry1 {retry}",
+        f"server retry2 {retry}",
+        *backend.options.lines,
+        *_servers(backend, weighted=False),
+        turns.take_turn(backend.name),
+    )
+
+
+def _retry_frontend() -> str:
+    """Return the frontend that receives retries, also from older processes, whose backends have other names."""
+    return _section(
+        "frontend retry",
+        f"bind unix@{JAIL}/retry.sock mode 666 accept-proxy",
+        f"timeout client {MAX_TIMEOUT:.0f}s",
+        f"http-request set-var(txn.backend) fc_pp_unique_id,field(1,:),map({RETRY_MAP})",
+        "http-request set-var(txn.turn) fc_pp_unique_id,field(2,:)",
+        "use_backend %[var(txn.backend)]_retry",
+    )
+
+
+def _retry_backend(backend: Backend) -> str:
+    """Return the backend that tries tasks until one accepts a new connection, and delivers the request only once."""
+    return _section(
+        f"backend {backend.retry_name}",
+        f"retries {_RECONNECTS}",
+        "http-reuse never",
+        f"tcp-request inspect-delay {HOLD_SECONDS - _RECONNECTS}s",
+        f"tcp-request content accept if {{ var(txn.backend),map_str_int({turns.STEPS_MAP}) -m found }} || WAIT_END",
+        *_servers(backend, weighted=True),
+        # Used only while there is no task. It refuses the connection, so HAProxy tries again a second later.
+        f"server hold {_NO_TASK} backup",
+        turns.avoid_turn(backend.name),
+    )
+
+
+def _servers(backend: Backend, *, weighted: bool) -> Iterator[str]:
+    """Yield the lines that connect a backend to its tasks.
 
     Each server's port is written as an offset from port 0 (`+8000`). Only then does HAProxy 2.6 compare the destination
     before it reuses a pooled connection. With a plain port, a connection that was busy while its slot went to another
     task would keep carrying requests to the previous task.
     """
-    servers = (
-        f"server {server_name(slot)} {server.endpoint[0]}:+{server.endpoint[1]} weight {server.weight}"
-        if server is not None
-        else f"server {server_name(slot)} {_NO_TASK} disabled"
-        for slot, server in enumerate(backend.slots)
-    )
-    return _section(
-        f"backend {backend.name}",
-        f"timeout server {backend.options.timeout * 1000:.0f}",
-        "http-request disable-l7-retry if !{ method GET HEAD OPTIONS PUT DELETE }",
-        *backend.options.lines,
-        "http-request set-dst-port int(0)",
-        *servers,
-        # Used only while there is no task. It refuses the connection, so HAProxy tries again a second later.
-        f"server hold {_NO_TASK} backup",
-    )
+    yield f"timeout server {backend.options.timeout * 1000:.0f}"
+    yield "http-request set-dst-port int(0)"
+    yield from backend.options.server_lines
+    for slot, server in enumerate(backend.slots):
+        if server is None:
+            yield f"server {server_name(slot)} {_NO_TASK} disabled"
+        else:
+            address, port = server.endpoint
+            yield f"server {server_name(slot)} {address}:+{port} weight {server.weight if weighted else 0}"

@@ -205,7 +205,8 @@ class Driver:
             self._traffic.add(backends, self._haproxy.command(_ALL_COUNTERS))
             return
         for backend in backends:
-            self._traffic.add([backend], self._haproxy.command(f"show stat {backend.name} 6 -1"))
+            for name in (backend.name, backend.retry_name):
+                self._traffic.add([backend], self._haproxy.command(f"show stat {name} 6 -1"))
 
     def report(self) -> ProxyReport:
         served = self._layout or Layout()

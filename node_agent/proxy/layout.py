@@ -5,11 +5,13 @@ fits into them needs no reload."""
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 
-from node_agent.proxy import rules, ui_link
+from node_agent.proxy import rules, turns, ui_link
 from node_agent.proxy.rules import Options
 from pyswarm.errors import Invalid
 from pyswarm.objects import ProxyCertificate, ProxyChallenge, ProxyService, ProxyTarget, Reason
@@ -20,6 +22,8 @@ from pyswarm.validation.domains import basic_auth_users, route_id
 
 SPARE_BACKENDS = 16
 MIN_SERVERS = 4
+RETRY_MAP = "retry.map"
+"""Maps the SHA-1 of a route's id to its backend. HAProxy passes on at most 128 bytes, too few for the id itself."""
 DEFAULT_OPTIONS = rules.options(Route(host=""), {})
 _TOKEN = re.compile(r"[A-Za-z0-9_.-]+")
 
@@ -51,7 +55,7 @@ class Site:
         return f"{self.route.address}/"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Backend:
     name: str
     options: Options
@@ -63,6 +67,21 @@ class Backend:
     """The index at which the search for a free server slot starts. Slots are used round robin, so that late
     responses from a slot's previous task are rarely counted for its next task.
     """
+
+    @property
+    def retry_name(self) -> str:
+        """The name of a second HAProxy backend with the same servers, which makes all attempts after the first."""
+        return f"{self.name}_retry"
+
+    @cached_property
+    def weights(self) -> Mapping[str, int]:
+        """The weights of the servers that get new requests, by name."""
+        servers = enumerate(self.slots)
+        return {server_name(slot): server.weight for slot, server in servers if server and server.weight}
+
+    @cached_property
+    def arcs(self) -> Mapping[str, str]:
+        return turns.arcs(self.weights)
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,12 +102,19 @@ class Layout:
     settings: ProxySettings = field(default_factory=ProxySettings)
 
     def maps(self) -> dict[str, Mapping[str, str]]:
-        """Return the entries of HAProxy's maps, by file name."""
+        """Return the entries of HAProxy's maps, by file name, in the order in which to change them."""
+        routes = {b.name: route_id(b.site.service_id, b.site.route) for b in self.backends if b.site}
         return {
+            **{turns.arcs_map(backend.name): backend.arcs for backend in self.backends},
+            turns.STEPS_MAP: {b.name: str(turns.step(b.weights)) for b in self.backends if b.weights},
+            RETRY_MAP: {
+                hashlib.sha1(route.encode(), usedforsecurity=False).hexdigest(): name
+                for name, route in routes.items()
+            },
+            "names.map": routes,
             "routes.map": {
                 backend.site.key: backend.name for backend in self.backends if backend.site is not None
             },
-            "names.map": {b.name: route_id(b.site.service_id, b.site.route) for b in self.backends if b.site},
             "challenges.map": self.challenges,
             rules.STICKY_MAP: dict(entry for each in self.backends for entry in _cookies(each)),
         }

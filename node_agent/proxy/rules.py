@@ -48,20 +48,16 @@ class Options:
     timeout: float = DEFAULT_TIMEOUT
     files: tuple[tuple[str, str], ...] = ()
     """The name and content of each file that the lines refer to."""
+    server_lines: tuple[str, ...] = ()
+    """The lines that choose a task and connect to it. Unlike `lines`, they apply again to a retry."""
 
 
 def options(route: Route, users: Mapping[str, str]) -> Options:
     """Return the configuration of a route's HAProxy backend. `users` maps user names to password hashes, as listed in
     the route's `basic_auth` secret."""
     allowed = tuple(sorted(users.items()))
-    lines = (
-        *_access(route, allowed),
-        *_body_limit(route),
-        *_request(route),
-        *_response(route),
-        *_sticky(route),
-    )
-    return Options(lines, allowed, route.timeout or DEFAULT_TIMEOUT)
+    lines = (*_access(route, allowed), *_body_limit(route), *_request(route), *_response(route))
+    return Options(lines, allowed, route.timeout or DEFAULT_TIMEOUT, server_lines=(*_protocol(route), *_sticky(route)))
 
 
 def digest(text: str) -> str:
@@ -152,8 +148,16 @@ def _strip_prefix(route: Route) -> Iterator[str]:
 def _request(route: Route) -> Iterator[str]:
     yield from _strip_prefix(route)
     yield from _headers("http-request", route.request_headers)
+
+
+def _protocol(route: Route) -> Iterator[str]:
     if route.protocol == "h2c":
         yield "default-server proto h2"
+        # A gRPC status without messages must stay a single frame, so it crosses the relay as a response that
+        # cannot have a body. The frontend restores the 200.
+        yield "http-response set-status 204 if { fc_http_major 1 } { status 200 } { res.hdr(grpc-status) -m found }"
+        # A cancelled call arrives as a closed connection.
+        yield "option abortonclose"
     elif route.protocol == "https":
         # Containers have self-signed certificates, and the managers already vouch for each task's address.
         yield "default-server ssl verify none sni req.fhdr(host),field(1,:),lower,rtrim(.)"
@@ -189,4 +193,5 @@ def _sticky(route: Route) -> Iterator[str]:
     yield "use-server %[var(txn.server)] if { var(txn.server) -m found }"
     secure = "; Secure" if route.tls != "off" and route.https_redirect else ""
     value = f"{cookie}=%[srv_name,{look_up}]; Path=/; HttpOnly; SameSite=Lax{secure}"
-    yield f"http-response add-header Set-Cookie '{value}' if !{{ srv_name,strcmp(txn.server) eq 0 }}"
+    yield f"acl from_task srv_name,{look_up} -m found"
+    yield f"http-response add-header Set-Cookie '{value}' if from_task !{{ srv_name,strcmp(txn.server) eq 0 }}"

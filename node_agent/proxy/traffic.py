@@ -37,8 +37,9 @@ class Traffic:
             if (row := rows.get((backend.name, "BACKEND"))) is not None:
                 self._add_route(backend.site, row)
             for slot, server in enumerate(backend.slots):
-                if (row := rows.get((backend.name, server_name(slot)))) is not None:
-                    self._add_task(server.task_id if server is not None else "", row)
+                for name in (backend.name, backend.retry_name):
+                    if (row := rows.get((name, server_name(slot)))) is not None:
+                        self._add_task(server.task_id if server is not None else "", row)
 
     def _increase(self, row: Mapping[str, str], *columns: str) -> list[int]:
         key = row["# pxname"], row["svname"]

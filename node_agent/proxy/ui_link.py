@@ -27,4 +27,4 @@ def secured(options: Options, link: UiLink | None) -> Options:
         "timeout connect 3s",  # it includes the handshake, for which the web UI's process may have to start
     )
     files = (root, link.root), (own, link.proxy.decode())
-    return replace(options, lines=(*lines, *options.lines), files=files)
+    return replace(options, server_lines=(*lines, *options.server_lines), files=files)

@@ -518,7 +518,9 @@ async def test_requests_are_counted_while_a_reload_is_in_progress(rig, monkeypat
 async def test_a_failed_attempt_counts_against_its_task_even_if_a_retry_succeeds(rig):
     good, dying = await rig.app("good"), await rig.app("dying")
     dying.drops = True
-    await rig.serve(service("web", [plain("shop.test")], good, dying, REFUSING))
+    await rig.serve(
+        service("web", [plain("shop.test")], good.target(200), dying.target(50), replace(REFUSING, weight=50))
+    )
     for _ in range(6):
         await rig.seen("shop.test")
     report = await rig.report(lambda report: report.routes and report.routes[0].requests == 6)
