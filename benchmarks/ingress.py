@@ -1,4 +1,4 @@
-"""Measure pyswarm's reverse proxy on a one-node lab: its throughput, and how soon changes take effect.
+"""Measure pyswarm's reverse proxy on a one-node lab: its throughput, upload speed, and how soon changes take effect.
 
 `python benchmarks/ingress.py [--traefik PATH] [--rounds N] [--requests N] [--domains N]`, as root. It needs h2load
 (Debian's nghttp2-client).
@@ -28,6 +28,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
+from benchmarks import slow_link
 from pyswarm.client import Client
 from pyswarm.objects import Service
 from pyswarm.specs import Route
@@ -41,6 +42,7 @@ LOADS: Mapping[str, Sequence[str]] = {
     "HTTP/2": ("--clients=4", "--max-concurrent-streams=8"),
 }
 TASK_CONFIG = """global
+  lua-load /task.lua
   nbthread 1
   maxconn 1000
 defaults
@@ -48,8 +50,17 @@ defaults
   timeout client 1m
 frontend task
   bind :80
+  option http-buffer-request
+  http-request use-service lua.upload if { path /upload }
   http-request return status 200 content-type text/plain string "$TASK"
 """
+TASK_SCRIPT = """core.register_service("upload", "http", function(applet)
+  while #applet:receive(16384) > 0 do end
+  applet:set_status(204)
+  applet:start_response()
+end)
+"""
+POST_BYTES, UPLOAD_BYTES, UPLOAD_ROUNDS = 200, 10 << 20, 3
 MANUAL_CONFIG = """global
   maxconn 1000
   log stdout format raw local0
@@ -84,13 +95,17 @@ def _deploy(lab: LabCluster) -> None:
     host."""
     lab.build("busybox", busybox_context(lab.directory))
     (lab.directory / "task.cfg").write_text(TASK_CONFIG)
+    (lab.directory / "task.lua").write_text(TASK_SCRIPT)
     shared = [path for path in ("/usr", "/lib", "/lib64") if Path(path).exists()]
     web = {
         "image": "busybox",
         "command": [shutil.which("haproxy"), "-f", "/task.cfg"],
         "stop_signal": "SIGKILL",
         "environment": {"TASK": "{{.Task.ID}}"},
-        "volumes": [*(f"{path}:{path}:ro" for path in shared), f"{lab.directory}/task.cfg:/task.cfg:ro"],
+        "volumes": [
+            *(f"{path}:{path}:ro" for path in shared),
+            *(f"{lab.directory}/{name}:/{name}:ro" for name in ("task.cfg", "task.lua")),
+        ],
         "ports": [f"{PUBLISHED}:80"],
         "x-pyswarm": {"domains": [{"host": HOST, "https_redirect": False}]},
     }
@@ -196,25 +211,68 @@ def throughput(lab: LabCluster, traefik: str, rounds: int, requests: int) -> Non
         }
         if traefik:
             proxies["Traefik"] = stack.enter_context(_traefik(lab, pem, traefik))
-        for protocol, options in LOADS.items():
-            results: dict[str, list[tuple[float, float]]] = {name: [] for name in proxies}
-            for number in range(rounds):
-                for name in list(proxies)[:: 1 if number % 2 else -1]:
-                    result = _load(lab, proxies[name], options, requests)
-                    assert result is not None, f"requests through {name} failed"
-                    results[name].append(result)
-            _print_throughput(protocol, results)
+        body = lab.directory / "post"
+        body.write_bytes(bytes(POST_BYTES))
+        for method, data in (("GET", ()), ("POST", (f"--data={body}",))):
+            for protocol, options in LOADS.items():
+                results = _take_turns(lab, proxies, (*options, *data), rounds, requests)
+                _print_throughput(f"{method} {protocol}", results)
 
 
-def _print_throughput(protocol: str, results: Mapping[str, Sequence[tuple[float, float]]]) -> None:
+def _take_turns(
+    lab: LabCluster, proxies: Mapping[str, Proxy], options: Sequence[str], rounds: int, requests: int
+) -> dict[str, list[tuple[float, float]]]:
+    results: dict[str, list[tuple[float, float]]] = {name: [] for name in proxies}
+    for number in range(rounds):
+        for name in list(proxies)[:: 1 if number % 2 else -1]:
+            result = _load(lab, proxies[name], options, requests)
+            assert result is not None, f"requests through {name} failed"
+            results[name].append(result)
+    return results
+
+
+def _print_throughput(title: str, results: Mapping[str, Sequence[tuple[float, float]]]) -> None:
     for name, own in results.items():
         ratios = [result[0] / base[0] for result, base in zip(own, results["manual HAProxy"], strict=True)]
         low, middle, high = statistics.quantiles(ratios)
         rate, cpu = (statistics.median(column) for column in zip(*own, strict=True))
         print(
-            f"{protocol:9}{name:16}{rate:8.0f} requests/s, {middle:.2f} of manual HAProxy "
+            f"{title:14}{name:16}{rate:8.0f} requests/s, {middle:.2f} of manual HAProxy "
             f"(quartiles {low:.2f} to {high:.2f}), {cpu:.0f} µs of CPU per request"
         )
+
+
+def distant_upload(lab: LabCluster) -> None:
+    """Compare the time of one large upload over HTTP/2 and HTTP/1.1, from a client with a long round trip."""
+    body = lab.directory / "upload"
+    body.write_bytes(bytes(UPLOAD_BYTES))
+    command = [
+        *(
+            sys.executable,
+            slow_link.__file__,
+            "curl",
+            "-fsSk",
+            "--noproxy",
+            "*",
+            "-H",
+            "Expect:",
+            "-T",
+            str(body),
+        ),
+        *("--resolve", f"{HOST}:443:{slow_link.ADDRESS}", "-w", "%{time_total}", f"https://{HOST}/upload"),
+    ]
+    times = [
+        [
+            float(subprocess.check_output(lab.first.argv([*command, flag])))
+            for flag in ("--http1.1", "--http2")
+        ]
+        for _ in range(UPLOAD_ROUNDS)
+    ]
+    http1, http2 = (statistics.median(column) for column in zip(*times, strict=True))
+    print(
+        f"Uploading {UPLOAD_BYTES >> 20} MiB at {slow_link.ROUND_TRIP * 1000:.0f} ms: "
+        f"{http2:.2f} s over HTTP/2, {http1:.2f} s over HTTP/1.1, ratio {http2 / http1:.2f}"
+    )
 
 
 # ------------------------------------------------------------------------------------------ changes
@@ -289,7 +347,7 @@ def main() -> None:
     )
     parser.add_argument("--rounds", type=int, default=21)
     parser.add_argument("--requests", type=int, default=10_000, help="per round and proxy")
-    parser.add_argument("--domains", type=int, default=500)
+    parser.add_argument("--domains", type=int, default=500, help="0 skips the measurements of changes")
     options = parser.parse_args()
     if not shutil.which("h2load"):
         parser.error("h2load is not installed: apt-get install nghttp2-client")
@@ -300,8 +358,10 @@ def main() -> None:
         lab.init()
         _deploy(lab)
         throughput(lab, options.traefik, options.rounds, options.requests)
-        first_request(lab, options.rounds)
-        one_change(lab, options.rounds, options.domains)
+        distant_upload(lab)
+        if options.domains:
+            first_request(lab, options.rounds)
+            one_change(lab, options.rounds, options.domains)
         print(f"Load average: {Path('/proc/loadavg').read_text().split()[0]}")
     finally:
         lab.leave()

@@ -57,7 +57,9 @@ def options(route: Route, users: Mapping[str, str]) -> Options:
     the route's `basic_auth` secret."""
     allowed = tuple(sorted(users.items()))
     lines = (*_access(route, allowed), *_body_limit(route), *_request(route), *_response(route))
-    return Options(lines, allowed, route.timeout or DEFAULT_TIMEOUT, server_lines=(*_protocol(route), *_sticky(route)))
+    return Options(
+        lines, allowed, route.timeout or DEFAULT_TIMEOUT, server_lines=(*_protocol(route), *_sticky(route))
+    )
 
 
 def digest(text: str) -> str:
