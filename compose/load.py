@@ -72,11 +72,13 @@ def load_project(
     passes: Passes = ALL_PASSES,
     disk: Files = DISK,
     use: Callable[[Project], object] | None = None,
+    dotenv_overrides: Mapping[str, str] | None = None,
 ) -> Project:
     """Load the project that `files` describe. Later files override earlier ones, and "-" is standard input.
 
     `environ` is the process's environment, and `disk` is where all files are read from. `profiles` defaults to
-    `COMPOSE_PROFILES`. With `strict`, warnings are errors.
+    `COMPOSE_PROFILES`. With `strict`, warnings are errors. A service whose `env_file` is the project's `.env` also gets
+    `dotenv_overrides`, and then that file may be missing.
 
     Raises `compose.errors.ComposeErrors` with every problem found.
 
@@ -84,9 +86,8 @@ def load_project(
     loading fails because of unknown keys alone. Its errors are then added, so that the user sees all of them at once.
     """
     with _gc_disabled():
-        return _Loader(files, project_directory, env_files, environ, stdin, passes, disk).load(
-            project_name, profiles, strict, use
-        )
+        loader = _Loader(files, project_directory, env_files, environ, stdin, passes, disk, dotenv_overrides)
+        return loader.load(project_name, profiles, strict, use)
 
 
 def load_template(
@@ -206,8 +207,11 @@ class _Loader:
         stdin: Callable[[], str] | None,
         passes: Passes,
         disk: Files = DISK,
+        dotenv_overrides: Mapping[str, str] | None = None,
     ) -> None:
         self._report = Report()
+        self._dotenv_overrides = dotenv_overrides or {}
+        self._lacks_dotenv = False
         self._passes = passes
         self._normalize = normalize if passes.defaults else named_only
         self._disk = disk
@@ -612,16 +616,20 @@ class _Loader:
             if file is None:
                 continue
             name = self._locate(file.text())
-            if required is not None and required.value is False and not self._disk.has(name):
-                continue
-            with self._reported(f"{path}.env_file[{index}]", file):
-                source = read_env_file(name, None, self._disk)
-                raw = form is not None and form.value == "raw"
-                values |= (
-                    dotenv.parse_raw(source, lookup)
-                    if raw
-                    else dotenv.parse(source, lookup, values, self._report.blank_variables)
-                )
+            is_dotenv = Path(name) == Path(self._directory, ".env")
+            overrides = self._dotenv_overrides if is_dotenv else {}
+            self._lacks_dotenv |= bool(overrides) and not self._disk.has(name)
+            optional = overrides or (required is not None and required.value is False)
+            if not optional or self._disk.has(name):
+                with self._reported(f"{path}.env_file[{index}]", file):
+                    source = read_env_file(name, None, self._disk)
+                    raw = form is not None and form.value == "raw"
+                    values |= (
+                        dotenv.parse_raw(source, lookup)
+                        if raw
+                        else dotenv.parse(source, lookup, values, self._report.blank_variables)
+                    )
+            values.update(overrides)
             found = {name: Node(value, file.pos) for name, value in values.items()}
         return found
 
@@ -688,6 +696,7 @@ class _Loader:
             has_own_name=self._has_own_name,
             relative_binds=self._relative_binds,
             variables=tuple(self._variables.values()),
+            lacks_dotenv=self._lacks_dotenv,
             blank_variables=frozenset(self._report.blank_variables),
             contents={
                 (kind, key): self._content(node)

@@ -55,6 +55,8 @@ class Project:
     variables: tuple[Variable, ...] = ()
     blank_variables: frozenset[str] = frozenset()
     """The variables that the files use, and that have neither a value nor a default."""
+    lacks_dotenv: bool = False
+    """Whether other variables stand in for a missing `.env` that a service reads as its `env_file`."""
     relative_binds: Mapping[str, str] = field(default_factory=dict[str, str])
     """Maps the resolved source of each bind that was written as a relative path, or with `~`, `$PWD` or `$HOME`, to
     its written form."""

@@ -20,7 +20,7 @@ from deployer.builds.images import log_line
 from deployer.checkout import Checkout
 from deployer.deployment import Deployment, Options
 from deployer.events import BindDecided, Event, Notice
-from deployer.loading import Stack, load
+from deployer.loading import Loader, Stack
 from deployer.plan_report import plan_report
 from deployer.variables import git_env_files
 from pyswarm.api import (
@@ -77,15 +77,16 @@ def _load(job: GitJob, checkout: Checkout) -> Stack:
     """Load the commit's project. It sees neither this process's environment nor files outside the checkout."""
     settings = job.source.settings
     directory = checkout.root / settings.path
-    stack = load(
-        *(directory / name for name in checkout.compose_files(settings)),
+    loader = Loader(
+        [directory / name for name in checkout.compose_files(settings)],
         stack_name=job.source.id,
         project_name=job.source.id if settings.compose_defaults else "",
         environ={"PWD": str(directory), **job.inputs.variables},
         profiles=settings.profiles,
         disk=checkout,
-        stored=job.inputs.variables,
     )
+    # As under Compose, a variable from `--env-file` reaches only the services that read that file.
+    stack = loader.load(job.inputs.variables, job.inputs.variables.keys() - set(job.inputs.edited))
     if not stack.specs.services:
         raise Invalid("the Compose file has no services")
     checkout.check(stack.specs, privileged=settings.privileged)

@@ -141,16 +141,23 @@ class Loader:
             guess=guess,
         )[0]
 
-    def load(self, stored: Mapping[str, str] | None = None) -> Stack:
-        """Load the stack. A variable comes from the first of: the shell, the named env files, `stored`, `.env`."""
+    def load(self, stored: Mapping[str, str] | None = None, interpolate_only: Collection[str] = ()) -> Stack:
+        """Load the stack. A variable comes from the first of: the shell, the named env files, `stored`, `.env`.
+
+        Services with `env_file: .env` get the stored variables too, except those in `interpolate_only`."""
         if not stored:
             return replace(self._without_stored, loader=self if stored is None else None)
         usable = {name: value for name, value in stored.items() if not _locates_project(name)}
         explicit = self._read_variables(self._env_files, usable | self._environ) | self._environ
         winning = {name: value for name, value in usable.items() if explicit.get(name, value) == value}
-        stack = self._load(winning | self._environ, self.name())
+        overrides = {
+            name: explicit.get(name, usable[name]) for name in sorted(usable) if name not in interpolate_only
+        }
+        stack = self._load(winning | self._environ, self.name(), overrides)
         assert stack.project is not None and stack.sources is not None
         used = {*stack.sources.variables, *stack.sources.secret_variables}
+        passed = {entry for spec in stack.specs.services for entry in spec.task.container.env}
+        used |= {name for name, value in overrides.items() if f"{name}={value}" in passed}
         applied = used & winning.keys()
         defaults = self._read_defaults(stack.project)
         shadowed = {name for name in applied if defaults.get(name, stored[name]) != stored[name]}
@@ -164,7 +171,7 @@ class Loader:
 
     @cached_property
     def _without_stored(self) -> Stack:
-        return self._load(self._environ, self._stack_name)
+        return self._load(self._environ, self._stack_name, {})
 
     def _read_defaults(self, project: Project) -> dict[str, str]:
         path = Path(project.directory, ".env")
@@ -179,7 +186,9 @@ class Loader:
             values |= dotenv.parse(read_env_file(str(path), None, self._disk), environ.get, values)
         return values
 
-    def _load(self, environ: Mapping[str, str], name: str | None) -> Stack:
+    def _load(
+        self, environ: Mapping[str, str], name: str | None, dotenv_overrides: Mapping[str, str]
+    ) -> Stack:
         def convert(project: Project) -> StackSpecs:
             return specs_of(project, name or project.name)
 
@@ -194,6 +203,7 @@ class Loader:
             stdin=stdin and (lambda: recorder.stdin(stdin())),
             disk=recorder,
             use=convert,
+            dotenv_overrides=dotenv_overrides,
         )
         specs = convert(project)
         if self._strict and specs.warnings:

@@ -45,7 +45,7 @@ async def applied(client: Client, stack: Stack) -> Stack:
 
 async def refusal(client: Client, stack: Stack) -> str:
     """Return an error message if the files use an unset variable that had a value in the current revision, or ""."""
-    if stack.project is None or not stack.project.blank_variables:
+    if stack.project is None or not (stack.project.blank_variables or stack.project.lacks_dotenv):
         return ""
     try:
         history = await client.revisions(stack.name)
@@ -56,7 +56,12 @@ async def refusal(client: Client, stack: Stack) -> str:
         return ""
     sources = (await client.revision(stack.name, revision.number)).content.sources or StackSources()
     values = _values_in(sources)
-    lost = sorted(name for name in stack.project.blank_variables if values.get(name))
+    blank = set(stack.project.blank_variables)
+    if stack.project.lacks_dotenv and stack.sources is not None:
+        dotenv_values = _values_in(replace(sources, env_files=(), variables={}))
+        blank |= dotenv_values.keys() - set(stack.sources.stored_variables)
+        values = dotenv_values | values
+    lost = sorted(name for name in blank if values.get(name))
     if not lost:
         return ""
     return (

@@ -199,7 +199,7 @@ def _merged(stored: GitInputs, given: GitInputs) -> GitInputs:
         logins={**stored.logins, **given.logins},
         env_files=tuple(files.values()),
         variable_files=tuple(sorted({*kept_files, *given.variable_files})),
-        edited=stored.edited if kept_files else (),
+        edited=stored.edited,
     )
 
 

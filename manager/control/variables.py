@@ -68,7 +68,9 @@ def inputs_of(view: View, builder: Builder, stack: str) -> GitInputs:
     if record is None:
         return inputs
     values = from_bytes(VariableValues, builder.unseal(record.values)).values
-    return replace(inputs, variables={**values, **inputs.variables})
+    return replace(
+        inputs, variables={**values, **inputs.variables}, edited=tuple(sorted({*values, *inputs.edited}))
+    )
 
 
 def attach(tx: Transaction, builder: Builder, source: GitSource) -> None:
@@ -115,7 +117,7 @@ def _changed(inputs: GitInputs, request: ChangeVariablesRequest) -> GitInputs:
     edited = (
         name
         for name in {*inputs.edited, *unset, *request.values}
-        if any(name.encode() in file.data for file in inputs.env_files)
+        if name in values or any(name.encode() in file.data for file in inputs.env_files)
     )
     return replace(inputs, variables=values, edited=tuple(sorted(edited)))
 

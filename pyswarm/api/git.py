@@ -28,7 +28,7 @@ class GitInputs(Message):
     variable_files: tuple[str, ...] = ()
     """The names of the `env_files` from which `variables` were read."""
     edited: tuple[str, ...] = ()
-    """The variables that were set or removed since, so that their lines in those files are out of date."""
+    """The variables that `stack env` has set or removed. Their lines in those files may be out of date."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -134,3 +134,26 @@ async def test_a_login_that_expires_gets_a_warning(swarm, project):
         await Deployment.prepare(client, load(project), options, events.append)
     (warning,) = events
     assert f"{servers['web']} expires" in warning.text
+
+
+@pytest.mark.parametrize("has_file", [True, False])
+def test_stored_variables_reach_a_service_that_reads_the_projects_dotenv(swarm, project, has_file):
+    write(project, {"web": service(env_file=[".env", "web.env"], environment=["COPY=$KEY"])})
+    (project / "web.env").write_text("OWN=file\n")
+    if has_file:
+        (project / ".env").write_text("KEY=local\n")
+    swarm("stack", "env", "set", "shop", "KEY=stored", "NEW=1", "OWN=stored")
+    assert "NEW" not in swarm("stack", "deploy", "-d", "shop").stderr
+    assert environment(swarm) == ["COPY=stored", "KEY=stored", "NEW=1", "OWN=file"]
+
+
+def test_a_missing_dotenv_is_refused_until_all_its_variables_are_stored(swarm, project):
+    write(project, {"web": service(env_file=".env")})
+    (project / ".env").write_text("A=1\nB=2\n")
+    swarm("stack", "deploy", "-d", "shop")
+    (project / ".env").unlink()
+    swarm("stack", "env", "set", "shop", "A=1")
+    assert "would blank B," in swarm("stack", "deploy", "-d", "shop", code=1).stderr
+    swarm("stack", "env", "set", "shop", "B=2")
+    swarm("stack", "deploy", "-d", "shop")
+    assert environment(swarm) == ["A=1", "B=2"]

@@ -512,3 +512,11 @@ def test_changing_one_setting_or_variable_keeps_the_other_inputs(swarm, reposito
     assert "would blank KEY" in swarm("stack", "env", "unset", "shop", "KEY", "--deploy", code=1).stderr
     swarm("stack", "rm", "-d", "shop")
     assert swarm("stack", "env", "ls", "-q", "shop").stdout == "EARLY\n"
+
+
+def test_stored_variables_stand_in_for_a_dotenv_that_is_not_committed(swarm, repository):
+    repository.push("First", compose(1, env_file=".env"))
+    swarm("stack", "env", "set", "shop", "EARLY=1")
+    connect(swarm, repository)
+    swarm("stack", "env", "set", "shop", "LATE=2", "--deploy")
+    assert sorted(specs(swarm)["shop_web"].task.container.env) == ["EARLY=1", "LATE=2"]
