@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Network
 
 from cli.ssh.checks import Facts
+from pyswarm.validation.domains import UI_LINK_PORT
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,7 +25,7 @@ class Rule:
 def ports(manager_ports: Sequence[int], data_path_port: int) -> list[str]:
     """Return the ports that other nodes connect to, as `port/protocol`. Workers open the managers' ports too, so that
     they can be promoted."""
-    tcp = (f"{port}/tcp" for port in (*manager_ports, data_path_port))
+    tcp = (f"{port}/tcp" for port in (*manager_ports, UI_LINK_PORT, data_path_port))
     return [*tcp, f"{data_path_port}/udp", f"{data_path_port + 1}/udp"]
 
 

@@ -423,7 +423,7 @@ def _access_fields(spec: ServiceSpec) -> object:
     return task.container, task.networks, task.runtime, task.log_driver, spec.standalone, more
 
 
-NODE_PORTS = frozenset((22, *range(2375, 2381)))
+NODE_PORTS = frozenset((22, *range(2375, 2382)))
 """SSH, Docker's API and the managers' default ports."""
 
 

@@ -138,7 +138,7 @@ def test_firewall_rules_admit_only_the_given_sources() -> None:
         rule.add for rule in firewall.rules(Facts(firewall="ufw"), sources, firewall.ports([2377], 4789))
     ] == [
         f"ufw allow from 10.0.0.7 to any port {port} proto {protocol}"
-        for port, protocol in ((2377, "tcp"), (4789, "tcp"), (4789, "udp"), (4790, "udp"))
+        for port, protocol in ((2377, "tcp"), (2381, "tcp"), (4789, "tcp"), (4789, "udp"), (4790, "udp"))
     ]
     assert not list(firewall.rules(Facts(), sources, ["2377/tcp"]))
 
