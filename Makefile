@@ -76,6 +76,14 @@ test-runtimes: deps-test .venv/installed-test
 	PYSWARM_TEST_RUNTIME=runc $(RUNTIME_TESTS)
 	PYSWARM_TEST_RUNTIME=crun scripts/with-crun.sh $(RUNTIME_TESTS)
 
+PROXY_TESTS := $(BIN)/python -m pytest -q tests/integration/test_proxy*.py tests/integration/test_route_traffic.py \
+	tests/e2e/test_delivery.py
+
+# Run the proxy's tests, and real clients against real servers, with the HAProxy of Debian 12 and of 13 (as root)
+test-haproxy: deps-dev .venv/installed-dev
+	scripts/with-haproxy.sh bookworm $(PROXY_TESTS) $(ARGS)
+	scripts/with-haproxy.sh trixie $(PROXY_TESTS) $(ARGS)
+
 # Push good and bad commits and images to a lab that loses a machine, and count the notifications (as root)
 test-gitops: deps-dev .venv/installed-dev
 	PYSWARM_FULL=1 $(BIN)/python -m pytest -q tests/e2e/test_gitops.py tests/e2e/test_followed_sources.py $(ARGS)

@@ -27,6 +27,7 @@ LONGEST_FIRST = (
     "e2e/test_volumes.py",
     "e2e/test_gitops.py",
     "e2e/test_ssh.py",
+    "e2e/test_delivery.py",
     "e2e/test_examples.py",
     "e2e/test_demo.py",
     "e2e/test_upgrade_from_previous_release.py",

@@ -27,14 +27,19 @@ WIDTH, HEIGHT = 1280, 800
 BROWSERS = ("chromium", "google-chrome-stable")
 
 
-@contextmanager
-def open_web_ui(environment: Mapping[str, str], directory: Path) -> Iterator[Page]:
-    """Yield a browser page with the web UI of the cluster that `environment` names. A JavaScript error or a violation
-    of the content security policy fails the test."""
+def find_browser() -> str:
     browser = next(filter(None, map(shutil.which, BROWSERS)), None)
     if browser is None and "ubuntu" in Path("/etc/os-release").read_text().lower():
         pytest.skip("Ubuntu packages no browser that a test can drive: install google-chrome-stable")
     assert browser, "chromium is not installed: apt-get install chromium"
+    return browser
+
+
+@contextmanager
+def open_web_ui(environment: Mapping[str, str], directory: Path) -> Iterator[Page]:
+    """Yield a browser page with the web UI of the cluster that `environment` names. A JavaScript error or a violation
+    of the content security policy fails the test."""
+    browser = find_browser()
     with _namespace() as inside:
         wrapper = directory / "chromium"
         wrapper.write_text(f'#!/bin/sh\nexec {" ".join(inside)} {browser} "$@"\n')
