@@ -194,7 +194,11 @@ def _shortfall(found: Service, progress: Progress, state: Health, cluster: Clust
         yield f"The scheduled job is failing{duration}."
         yield from map(_sentence, state.reasons)
         return
-    yield f"{progress.running} of {progress.desired} {progress.verb}{duration}."
+    done = f"{progress.running} of {progress.desired}"
+    if progress.outdated and progress.verb == "running":
+        yield f"{done} updated{duration}; {progress.outdated} still running an earlier version."
+    else:
+        yield f"{done} {progress.verb}{duration}."
     by_reason: dict[str, list[str]] = {}
     for each in progress.lagging:
         if each.reason:

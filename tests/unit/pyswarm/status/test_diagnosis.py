@@ -197,3 +197,11 @@ def test_a_one_shot_service_is_reported_as_completed() -> None:
 def test_a_node_with_a_duplicate_name_is_referred_to_by_id() -> None:
     previous = replace(NODES["n1"], id="former", status=NodeStatus(state=NodeState.DOWN))
     assert "node rm --force former" in diagnosis.node(previous, cluster(former=previous)).todo[0]
+
+
+def test_a_stuck_update_counts_the_old_task() -> None:
+    old = replace(
+        task(1, RUNNING, node="n1", age=50, version=0), spec=TaskSpec(container=ContainerSpec(image="old"))
+    )
+    answer = explained(old, task(1, TaskState.STARTING, node="n1"))
+    assert answer.said[0].endswith("1 still running an earlier version.")
