@@ -31,7 +31,9 @@ _MAX_VISITORS = 100_000
 _COMPRESSED_TYPES = (
     "text/html text/plain text/css text/csv text/javascript text/markdown text/xml application/javascript "
     "application/json application/ld+json application/manifest+json application/xml application/xhtml+xml "
-    "application/atom+xml application/rss+xml application/wasm image/svg+xml font/otf font/ttf"
+    "application/atom+xml application/rss+xml application/wasm image/svg+xml font/otf font/ttf "
+    "application/problem+json application/vnd.api+json application/hal+json application/geo+json "
+    "application/graphql-response+json"
 )
 """Streaming types such as `text/event-stream` are left out, because compression can hold back an event's end."""
 
