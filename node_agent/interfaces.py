@@ -254,8 +254,11 @@ class RuntimePort(Protocol):
         server if none is given."""
         ...
 
-    async def closed_port(self, task_id: str, address: str, ports: Collection[int]) -> Reason | None:
-        """Return why one of `ports` is closed at the container's IPv4 `address`, or None if all are open."""
+    async def closed_port(
+        self, task_id: str, address: str, ports: Collection[int], tls_ports: Collection[int]
+    ) -> Reason | None:
+        """Return why one of `ports` is closed at the container's IPv4 `address`, or None if all are open.
+        Those in `tls_ports` must also answer in TLS."""
         ...
 
     async def busy(self, task_id: str) -> bool:

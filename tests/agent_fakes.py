@@ -150,7 +150,9 @@ class FakeRuntime:
         self._machine.journal.append(f"count requests {task_id}")
         return task_id in self._machine.requests
 
-    async def closed_port(self, task_id: str, address: str, ports: Collection[int]) -> Reason | None:
+    async def closed_port(
+        self, task_id: str, address: str, ports: Collection[int], tls_ports: Collection[int]
+    ) -> Reason | None:
         return self._machine.closed_ports.get(task_id)
 
     async def busy(self, task_id: str) -> bool:

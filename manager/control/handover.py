@@ -34,12 +34,13 @@ def begin(tx: Transaction, requested: Sequence[Service], stack: str = "") -> lis
         changed = _with_outgoing(old, routes, requested)
         if changed != old:
             tx.put(changed)
-            notes += (
-                f"domain {route.address} moves from {old.spec.name} to {owners[route.address].spec.name} "
-                "once that service is ready"
-                for route in changed.outgoing_routes
-            )
+            notes += (_note(route, old.spec, owners[route.address].spec) for route in changed.outgoing_routes)
     return notes
+
+
+def _note(route: Route, old: ServiceSpec, new: ServiceSpec) -> str:
+    note = f"domain {route.address} moves from {old.name} to {new.name} once that service is ready"
+    return f"{note}, without a canary" if new.canary else note
 
 
 def _served_before(tx: Transaction) -> Mapping[str, Sequence[Route]]:

@@ -26,7 +26,7 @@ from pyswarm.objects import (
 )
 from pyswarm.specs import Route
 from pyswarm.status import canary
-from pyswarm.status.route_ports import image_port, published_port
+from pyswarm.status.route_ports import image_port, of_task, published_port, tls_of_task
 from pyswarm.status.up_to_date import up_to_date
 from pyswarm.validation.domains import UI_SERVICE_ID
 
@@ -45,12 +45,13 @@ def proxy_service(view: View, service: Service, network_id: str) -> ProxyService
         for target in route_targets(view, service, route, network_id)
     )
     passwords = sorted({route.basic_auth for route in routes if route.basic_auth})
+    routes, targets = _agree_on_tls(view, routes, _targets(view, service, routes, network_id))
     return ProxyService(
         service_id=service.id,
         name=service.spec.name,
         routes=routes,
         standby=tuple(dict.fromkeys(standby)),
-        targets=_weighted(view, service, _targets(view, service, routes, network_id)),
+        targets=_weighted(view, service, targets),
         secrets=tuple(filter(None, (view.by_name(Secret, name) for name in passwords))),
         rolled_back=service.update_status is not None and service.update_status.state.startswith("rollback_"),
     )
@@ -70,6 +71,32 @@ def _targets(view: View, service: Service, routes: Sequence[Route], network_id: 
         if (target := ingress_target(view, task, network_id)) is not None
     )
     return sorted(targets, key=lambda target: target.task_id)
+
+
+def _agree_on_tls(
+    view: View, routes: tuple[Route, ...], targets: Sequence[ProxyTarget]
+) -> tuple[tuple[Route, ...], list[ProxyTarget]]:
+    """Return routes and targets that agree on the use of TLS, because a route has one protocol for all its tasks.
+
+    If an update changes it, the old tasks serve with their protocol until the first new one is ready."""
+    served = [_served_routes(view.get(Task, target.task_id), target, routes) for target in targets]
+    chosen = routes if routes in served or not served else served[0]
+    return chosen, [target for target, own in zip(targets, served, strict=True) if own == chosen]
+
+
+def _served_routes(task: Task | None, target: ProxyTarget, routes: tuple[Route, ...]) -> tuple[Route, ...]:
+    """Return the routes with the protocols that the task was started for."""
+    if task is None:
+        return routes
+    ports = [(route, target.port_for(position, route)) for position, route in enumerate(routes)]
+    wanted = {port for route, port in ports if route.protocol == "https" and not route.redirect}
+    changed = (wanted ^ tls_of_task(task)) & of_task(task)
+    return tuple(
+        replace(route, protocol="http" if port in wanted else "https")
+        if port in changed and not route.redirect
+        else route
+        for route, port in ports
+    )
 
 
 def _weighted(view: View, service: Service, targets: Sequence[ProxyTarget]) -> tuple[ProxyTarget, ...]:

@@ -60,6 +60,7 @@ def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task
         slot_volumes=service.spec.volumes_per_slot,
         layer=service.id if service.spec.standalone else "",
         route_ports=route_ports.of_spec(service.routed_spec),
+        tls_ports=route_ports.tls_of_spec(service.routed_spec),
         proxied=bool(service.routes),
     )
 

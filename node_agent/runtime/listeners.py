@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import socket
+import ssl
 from collections.abc import Collection
+from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path
 
@@ -19,11 +21,14 @@ _ANY_IPV4, _ANY_IPV6 = ip_address("0.0.0.0"), ip_address("::")
 _RESOLVER = ip_address("127.0.0.11")
 _CONNECT_TIMEOUT = 1.0
 _MAX_NAMED = 5
+_TLS_ALERT, _TLS_HANDSHAKE = b"\x15", b"\x16"
 
 
-def closed_port(pid: int, address: str, ports: Collection[int]) -> Reason | None:
+def closed_port(
+    pid: int, address: str, ports: Collection[int], tls_ports: Collection[int] = ()
+) -> Reason | None:
     """Return why one of `ports` is closed at the IPv4 `address` in the network namespace of process `pid`, or None
-    if all are open. Blocks."""
+    if all are open. Those in `tls_ports` must also answer in TLS. Blocks."""
     listeners = {listener for listener in connections.listeners(pid) if listener.host != _RESOLVER}
     for port in sorted(ports):
         hosts = {listener.host for listener in listeners if listener.port == port}
@@ -34,7 +39,27 @@ def closed_port(pid: int, address: str, ports: Collection[int]) -> Reason | None
             return explain(
                 port, [other for other in listeners if other.port == port or other.port not in ports]
             )
+    for port in sorted(tls_ports):
+        if not _answers_tls(pid, address, port):
+            return reason(Code.NOT_SERVING_TLS, port=port)
     return None
+
+
+def _answers_tls(pid: int, address: str, port: int) -> bool:
+    """A server that requires a host name may send an alert or close the connection, so both count."""
+    hello = ssl.MemoryBIO()
+    with suppress(ssl.SSLWantReadError):
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname = False
+        context.wrap_bio(ssl.MemoryBIO(), hello).do_handshake()
+    try:
+        with namespaces.run_in(Path(f"/proc/{pid}/ns/net"), socket.socket) as probe:
+            probe.settimeout(_CONNECT_TIMEOUT)
+            probe.connect((address, port))
+            probe.sendall(hello.read())
+            return probe.recv(1) in (_TLS_HANDSHAKE, _TLS_ALERT, b"")
+    except (OSError, PyswarmError) as error:
+        return isinstance(error, ConnectionResetError)
 
 
 def _accepts(pid: int, address: str, port: int) -> bool:

@@ -331,8 +331,12 @@ class Conmon:
             connections.has_outside_client, self._require(task_id).pid, ports, inside
         )
 
-    async def closed_port(self, task_id: str, address: str, ports: Collection[int]) -> Reason | None:
-        return await asyncio.to_thread(listeners.closed_port, self._require(task_id).pid, address, ports)
+    async def closed_port(
+        self, task_id: str, address: str, ports: Collection[int], tls_ports: Collection[int]
+    ) -> Reason | None:
+        return await asyncio.to_thread(
+            listeners.closed_port, self._require(task_id).pid, address, ports, tls_ports
+        )
 
     async def busy(self, task_id: str) -> bool:
         """Return whether a client may be waiting for a response from the container. That is assumed if the container

@@ -22,7 +22,9 @@ async def wait_for_ports(context: NodeContext, task: Task, show: Callable[[Reaso
 
     async def closed() -> bool:
         address = _proxied_address(task, context.dependencies.tables)
-        cause = await context.runtime.closed_port(task.id, address, route_ports.of_task(task))
+        cause = await context.runtime.closed_port(
+            task.id, address, route_ports.of_task(task), route_ports.tls_of_task(task)
+        )
         if cause is not None and context.clock.monotonic() >= report_at:
             show(cause)
         return cause is not None

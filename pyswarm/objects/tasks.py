@@ -177,6 +177,8 @@ class Task(Message):
     route_ports: tuple[int, ...] = ()
     """The container ports of the service's routes, which must be open before the task is RUNNING. 0 stands for the
     image's port."""
+    tls_ports: tuple[int, ...] = ()
+    """Those of `route_ports` that must also answer in TLS."""
 
     @property
     def short_id(self) -> str:

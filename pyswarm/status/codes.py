@@ -67,6 +67,7 @@ class Code(StrEnum):
     NOT_LISTENING = auto()
     LISTENS_ON_OTHER_ADDRESS = auto()
     LISTENS_ON_OTHER_PORT = auto()
+    NOT_SERVING_TLS = auto()
     EXITED_BEFORE_SERVING = auto()
     IMAGE_UNAVAILABLE = auto()
     REGISTRY_DENIED = auto()

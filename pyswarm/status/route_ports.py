@@ -45,11 +45,24 @@ def of_task(task: Task) -> frozenset[int]:
     return frozenset(port or image_port(task) for port in task.route_ports)
 
 
+def tls_of_spec(spec: ServiceSpec) -> tuple[int, ...]:
+    """Return `Task.tls_ports` for a new task."""
+    routes = (route for route in spec.domains if route.protocol == "https" and not route.redirect)
+    return tuple(sorted({route.port or published_port(spec) for route in routes}))
+
+
+def tls_of_task(task: Task) -> frozenset[int]:
+    return frozenset(port or image_port(task) for port in task.tls_ports)
+
+
 def match(task: Task, spec: ServiceSpec) -> bool:
     """Return whether the task has opened all ports of the routes in `spec`, or is waiting for exactly those.
+    They must also agree on which ports use TLS.
 
     A task that was created without route ports, as before 0.4.0, always matches."""
     if not task.route_ports:
         return True
     wanted = frozenset(port or image_port(task) for port in of_spec(spec))
+    if tls_of_task(task) & wanted != {port or image_port(task) for port in tls_of_spec(spec)}:
+        return False
     return wanted <= of_task(task) if running_since(task) else wanted == of_task(task)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
+import ssl
 from collections.abc import Callable
 from pathlib import Path
 
@@ -12,7 +13,7 @@ import pytest
 
 from node_agent.runtime.connections import has_outside_client
 from node_agent.runtime.listeners import closed_port
-from tests.integration.proxy_rig import plain, running, service
+from tests.integration.proxy_rig import certificate, plain, running, service
 
 pytestmark = pytest.mark.root
 
@@ -67,3 +68,21 @@ async def test_a_removed_task_keeps_only_connections_with_requests(tmp_path: Pat
         finish.set()
         assert (await upload)["task"] == "busy"
         await until(lambda: not has_outside_client(os.getpid(), [busy.port], ()))
+
+
+@pytest.mark.parametrize("kind", ["https", "rejects the name", "http", "silent"])
+async def test_an_https_port_must_answer_in_tls(tmp_path: Path, kind: str) -> None:
+    class Application(asyncio.Protocol):
+        def connection_made(self, transport):
+            transport.write(b"HTTP/1.1 400 Bad Request\r\n\r\n" if kind == "http" else b"")
+
+    own, context = certificate("localhost"), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    (tmp_path / "task.pem").write_bytes(own.chain.encode() + own.key)
+    context.load_cert_chain(tmp_path / "task.pem")
+    if kind == "rejects the name":
+        context.sni_callback = lambda *_: ssl.ALERT_DESCRIPTION_UNRECOGNIZED_NAME
+    tls = None if kind in ("http", "silent") else context
+    async with await asyncio.get_running_loop().create_server(Application, "127.0.0.2", 0, ssl=tls) as server:
+        port = server.sockets[0].getsockname()[1]
+        cause = await asyncio.to_thread(closed_port, os.getpid(), "127.0.0.2", [port], [port])
+    assert (cause and cause.text) == (None if tls else f"does not serve HTTPS on port {port}")

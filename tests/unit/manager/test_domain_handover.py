@@ -165,3 +165,29 @@ def test_a_domain_does_not_move_to_tasks_that_a_proxy_cannot_reach(outcome):
     report = ProxyReport(probing=True, probes=(probe(cell, old, "reached"), probe(cell, new, outcome)))
     plan = HandoverReconciler({"b": report}).plan(cell.rounds.view, (), rounds.NOW + 3600)
     assert bool(plan.puts) == (outcome == "reached")
+
+
+def test_a_move_says_that_it_has_no_canary(swarm, release):
+    site = service(**{"x-pyswarm": {**SITE["x-pyswarm"], "canary": {"weight": "10%"}}})
+    release(web=site)
+    assert "without a canary" in release("--detach", site=site)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "port"), [("http", "https", 80), ("http", "https", 443), ("https", "http", 80)]
+)
+def test_old_tasks_keep_their_protocol_until_a_new_task_is_ready(swarm, release, held, old, new, port):
+    def site(**route):
+        return service(**{"x-pyswarm": {"domains": [{"host": "a.test", "tls": "off", **route}]}})
+
+    def served(view):
+        [entry] = ProxyTracker(view).value.services
+        [route] = entry.routes
+        return [(route.protocol, target.port_for(0, route)) for target in entry.targets]
+
+    release(web=site(protocol=old, port=80))
+    held.add("shop_web")
+    release("--detach", web=site(protocol=new, port=port))
+    assert swarm.objects(served) == [(old, 80)]
+    held.clear()
+    swarm.wait_for(lambda view: served(view) == [(new, port)] or None)
