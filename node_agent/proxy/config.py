@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from node_agent.proxy import clients, rules, turns
+from node_agent.proxy import clients, lua, rules, turns
 from node_agent.proxy.layout import RETRY_MAP, Backend, Layout, server_name
 from pyswarm.specs import ProxySettings
 from pyswarm.validation.domains import MAX_TIMEOUT
@@ -32,19 +32,6 @@ _HTTP2_HEADER = "X-Pyswarm-Http2"
 """Marks a relayed request whose client uses HTTP/2. Tasks never see it."""
 _SMALL_BODY = 16384
 """The size in bytes up to which a request's body fits into the buffers on its way, even if the task never reads it."""
-_SCRIPT = "too_large.lua"
-_SCRIPT_TEXT = r"""-- Answers 413, then discards the body for up to 30 seconds. Before HAProxy 3.0, `deny` closes the
--- connection with the body unread, and the resulting TCP reset can destroy the response.
-core.register_service("too_large", "http", function(applet)
-  local text, deadline = "The request body is too large.\n", core.now().sec + 30
-  applet:set_status(413)
-  applet:add_header("content-type", "text/plain")
-  applet:add_header("content-length", #text)
-  applet:start_response()
-  applet:send(text)
-  while core.now().sec < deadline and #applet:receive(16384) > 0 do end
-end)
-"""
 _LOG_FORMAT = (
     '{"time":%Ts.%ms,"client":"%ci","route":"%[var(txn.route),json(utf8s)]","host":"%[var(txn.host),json(utf8s)]",'
     '"method":"%[capture.req.method,json(utf8s)]","path":"%[var(txn.uri),json(utf8s)]",'
@@ -71,7 +58,7 @@ def files(layout: Layout, process: Process) -> dict[str, str]:
     certificates = sorted(layout.certificates.items())
     return {
         CONFIG: "\n".join(_sections(layout, process)),
-        _SCRIPT: _SCRIPT_TEXT,
+        **lua.FILES,
         **clients.files(layout.settings),
         CERTIFICATES: "".join(f"{name} {' '.join(each.names)}\n" for name, each in certificates),
         **dict(file for backend in layout.backends for file in backend.options.files),
@@ -84,11 +71,12 @@ def files(layout: Layout, process: Process) -> dict[str, str]:
 
 
 def _sections(layout: Layout, process: Process) -> Iterator[str]:
-    if any(rules.REFUSE_BODY in backend.options.lines for backend in layout.backends):
-        yield _section("global", f"lua-load {_SCRIPT}")
+    yield _section("global", *(f"lua-load-per-thread {name}" for name in lua.FILES))
     yield _section("global", *(turns.start(backend.name) for backend in layout.backends))
     yield _global(process)
-    yield _frontend(process, layout.settings, max(backend.options.timeout for backend in layout.backends))
+    yield from _frontends(
+        process, layout.settings, max(backend.options.timeout for backend in layout.backends)
+    )
     yield from _handover()
     yield _retry_frontend()
     for users in sorted({backend.options.users for backend in layout.backends if backend.options.users}):
@@ -144,26 +132,45 @@ defaults
 """
 
 
-def _frontend(process: Process, settings: ProxySettings, timeout: float) -> str:
+def _frontends(process: Process, settings: ProxySettings, timeout: float) -> Iterator[str]:
+    """Yield the public frontend, and its copy for relayed uploads, which alone pay for a Lua filter."""
     tls = f"ssl crt {DEFAULT_CERTIFICATE} crt-list {CERTIFICATES} alpn h2,http/1.1"
-    challenge = f"path,bytes({len(rules.CHALLENGE_PATH)}),map(challenges.map)"
-    unusual = "{ path_sub % // /. }"
-    key = "concat(,txn.path,/)"
-    return _section(
+    routing = _routing(settings, timeout)
+    yield _section(
         f"frontend {FRONTEND}",
         *(f"bind {address} name http" for address in process.http),
         *(f"bind {address} name https {tls}" for address in process.https),
-        *(
-            f"bind unix@{JAIL}/{name}.sock name {name} id {id} mode 666 accept-proxy"
-            for id, name in enumerate(("http", "https"), _FIRST_RELAY_ID)
-        ),
+        *_relay_listeners(""),
         *clients.proxy_protocol(settings),
+        f"log-format '{_LOG_FORMAT}'",
+        *routing,
+    )
+    yield _section(
+        "frontend uploads",
+        *_relay_listeners("-upload"),
+        "filter lua.linger",
+        "# Without a response, the guard answers 502.",
+        "http-after-response set-var(txn.status) status",
+        f"log-format '{_LOG_FORMAT.replace('%ST', '%[var(txn.status,502)]')}'",
+        *routing,
+    )
+
+
+def _relay_listeners(suffix: str) -> Iterator[str]:
+    for id, scheme in enumerate(("http", "https"), _FIRST_RELAY_ID):
+        yield f"bind unix@{JAIL}/{scheme}{suffix}.sock name {scheme} id {id} mode 666 accept-proxy"
+
+
+def _routing(settings: ProxySettings, timeout: float) -> tuple[str, ...]:
+    challenge = f"path,bytes({len(rules.CHALLENGE_PATH)}),map(challenges.map)"
+    unusual = "{ path_sub % // /. }"
+    key = "concat(,txn.path,/)"
+    return (
         f"timeout client {timeout * 1000:.0f}",
         "log global",
         "option dontlognull",
         "# Evaluated only for a retry, to tell the retry frontend the route and the turn that failed.",
         "unique-id-format %[var(txn.route),sha1,hex,lower]:%[var(txn.turn,0)]",
-        f"log-format '{_LOG_FORMAT}'",
         "# After a reload, this process no longer learns of new tasks. Its successor serves the next requests.",
         "http-request set-var-fmt(txn.backend) handover_%[so_name]_%[fc_http_major] if { stopping }",
         *_relay(),
@@ -201,12 +208,19 @@ def _relay() -> Iterator[str]:
     yield "acl streamed req.hdr_val(content-length) gt 0"
     yield "acl streamed req.hdr(transfer-encoding) -m found"
     yield "acl streamed req.hdr(upgrade) -m found"
+    yield f"acl upload req.hdr_val(content-length) gt {_SMALL_BODY}"
+    yield "acl upload req.hdr(transfer-encoding) -m found"
+    yield "acl sized req.hdr(content-length) -m found"
+    # The upload path would lose a gRPC call's status.
+    yield "acl grpc req.hdr(content-type) -m reg '^application/grpc([+;]|$)'"
     yield f"acl relayed so_id ge {_FIRST_RELAY_ID}"
     yield "acl http2 fc_http_major 2"
     yield f"acl marked req.hdr({_HTTP2_HEADER}) -m found"
     yield "acl reused http_first_req -m int 0"  # true for every HTTP/2 request
     yield "acl handover var(txn.backend) -m found"
     yield "http-request set-var-fmt(txn.backend) handover_%[so_name]_1 if reused !direct || reused streamed"
+    for condition in ("upload !relayed", "upload reused", "http2 !direct !sized"):
+        yield f"http-request set-var-fmt(txn.backend) handover_%[so_name]_upload if !grpc {condition}"
     yield f"http-request del-header {_HTTP2_HEADER} if !relayed"
     yield f"http-request set-header {_HTTP2_HEADER} 1 if handover http2"
     yield "http-request set-log-level silent if handover"
@@ -218,24 +232,33 @@ def _relay() -> Iterator[str]:
     yield "http-response set-status 200 if { status 204 } !relayed { res.hdr(grpc-status) -m found }"
     # Otherwise each of these requests would leave an idle connection open at its task. Uploads are exempt: a task
     # that answers early would close with the body unread, and the resulting TCP reset can destroy the response.
-    yield f"acl upload req.hdr_val(content-length) gt {_SMALL_BODY}"
-    yield "acl upload req.hdr(transfer-encoding) -m found"
     yield "http-request set-header Connection close if !direct !upload !{ req.hdr(upgrade) -m found }"
 
 
 def _handover() -> Iterator[str]:
-    """Yield the backends that forward requests to the newest HAProxy process, after a reload and for `_relay`.
-    There is one backend for each scheme and HTTP version.
+    """Yield the sections that forward requests to the newest HAProxy process, after a reload and for `_relay`.
+
+    If writing an upload to its task fails, HAProxy 2.6 closes the connection without any response. So uploads pass
+    one more proxy, the guard, which turns that into a 502.
     """
     for scheme in ("http", "https"):
         for version in (1, 2):
-            yield _section(
-                f"backend handover_{scheme}_{version}",
-                "http-reuse never",
-                "option http-server-close",
-                f"timeout server {MAX_TIMEOUT:.0f}s",
-                f"server newest unix@/{scheme}.sock send-proxy-v2 proto h{version}",
-            )
+            yield _section(f"backend handover_{scheme}_{version}", *_forward_to(scheme, version))
+        yield _section(f"backend handover_{scheme}_upload", *_forward_to(f"{scheme}-guard"))
+        yield _section(
+            f"listen guard_{scheme}",
+            f"bind unix@{JAIL}/{scheme}-guard.sock mode 666 accept-proxy",
+            f"timeout client {MAX_TIMEOUT:.0f}s",
+            "filter lua.linger",
+            *_forward_to(f"{scheme}-upload"),
+        )
+
+
+def _forward_to(socket: str, version: int = 1) -> Iterator[str]:
+    yield "http-reuse never"
+    yield "option http-server-close"
+    yield f"timeout server {MAX_TIMEOUT:.0f}s"
+    yield f"server newest unix@/{socket}.sock send-proxy-v2 proto h{version}"
 
 
 def _backend(backend: Backend) -> str:

@@ -23,8 +23,6 @@ STICKY_MAP = "sticky.map"
 """The HAProxy map file for sticky sessions. It maps `COOKIE@BACKEND` to a server's name, and `SERVER@BACKEND` to
 that server's cookie value.
 """
-REFUSE_BODY = "http-request use-service lua.too_large if too_large"
-"""The only rule that needs HAProxy's Lua support."""
 _HTTPS = "{ var(txn.scheme) -m str https }"
 _MAX_VISITORS = 100_000
 """The size of a rate limit's table. When it is full, HAProxy forgets the visitors that it saw longest ago."""
@@ -128,7 +126,7 @@ def _body_limit(route: Route) -> Iterator[str]:
     yield "acl expects req.hdr(expect) -m found"
     # The Lua service would first answer `100 Continue`.
     yield "http-request deny deny_status 413 if too_large expects"
-    yield REFUSE_BODY
+    yield "http-request use-service lua.too_large if too_large"
     refuse = (
         'http-request return status 411 content-type text/plain string "The request needs a Content-Length.\\n" '
         "if !{ req.hdr(content-length) -m found }"

@@ -48,6 +48,33 @@ async def test_a_dropped_request_is_repeated_once(rig, version, method):
     assert await logged_statuses(rig, 2) == [200, 502]
 
 
+@pytest.mark.parametrize(("method", "sized"), [("POST", True), ("POST", False), ("GET", True)])
+async def test_an_upload_that_is_dropped_halfway_is_not_sent_again(rig, tmp_path, method, sized):
+    app, body = await rig.app("web"), tmp_path / "body"
+    body.write_bytes(bytes(3_000_000))
+    await rig.serve(service("web", [Route(host="shop.test")], app), certificates=(certificate("shop.test"),))
+    options = ("-X", method, "--data-binary", f"@{body}", *(() if sized else ("-H", "Content-Length:")))
+    outputs = [await curl(rig, "shop.test/drop", "--max-time", "30", *options) for _ in range(10)]
+    assert (len(app.seen), outputs) == (10, ["2 502"] * 10)
+    assert await logged_statuses(rig, 10) == [502] * 10
+
+
+async def test_an_upload_arrives_whole_or_gets_the_proxys_early_response(rig, tmp_path):
+    async def pieces():
+        for size in (10, 1, 1_000_000, 5):
+            yield bytes(size)
+            await asyncio.sleep(0.05)
+
+    routes = [plain("open.test"), Route(host="shop.test", allow=("192.0.2.1",))]
+    await rig.serve(service("web", routes, await rig.app("web")), certificates=(certificate("shop.test"),))
+    for data in (pieces(), pieces()):
+        assert (await (await rig.fetch("open.test", "POST", data=data)).json())["size"] == 1_000_016
+    (tmp_path / "body").write_bytes(bytes(3_000_000))
+    for _ in range(10):
+        assert await curl(rig, "shop.test", "--max-time", "30", "-T", tmp_path / "body") == "2 403"
+    assert await logged_statuses(rig, 12) == [200] * 2 + [403] * 10
+
+
 async def test_a_dropped_websocket_upgrade_is_repeated_once_at_another_task(rig):
     good, dying = await rig.app("good"), await rig.app("dying")
     await rig.serve(service("web", [plain("shop.test")], good, dying))

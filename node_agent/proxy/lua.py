@@ -1,0 +1,47 @@
+"""The Lua scripts with which HAProxy 2.6 can answer a request whose body is still arriving."""
+
+TOO_LARGE = r"""-- Answers 413, then discards the body for up to 30 seconds. Before HAProxy 3.0, `deny` closes the
+-- connection with the body unread, and the resulting TCP reset can destroy the response.
+core.register_service("too_large", "http", function(applet)
+  local text, deadline = "The request body is too large.\n", core.now().sec + 30
+  applet:set_status(413)
+  applet:add_header("content-type", "text/plain")
+  applet:add_header("content-length", #text)
+  applet:start_response()
+  applet:send(text)
+  while core.now().sec < deadline and #applet:receive(16384) > 0 do end
+end)
+"""
+
+LINGER = """-- Keeps a connection open for a second or two if its request was not read to the end. Otherwise the sender
+-- would fail on writing, before it has read the response.
+local Linger = {id = "linger", flags = filter.FLT_CFG_FL_HTX}
+Linger.__index = Linger
+
+function Linger:new()
+  return setmetatable({}, Linger)
+end
+
+function Linger:start_analyze(txn, channel)
+  if not channel:is_resp() then filter.register_data_filter(self, channel) end
+end
+
+-- Without this callback, HAProxy 3.0 stops forwarding the body.
+function Linger:http_payload(txn, message) end
+
+function Linger:http_end(txn, message)
+  if not message:is_resp() then self.complete = true end
+end
+
+function Linger:end_analyze(txn, channel)
+  if self.complete or not channel:is_resp() then return filter.CONTINUE end
+  self.deadline = self.deadline or core.now().sec + 2
+  if core.now().sec >= self.deadline then return filter.CONTINUE end
+  filter.wake_time(500)
+  return filter.WAIT
+end
+
+core.register_filter("linger", Linger, function(linger) return linger end)
+"""
+
+FILES = {"too_large.lua": TOO_LARGE, "linger.lua": LINGER}
