@@ -3,7 +3,7 @@
 This applies to services with the update order `start-first`, which allows two tasks of one replica to run at the same
 time. The replacement task is started on another node first (marked with `rollout="moving"`), and the old task is
 stopped once the replacement runs (see `slots.settle`). The old task is stopped anyway if the replacement fits on no
-node, fails, or is not running within START_TIMEOUT. The tasks of other services are stopped immediately, as in
+node, fails, or is not running in time. The tasks of other services are stopped immediately, as in
 Swarm."""
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from manager.scheduler.volume_affinity import exclusive_volume
 from manager.state import Key, Plan, View
 from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.specs import update_config
+from pyswarm.status.convergence.deadline import DEADLINE
 from pyswarm.status.tasks import SELF_ENDED, age_order, live, running, slot_key
 
 START_TIMEOUT = 60.0
@@ -35,7 +36,7 @@ def start_replacements(
         if service is None or not running(task) or not live(task) or not _allows_overlap(view, service):
             continue
         slot = group(view.tasks_in_slot(slot_key(task)))[slot_key(task)]
-        if _may_stay(slot, task, node, now):
+        if _may_stay(slot, task, node, now - _start_timeout(service)):
             kept_running.add(task.id)
             if not _successors(slot, task, node):
                 _create_successor(plan, view, service, _as_drained(slot, node), now)
@@ -59,19 +60,27 @@ def _successors(slot: Slot, task: Task, node: Node) -> list[Task]:
     return [t for t in slot.live if t.id != task.id and t.node_id != node.id]
 
 
-def _may_stay(slot: Slot, task: Task, node: Node, now: float) -> bool:
+def _start_timeout(service: Service) -> float:
+    """A service with a domain gets as long as in an update, so that a slow start loses no request."""
+    if not service.spec.domains:
+        return START_TIMEOUT
+    return max(START_TIMEOUT, update_config(service.spec.update).progress_deadline or DEADLINE)
+
+
+def _may_stay(slot: Slot, task: Task, node: Node, cutoff: float) -> bool:
+    """Replacement tasks that were created by the time `cutoff` have used up their timeout."""
     successors = _successors(slot, task, node)
     if successors:
-        return any(_still_starting(successor, now) for successor in successors)
+        return any(_still_starting(successor, cutoff) for successor in successors)
     failed = (t for t in slot.tasks if t.rollout == "moving" and t.status.state in SELF_ENDED)
-    return all(t.meta.created_at + START_TIMEOUT <= now for t in failed)
+    return all(t.meta.created_at <= cutoff for t in failed)
 
 
-def _still_starting(successor: Task, now: float) -> bool:
-    """Return whether a replacement task is not running yet but may still start within `START_TIMEOUT`. Returns False if
-    the scheduler has found no node for it."""
+def _still_starting(successor: Task, cutoff: float) -> bool:
+    """Return whether a replacement task is not running yet but may still start in time. Returns False if the scheduler
+    has found no node for it."""
     lost = not successor.node_id and successor.status.err
-    return not running(successor) and not lost and now < successor.meta.created_at + START_TIMEOUT
+    return not running(successor) and not lost and successor.meta.created_at > cutoff
 
 
 def _as_drained(slot: Slot, node: Node) -> Slot:
