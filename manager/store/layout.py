@@ -2,7 +2,7 @@
 
 <prefix>/obj/<kind>/<id>       the object (pyswarm.transport.wire); its version is etcd's mod_revision
 <prefix>/obj2/<kind>/<id>      the same, for kinds of object that were added after release 0.2.0
-<prefix>/obj3/bundle/<id>      the same, for the kind that was added after release 0.3.0
+<prefix>/obj3/<kind>/<id>      the same, for kinds that were added after release 0.3.0
 <prefix>/data/chunk/<id>       the same, but left out when all kinds are listed or watched
 <prefix>/idx/<kind>/<name>     the id of the object that has this name
 <prefix>/election/<lease>      a candidate for leader, attached to its lease; the oldest key is the leader
@@ -26,9 +26,13 @@ MAX_BYTES = 10 * 1024 * 1024 - 65_536
 """The largest commit request in bytes: etcd's --max-request-bytes=10485760, minus room for the envelope."""
 
 ObjectKey = tuple[Kind, str]
-_FIRST_KINDS = frozenset({"cluster", "node", "service", "task", "network", "volume", "secret", "config"})
-"""The kinds of object that release 0.2.0 knows."""
-_DIRECTORIES: Mapping[Kind, str] = {"bundle": "obj3", "variables": "obj3", "chunk": "data"}
+_DIRECTORIES: Mapping[str, str] = {
+    **dict.fromkeys(("cluster", "node", "service", "task", "network", "volume", "secret", "config"), "obj"),
+    **dict.fromkeys(
+        ("certificate", "issuer", "revision", "git", "imagewatch", "channel", "incident"), "obj2"
+    ),
+    "chunk": "data",
+}
 
 
 class CommitTooLarge(Invalid):
@@ -167,7 +171,7 @@ class Keys:
         self.election = f"{prefix}/election/".encode()
 
     def kind(self, kind: Kind) -> bytes:
-        directory = "obj" if kind in _FIRST_KINDS else _DIRECTORIES.get(kind, "obj2")
+        directory = _DIRECTORIES.get(kind, "obj3")
         return self._root + f"{directory}/{kind}/".encode()
 
     def range(self, kind: Kind | None) -> tuple[bytes, bytes]:
