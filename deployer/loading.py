@@ -154,6 +154,11 @@ class Loader:
             name: explicit.get(name, usable[name]) for name in sorted(usable) if name not in interpolate_only
         }
         stack = self._load(winning | self._environ, self.name(), overrides)
+        assert stack.project is not None
+        in_secrets = {secret.environment for secret in stack.project.secrets.values()}
+        if not in_secrets.isdisjoint(overrides):
+            overrides = {name: value for name, value in overrides.items() if name not in in_secrets}
+            stack = self._load(winning | self._environ, self.name(), overrides)
         assert stack.project is not None and stack.sources is not None
         used = {*stack.sources.variables, *stack.sources.secret_variables}
         passed = {entry for spec in stack.specs.services for entry in spec.task.container.env}

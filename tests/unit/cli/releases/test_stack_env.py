@@ -157,3 +157,11 @@ def test_a_missing_dotenv_is_refused_until_all_its_variables_are_stored(swarm, p
     swarm("stack", "env", "set", "shop", "B=2")
     swarm("stack", "deploy", "-d", "shop")
     assert environment(swarm) == ["A=1", "B=2"]
+
+
+def test_a_variable_that_only_feeds_a_secret_stays_out_of_the_environment(swarm, project):
+    web = service(env_file=".env", secrets=["key"])
+    write(project, {"web": web}, secrets={"key": {"environment": "KEY"}})
+    swarm("stack", "env", "set", "shop", "A=1", "KEY=sesame")
+    swarm("stack", "deploy", "-d", "shop")
+    assert environment(swarm) == ["A=1"]
