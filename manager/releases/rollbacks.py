@@ -196,8 +196,9 @@ def _planned_content(
         if origin.number != plan.target.number:
             notes.add(f"service {name} gets its version from revision {origin.number}, in which it worked")
         if name in running:
-            spec = contents.with_replicas(
-                spec, scope.restored_count(name, running[name].mode.replicas, plan.undone)
+            count = scope.restored_count(name, running[name].mode.replicas, plan.undone)
+            spec = replace(
+                contents.with_replicas(spec, count), stopped=spec.stopped and running[name].stopped
             )
         _refuse_removed_files(view, origin, content, spec)
         services.append(_with_current_login(view, spec))

@@ -226,3 +226,17 @@ async def test_each_phase_can_be_cancelled_and_has_a_limit(swarm, project, monke
         await (await prepared(client, project, stuck)).submit()
         live(swarm)
         assert history(swarm)[-1].reason.find(Code.NOT_CONVERGED)
+
+
+def test_a_rollback_does_not_stop_a_service_that_was_started_since(swarm, release):
+    def set_stopped(stopped):
+        web = swarm.objects(lambda view: view.service_named("shop_web"))
+        swarm.note(web, spec=replace(web.spec, stopped=stopped))
+
+    release(web=service(1), api=service(1))
+    set_stopped(True)
+    swarm("service", "update", "--env-add", "A=1", "shop_api")
+    live(swarm)
+    set_stopped(False)
+    release("--atomic", code=1, web=service(2, **CRASH), api=service(1))
+    assert live(swarm)["web"] == (1, 1) and not specs(swarm)["shop_web"].stopped
