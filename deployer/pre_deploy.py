@@ -29,15 +29,15 @@ async def follow_commands(client: Client, revision: StackRevision, on_event: Lis
 async def _follow_command(
     client: Client, revision: StackRevision, service: str, on_event: Listener
 ) -> StackRevision:
-    shown = 0
+    shown, last = 0, ""
 
     async def stream(job: str) -> None:
-        nonlocal shown
+        nonlocal shown, last
         with suppress(PyswarmError):
             async for message in client.logs(LogsRequest(services=(job,), follow=True)):
                 for line in message.data.decode(errors="replace").splitlines():
                     on_event(PreDeployOutput(line))
-                    shown += 1
+                    shown, last = shown + 1, line
 
     def has_ended(latest: StackRevision) -> bool:
         return latest.state != "pre_deploy" or service not in latest.pre_deploy
@@ -46,9 +46,16 @@ async def _follow_command(
         async with run_concurrently(stream(revision.job)):
             revision = await releases.until(client, revision.stack, revision.number, has_ended)
     # The job is removed as soon as it ends, so the stream can miss its last lines.
-    for line in (await _stored_output(client, revision, service)).splitlines()[shown:]:
+    for line in missed_lines((await _stored_output(client, revision, service)).splitlines(), shown, last):
         on_event(PreDeployOutput(line))
     return revision
+
+
+def missed_lines(stored: list[str], shown: int, last: str) -> list[str]:
+    """Return the lines after the `shown` streamed ones. In a shortened log, their `last` marks the place."""
+    if shown and stored[shown - 1 : shown] != [last] and last in stored:
+        return stored[len(stored) - stored[::-1].index(last) :]
+    return stored[shown:]
 
 
 async def _stored_output(client: Client, revision: StackRevision, service: str) -> str:
