@@ -135,13 +135,15 @@ async def cancel(call: Call) -> web.StreamResponse:
     name, form = call.part("name"), Form(await call.body())
     revisions = list(filter(in_progress, await call.client.revisions(name)))
     if commit := form.text("commit"):
-        commits = [source.preparing for source in await call.client.git_sources() if source.id == name]
-        commits += [revision.commit for revision in revisions]
+        building = [source.preparing for source in await call.client.git_sources() if source.id == name]
+        commits = [revision.commit for revision in revisions] or building  # a revision is cancelled first
         is_running = any(full_id.startswith(commit) for full_id in commits)
     else:
         is_running = any(revision.number == form.number("number") for revision in revisions)
     if not is_running:
-        raise Conflict(f"this release of {name} has already ended, so nothing was cancelled")
+        raise Conflict(
+            f"this release of {name} has already ended, or another is rolling out, so nothing was cancelled"
+        )
     return json_response({"warnings": (await call.client.cancel_release(name)).warnings})
 
 

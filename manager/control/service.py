@@ -542,6 +542,9 @@ class Control:
             keep_output(tx)
             return steps.cancel(tx, self._builder, request.stack, access, lost_images)
 
+        await self._controller.read(
+            lambda view: self._access(view, peer).authorize_stack(view, DeployRequest(stack=request.stack))
+        )
         await self.supervisor.advance(request.stack)
         keep_output = await self.supervisor.output_keeper(request.stack)
         lost_images = await self._inventory.lost_images(

@@ -36,7 +36,6 @@ from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import BrokenCommit, GitSource, StackRevision
-from pyswarm.status.revisions import in_progress
 from pyswarm.transport.wire import from_bytes, to_bytes
 
 log = logging.getLogger(__name__)
@@ -95,8 +94,8 @@ class GitFollower:
     def cancel(self, tx: Transaction, stack: str, user: str) -> bool:
         """Stop the stack's fetch or build, and return whether there was one. Its commit is not tried again."""
         source, pending = tx.view.get(GitSource, stack), self.preparations.get(stack)
-        if source is None or (not source.preparing and any(map(in_progress, tx.view.revisions(stack)))):
-            return False  # a commit that waits for a revision may be its fix
+        if source is None:
+            return False
         commit = source.preparing or (pending.commit if pending else "")
         if not (source.requested or source.preparing or commit not in ("", source.commit)):
             return False
