@@ -34,7 +34,7 @@ from manager.control.notifications import ChannelService
 from manager.control.release_logs import ReleaseLogService
 from manager.control.stacks import Builder
 from manager.control.ui_certificate import with_ui_key
-from manager.control.ui_domain import with_ui_link
+from manager.control.ui_domain import new_link, with_ui_link
 from manager.controller import Controller
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.dispatcher.service import Dispatcher
@@ -629,7 +629,9 @@ class Control:
             validate.cluster(changed.spec)
             if tx.view.cluster is None or tx.view.cluster.meta.version != cluster.meta.version:
                 raise Conflict("the cluster's settings were changed meanwhile by another request: try again")
-            tx.put(changed)
+            # Removed nodes still have the keys of the web UI's link.
+            link = changed.ui_link and new_link(changed.id, tx.now, self._builder.seal)
+            tx.put(replace(changed, ui_link=link))
 
         await self._controller.submit(self._authorized(peer, write))
         return Empty()

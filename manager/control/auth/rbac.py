@@ -44,7 +44,6 @@ from pyswarm.objects import (
 )
 from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, ServiceSpec, VolumeSpec
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation.domains import UI_LINK_PORT
 from pyswarm.validation.lan_networks import lan_of
 
 RANK: Mapping[PersonRole, int] = {"viewer": 1, "operator": 2, "admin": 3}
@@ -429,7 +428,7 @@ NODE_PORTS = frozenset((22, *range(2375, 2382)))
 
 def _node_ports(view: View) -> frozenset[int]:
     """Return the ports on which the nodes themselves listen."""
-    addresses = [view.settings.ui_addr, f":{UI_LINK_PORT}" if view.settings.ui_domain else ""]
+    addresses = [view.settings.ui_addr]
     for node in view.nodes():
         if node.manager_status is not None:
             addresses += [node.manager_status.addr, node.manager_status.api]

@@ -11,7 +11,7 @@ from manager import ui_domain
 from manager.certificates import status
 from manager.certificates.reconciler import CertificateReconciler
 from manager.dispatcher.proxy_table import ProxyTracker
-from pyswarm.api import Domain, Empty, SpecBox, UpdateRequest
+from pyswarm.api import Domain, Empty, RotateCARequest, SpecBox, UpdateRequest
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import Cluster, Grant, ManagerStatus, NodeDescription, ProbeResult, ProxyReport, UiLink
 from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig
@@ -89,3 +89,12 @@ def test_the_webhook_command_says_why_github_would_fail() -> None:
     ready = Domain(host=HOST, tls="acme", state="ready")
     assert webhook_origin(by_domain, "10.0.0.1", [ready]) == (f"https://{HOST}", "")
     assert "refuse the certificate" in webhook_origin(by_domain, "", [replace(ready, tls="cluster")])[1]
+
+
+async def test_a_ca_rotation_replaces_the_links_keys() -> None:
+    async with cluster() as leader:
+        await set_domain(leader, HOST)
+        state = leader.leader.controller.state
+        before = state.view.cluster.ui_link
+        await leader.api.rotate_ca(RotateCARequest(), ROOT)
+        assert state.view.cluster.ui_link.root != before.root
