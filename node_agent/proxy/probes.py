@@ -102,8 +102,9 @@ class Prober:
 
     @property
     def unreached(self) -> set[str]:
-        """The ids of the tasks with a port that cannot be reached."""
-        return {result.task_id for result in self.results if result.outcome != "reached"}
+        """The ids of the tasks that are reached on no port. An old task may lack only the port of a new route."""
+        reached = {result.task_id for result in self.results if result.outcome == "reached"}
+        return {result.task_id for result in self.results} - reached
 
     def follow(self, ports: Iterable[TaskPort], paths: Mapping[Endpoint, Endpoint]) -> None:
         """Probe exactly these ports from now on. `paths` has the local endpoint that leads to each."""

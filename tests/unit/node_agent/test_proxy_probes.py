@@ -9,7 +9,7 @@ import pytest
 
 from node_agent.proxy import probes
 from pyswarm.concurrency import first_result
-from pyswarm.objects import ProxyService, ProxyTable, ProxyTarget, TaskTraffic
+from pyswarm.objects import ProbeResult, ProxyService, ProxyTable, ProxyTarget, TaskTraffic
 from pyswarm.specs import Route
 
 TARGETS = tuple(ProxyTarget(task_id=id, address=id, port=80) for id in "ab")
@@ -60,3 +60,13 @@ def test_unreached_tasks_get_requests_only_as_a_last_resort(unreached, weights):
     table = ProxyTable(services=(ProxyService(service_id="s", name="s", targets=TARGETS),))
     [service] = probes.prefer_reached(table, set(unreached)).services
     assert [target.weight for target in service.targets] == weights
+
+
+def test_a_task_that_lacks_only_a_new_port_keeps_its_requests():
+    prober = probes.Prober(tuple, lambda: None)
+    prober.results = (
+        ProbeResult(service_id="s", task_id="old", port=80, outcome="reached"),
+        ProbeResult(service_id="s", task_id="old", port=9000, outcome="refused"),
+        ProbeResult(service_id="s", task_id="lost", port=80, outcome="timeout"),
+    )
+    assert prober.unreached == {"lost"}
