@@ -25,6 +25,7 @@ from pyswarm.errors import PyswarmError
 from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState, Volume
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import health
+from pyswarm.status.domains import has_domains
 from pyswarm.status.replica_counts import ServiceCounts, counts_of
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import copied_at, failing, last_freeze, late
@@ -413,7 +414,7 @@ async def metrics(call: Call) -> web.Response:
         secrets=len(await client.secrets()),
         configs=len(await client.configs()),
     )
-    if any(service.spec.domains for service in scrape.services):
+    if has_domains(scrape.info.cluster, scrape.services):
         scrape = replace(scrape, domains=await client.domains())
     body = await asyncio.to_thread(exposition, scrape)
     return web.Response(body=body, headers={"Content-Type": CONTENT_TYPE_PLAIN_0_0_4})

@@ -20,7 +20,8 @@ from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Node, Service
 from pyswarm.remote.node_client import ask_streaming, ready
-from pyswarm.validation.domains import route_id
+from pyswarm.specs import Route
+from pyswarm.validation.domains import UI_SERVICE_ID, route_id
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -44,7 +45,8 @@ async def logs(
 
     Each line has the time, node, client, status, duration, response size and request. Every node keeps its last 10 to
     20 MiB of lines."""
-    routes = _routes(await client.services(), names)
+    cluster = (await client.info()).cluster
+    routes = _routes(await client.services(), names, cluster.spec.ui_domain if cluster else None)
     request = ReadAccessLog(routes=routes, tail=parse_tail(tail), since=moment(since, current_app().now()))
     nodes = await ready(client)
 
@@ -63,11 +65,14 @@ async def logs(
         )
 
 
-def _routes(services: Sequence[Service], names: Sequence[str]) -> tuple[str, ...]:
+def _routes(services: Sequence[Service], names: Sequence[str], ui_host: str | None) -> tuple[str, ...]:
     """Return the ids of the proxy routes that `names` (`HOST[/PATH]`) select, or of all routes if `names` is empty. A
     host without a path selects all of its routes."""
-    every = {route_id(service.id, route): route for service in services for route in service.spec.domains}
+    every = {route_id(service.id, route): route for service in services for route in service.routes}
     chosen = [] if names else list(every)
+    if ui_host:  # only by name, because only administrators may read it
+        ui_route = Route(host=ui_host)
+        every[route_id(UI_SERVICE_ID, ui_route)] = ui_route
     for name in map(address, names):
         found = [id for id, route in every.items() if name in (route.host, route.address)]
         if not found:

@@ -18,6 +18,7 @@ from pyswarm.objects import GitSource, Node, Service, StackRevision, Task, Volum
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import diagnosis
 from pyswarm.status.diagnosis import Answer, Cluster
+from pyswarm.status.domains import has_domains
 from pyswarm.status.up_to_date import Known
 
 if TYPE_CHECKING:
@@ -53,9 +54,8 @@ async def _fetch_cluster(client: Client, now: float) -> Cluster:
         nodes={node.id: node for node in await client.nodes()},
         services={service.id: service for service in await client.services()},
     )
-    domains = (
-        await client.domains() if any(service.spec.domains for service in known.services.values()) else ()
-    )
+    info = await client.info()
+    domains = await client.domains() if has_domains(info.cluster, known.services.values()) else ()
     repositories: Sequence[GitSource] = ()
     revisions: Sequence[StackRevision] = ()
     with suppress(PyswarmError):  # managers older than 0.3.0 do not have these RPCs

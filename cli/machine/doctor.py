@@ -19,6 +19,7 @@ from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Finding, Node, NodeState
 from pyswarm.remote.node_client import ask
 from pyswarm.status import domains
+from pyswarm.status.domains import has_domains
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -118,7 +119,7 @@ async def _check_nodes(app: App, client: Client, names: Sequence[str], fix: bool
 
 async def _check_domains(app: App, client: Client) -> Report:
     """Return the problems of certificates and proxies; an empty report if the cluster has no domains."""
-    if not any(service.spec.domains for service in await client.services()):
+    if not has_domains((await client.info()).cluster, await client.services()):
         return {}
     return {
         "domains": [

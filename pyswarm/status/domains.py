@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Iterable
 
 from pyswarm.api import Domain
 from pyswarm.docker import human
+from pyswarm.objects import Cluster, Service
 from pyswarm.status.wording import advice
 
 
@@ -48,3 +50,8 @@ def _relative(timestamp: float, now: float) -> str:
     days = abs(timestamp - now) / 86_400
     span = f"{days:.0f} days" if days >= 2 else human.duration(abs(timestamp - now)).lower()
     return f"in {span}" if timestamp > now else f"{span} ago"
+
+
+def has_domains(cluster: Cluster | None, services: Iterable[Service]) -> bool:
+    """Return whether the web UI or any service has a domain."""
+    return bool(cluster and cluster.spec.ui_domain) or any(service.routes for service in services)
