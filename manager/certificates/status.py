@@ -15,7 +15,7 @@ from manager.reachability import Reach, Reachability
 from manager.state import View
 from pyswarm.api import Domain, DomainState
 from pyswarm.objects import Certificate, ProxyReport, Reason, RouteTraffic, Service
-from pyswarm.specs import STACK_LABEL, Route
+from pyswarm.specs import STACK_LABEL, ProxySettings, Route
 from pyswarm.status import route_ports
 from pyswarm.status.codes import Code
 from pyswarm.status.domains import utc
@@ -66,6 +66,18 @@ def _blocks(problem: Reason, route: Route) -> bool:
     return problem.code == Code.PROXY_PASSWORDS_INVALID and _affects(problem, route)
 
 
+def _newer_options(view: View, route: Route) -> list[str]:
+    """Return the options that the route depends on and that a 0.3.0 proxy lacks."""
+    settings = view.settings.proxy or ProxySettings()
+    options = {
+        "`protocol: https`": route.protocol == "https",
+        "`rate_limit`": route.rate_limit,
+        "trusted proxies": settings.trusted_proxies,
+        "the PROXY protocol": settings.proxy_protocol_from,
+    }
+    return [name for name, used in options.items() if used]
+
+
 @dataclass(frozen=True, slots=True)
 class _Proxy:
     """The report of one node's proxy, indexed for look-ups."""
@@ -96,6 +108,10 @@ class _Proxies:
         """Each node's counters, by host and path."""
         self._proxies: list[_Proxy] = []
         self._nodes_by_problem: dict[Reason, list[str]] = defaultdict(list)
+        self._outdated = sorted(
+            view.hostname(node.id) for node in proxy_nodes(view) if not ui_domain.is_supported(node)
+        )
+        """The names of the nodes whose proxy is that of 0.3.0."""
         for node in proxy_nodes(view):
             name, report = view.hostname(node.id), reports.get(node.id, ProxyReport())
             for each in report.routes:
@@ -119,6 +135,13 @@ class _Proxies:
         for problem, names in self._nodes_by_problem.items():
             if _affects(problem, route):
                 yield state, reason(Code.PROXY_PROBLEM, problem, nodes=", ".join(sorted(names)))
+        if self._outdated and (options := _newer_options(self._view, route)):
+            yield (
+                "warning",
+                reason(
+                    Code.OPTION_NEEDS_UPGRADE, nodes=", ".join(self._outdated), options=", ".join(options)
+                ),
+            )
         if not self._proxies or len(stuck) < len(not_serving):
             yield "pending", reason(Code.PROXY_PENDING)
 

@@ -147,6 +147,7 @@ class Code(StrEnum):
     TASK_PORT_REFUSED = auto()
     TASK_PORT_SILENT = auto()
     UI_UNREACHABLE = auto()
+    OPTION_NEEDS_UPGRADE = auto()
     UI_NEEDS_UPGRADE = auto()
     NO_HEALTHY_TASK = auto()
     CERTIFICATE_PENDING = auto()
