@@ -85,10 +85,10 @@ def _take_routes(tx: Transaction, requested: Sequence[Service], stack: str) -> N
             if route.address not in sources or not (leftover or sources[route.address] == other.spec.name)
         )
         if kept != other.spec.domains:
-            tx.put(replace(other, spec=_with_domains(other.spec, kept)))
+            tx.put(replace(other, spec=with_domains(other.spec, kept)))
 
 
-def _with_domains(spec: ServiceSpec, domains: tuple[Route, ...]) -> ServiceSpec:
+def with_domains(spec: ServiceSpec, domains: tuple[Route, ...]) -> ServiceSpec:
     return replace(spec, domains=domains, canary=spec.canary if domains else None)
 
 
@@ -99,7 +99,7 @@ def _with_outgoing(old: Service, routes: tuple[Route, ...], requested: Sequence[
     if not routes or any(new.id != old.id and _exclude_each_other(old.spec, new.spec) for new in requested):
         return replace(old, outgoing_routes=(), retiring=False, pending_delete=True)
     host_ports = tuple(port for port in old.spec.endpoint.ports if port.publish_mode == "host")
-    spec = replace(_with_domains(old.spec, ()), endpoint=replace(old.spec.endpoint, ports=host_ports))
+    spec = replace(with_domains(old.spec, ()), endpoint=replace(old.spec.endpoint, ports=host_ports))
     return replace(old, spec=spec, outgoing_routes=routes, retiring=True, pending_delete=False)
 
 

@@ -66,7 +66,7 @@ def route_targets(view: View, service: Service, route: Route, network_id: str) -
 def _targets(view: View, service: Service, routes: Sequence[Route], network_id: str) -> list[ProxyTarget]:
     previous = _previous_ports(service, routes)
     targets = (
-        _target(service, task, target.address, previous)
+        _on_own_port(service, task, _target(service, task, target.address, previous), routes)
         for task in view.tasks_of_service(service.id)
         if (target := ingress_target(view, task, network_id)) is not None
     )
@@ -90,7 +90,7 @@ def _served_routes(task: Task | None, target: ProxyTarget, routes: tuple[Route, 
         return routes
     ports = [(route, target.port_for(position, route)) for position, route in enumerate(routes)]
     wanted = {port for route, port in ports if route.protocol == "https" and not route.redirect}
-    changed = (wanted ^ tls_of_task(task)) & of_task(task)
+    changed = (wanted ^ tls_of_task(task)) & of_task(task) if task.route_ports else wanted
     return tuple(
         replace(route, protocol="http" if port in wanted else "https")
         if port in changed and not route.redirect
@@ -144,6 +144,19 @@ def _target(service: Service, task: Task, address: str, previous: _Ports | None)
         ports = previous
     default = ports.published or image_port(task)
     return ProxyTarget(task_id=task.id, address=address, port=default, route_ports=ports.route_ports)
+
+
+def _on_own_port(service: Service, task: Task, target: ProxyTarget, routes: Sequence[Route]) -> ProxyTarget:
+    """Correct the target if the task was started with one port in place of another. After a rollback, no spec has the
+    ports of the tasks that are being undone."""
+    if service.previous_spec is not None:
+        return target
+    used = {route.port or target.port for route in service.routes if not route.redirect}
+    missing, spare = used - of_task(task), of_task(task) - used
+    if len(missing) != 1 or len(spare) != 1:
+        return target
+    ports = (route.port or target.port for route in routes)
+    return replace(target, route_ports=tuple(min(spare) if port in missing else port for port in ports))
 
 
 def unsealed(table: ProxyTable, unseal: Callable[[bytes], bytes]) -> ProxyTable:

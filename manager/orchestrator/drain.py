@@ -11,11 +11,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from manager.orchestrator.slots import ServiceContext, Slot, create, group, release
+from manager.orchestrator.slots import ServiceContext, Slot, create, group, release, update_settings
 from manager.scheduler.volume_affinity import exclusive_volume
 from manager.state import Key, Plan, View
 from pyswarm.objects import Node, Service, Task, TaskState
-from pyswarm.specs import update_config
 from pyswarm.status.convergence.deadline import DEADLINE
 from pyswarm.status.tasks import SELF_ENDED, age_order, live, running, slot_key
 
@@ -50,7 +49,7 @@ def _allows_overlap(view: View, service: Service) -> bool:
     `start-first`)."""
     return (
         service.spec.mode.kind == "replicated"
-        and update_config(service.spec.update).order == "start-first"
+        and update_settings(service).order == "start-first"
         and not exclusive_volume(view, service)
         and not service.pending_delete
     )
@@ -62,9 +61,9 @@ def _successors(slot: Slot, task: Task, node: Node) -> list[Task]:
 
 def _start_timeout(service: Service) -> float:
     """A service with a domain gets as long as in an update, so that a slow start loses no request."""
-    if not service.spec.domains:
+    if not service.routes:
         return START_TIMEOUT
-    return max(START_TIMEOUT, update_config(service.spec.update).progress_deadline or DEADLINE)
+    return max(START_TIMEOUT, update_settings(service).progress_deadline or DEADLINE)
 
 
 def _may_stay(slot: Slot, task: Task, node: Node, cutoff: float) -> bool:

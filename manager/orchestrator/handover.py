@@ -32,8 +32,7 @@ class HandoverReconciler:
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan, reachability = Plan(), Reachability(view, self._reports)
-        live = (service for service in view.services_with_domains() if not service.pending_delete)
-        owners = {route.address: (service, route) for service in live for route in service.spec.domains}
+        owners = _owners(view)
 
         def can_release(old: Service, route: Route) -> bool:
             new, new_route = owners[route.address]
@@ -49,6 +48,17 @@ class HandoverReconciler:
             if waiting != old.outgoing_routes:
                 plan.put(_advanced(old, waiting, abandoned))
         return plan
+
+
+def _owners(view: View) -> dict[str, tuple[Service, Route]]:
+    """Return who declares each address. If an automatic rollback has left it in two specs, the move's target wins."""
+    owners: dict[str, tuple[Service, Route]] = {}
+    for service in view.services_with_domains():
+        outgoing = {route.address for route in service.outgoing_routes}
+        for route in () if service.pending_delete else service.spec.domains:
+            if route.address not in outgoing or route.address not in owners:
+                owners[route.address] = service, route
+    return owners
 
 
 def _ready(view: View, service: Service, reach: Reach, previous: Reach, now: float) -> bool:

@@ -109,6 +109,7 @@ def _keys_of_service(change: Changed, view: View, service: Service) -> list[Key]
 def _same_for_planning(one: Service, other: Service) -> bool:
     return (one.spec is other.spec or one.spec == other.spec) and (
         one.spec_version == other.spec_version
+        and one.outgoing_routes == other.outgoing_routes
         and one.update_status == other.update_status
         and one.in_canary == other.in_canary
         and one.job_status == other.job_status

@@ -404,6 +404,10 @@ def rollout_config(service: Service) -> UpdateConfig:
     status = service.update_status
     if status is not None and status.state.startswith("rollback"):
         return update_config(service.spec.rollback)
+    return update_settings(service)
+
+
+def update_settings(service: Service) -> UpdateConfig:
     if service.outgoing_routes and not service.spec.domains and service.previous_spec is not None:
         # The default order `start-first` has left the spec with the last domain, which the service still serves.
         previous = update_config(service.previous_spec.update)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from manager.control.auth.rbac import Access
 from manager.control.desired import with_login
+from manager.control.handover import with_domains
 from manager.control.stacks import Builder, remove_unused_networks
 from manager.planner import Transaction
 from manager.releases import content as contents
@@ -25,6 +26,7 @@ from pyswarm.status.revisions import (
     good_services,
     last_good,
     live_commit,
+    recorded_stack,
     rollback_target,
     warnings,
 )
@@ -200,6 +202,9 @@ def _planned_content(
             spec = replace(
                 contents.with_replicas(spec, count), stopped=spec.stopped and running[name].stopped
             )
+        if taken := _taken_routes(view, plan.target.stack, spec):
+            notes.update(f"domain {address} stays with service {owner}" for address, owner in taken.items())
+            spec = with_domains(spec, tuple(route for route in spec.domains if route.address not in taken))
         _refuse_removed_files(view, origin, content, spec)
         services.append(_with_current_login(view, spec))
     networks = {spec.name: spec for content in stored.values() for spec in content.networks}
@@ -211,6 +216,19 @@ def _planned_content(
         sources=stored[plan.target.number].sources,
     )
     return planned, sorted(notes)
+
+
+def _taken_routes(view: View, stack: str, spec: ServiceSpec) -> dict[str, str]:
+    """Return the spec's addresses that now belong to a service outside the stack, each with that service's name.
+    A route that names the service in `take_from` moves instead."""
+    sources = {route.address: route.take_from for route in spec.domains}
+    return {
+        route.address: other.spec.name
+        for other in view.services_with_domains()
+        if not other.pending_delete and recorded_stack(other.spec) != stack
+        for route in other.spec.domains
+        if route.address in sources and other.spec.name not in (spec.name, sources[route.address])
+    }
 
 
 def _skip_canaries(tx: Transaction, names: Iterable[str]) -> None:

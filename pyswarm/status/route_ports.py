@@ -59,9 +59,9 @@ def match(task: Task, spec: ServiceSpec) -> bool:
     """Return whether the task has opened all ports of the routes in `spec`, or is waiting for exactly those.
     They must also agree on which ports use TLS.
 
-    A task that was created without route ports, as before 0.4.0, always matches."""
+    A task that was created without route ports, as before 0.4.0, matches any ports without TLS."""
     if not task.route_ports:
-        return True
+        return not tls_of_spec(spec)
     wanted = frozenset(port or image_port(task) for port in of_spec(spec))
     if tls_of_task(task) & wanted != {port or image_port(task) for port in tls_of_spec(spec)}:
         return False

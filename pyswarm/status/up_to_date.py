@@ -16,7 +16,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import Protocol
 
-from pyswarm.objects import Node, Service, Task
+from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.specs import EndpointSpec, PortConfig, ServiceSpec
 from pyswarm.status import route_ports
 from pyswarm.status.standalone import is_standalone
@@ -65,7 +65,7 @@ class Matcher:
         """Return whether the task is up to date and need not be replaced."""
         if self.stale_before and 0 < running_since(task) < self.stale_before:
             return False
-        if task.spec_version == self.service.spec_version:
+        if _is_current(self.service, task):
             return True
         same, same_placement = self._compared(task)
         return (
@@ -109,9 +109,17 @@ def _stale_before(cluster: Cluster, service: Service) -> float:
 
 def up_to_date(service: Service, task: Task) -> bool:
     """Return whether the task matches the service's spec, ignoring placement. For callers without cluster state."""
-    return task.spec_version == service.spec_version or (
+    return _is_current(service, task) or (
         same_work(task, service.spec) and route_ports.match(task, service.routed_spec)
     )
+
+
+def _is_current(service: Service, task: Task) -> bool:
+    """Return whether the task has the spec's version, and is not waiting for the port of a route that has moved."""
+    if task.spec_version != service.spec_version:
+        return False
+    waiting = bool(task.route_ports) and task.status.state < TaskState.RUNNING
+    return not waiting or route_ports.match(task, service.routed_spec)
 
 
 def same_work(task: Task, spec: ServiceSpec) -> bool:

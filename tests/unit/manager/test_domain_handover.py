@@ -10,9 +10,13 @@ from cli.output import domains as output
 from manager.certificates import status
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.notifications import problems
+from manager.orchestrator import drain
 from manager.orchestrator.handover import HandoverReconciler
+from manager.state import Plan
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import Cluster, Grant, ProbeResult, ProxyReport, RouteTraffic, TaskState
+from pyswarm.specs import UpdateConfig
+from pyswarm.status.up_to_date import up_to_date
 from tests.unit import rounds, stack_releases
 from tests.unit.manager.control.auth import test_rbac as rbac
 from tests.unit.manager.dispatcher.test_assignments import TrackedCluster
@@ -191,3 +195,94 @@ def test_old_tasks_keep_their_protocol_until_a_new_task_is_ready(swarm, release,
     assert swarm.objects(served) == [(old, 80)]
     held.clear()
     swarm.wait_for(lambda view: served(view) == [(new, port)] or None)
+
+
+@pytest.mark.parametrize("names", ["ab", "ba"])
+def test_a_service_that_rolled_back_keeps_the_route_from_an_unready_one(names):
+    cell = TrackedCluster()
+    sites = {name: running_site(cell, name) for name in "ab"}
+    old, new = (sites[name] for name in names)
+    cell.rounds.put(replace(old, outgoing_routes=old.spec.domains))
+    cell.rounds.set_state(*cell.rounds.tasks(new), state=TaskState.FAILED)
+    assert not HandoverReconciler({}).plan(cell.rounds.view, (), rounds.NOW).puts
+
+
+@pytest.mark.parametrize(
+    ("ports", "route"), [((), {"port": 3000, "protocol": "https"}), ((3000,), {"port": 80})]
+)
+def test_an_outdated_task_is_addressed_as_it_was_started(ports, route):
+    cell = TrackedCluster()
+    web = running_site(cell, "web")
+    task = replace(cell.rounds.tasks(web)[0], route_ports=ports)
+    web = replace(web, spec=routed(web.spec, "a.test", **route), spec_version=web.spec_version + 1)
+    cell.rounds.put(web, task)
+    [entry] = ProxyTracker(cell.rounds.view).value.services
+    assert (entry.routes[0].protocol, entry.targets[0].port_for(0, entry.routes[0])) == ("http", 3000)
+    assert not up_to_date(web, task)
+
+
+def test_no_task_waits_for_the_port_of_a_route_that_has_moved(swarm, release, held):
+    def site(*ports):
+        return {
+            "x-pyswarm": {
+                "domains": [{"host": f"p{port}.test", "tls": "off", "port": port} for port in ports]
+            }
+        }
+
+    def replaced(view):
+        tasks = view.tasks_of_service(view.service_named("shop_web").id)
+        return any(task.route_ports == (80,) for task in tasks) or None
+
+    release(web=service(**site(80, 9000)))
+    held.add("shop_web")
+    release("--detach", web=service(2, **site(80)), admin=service(**site(9000)))
+    swarm.wait_for(replaced)
+    held.clear()
+    swarm.wait_for(lambda view: view.service_named("shop_web").update_status.state == "completed" or None)
+
+
+def test_a_rollback_leaves_a_taken_domain_with_its_owner(swarm, release):
+    release(web=service(**SITE))
+    swarm(
+        "service",
+        "create",
+        "--detach",
+        "--no-resolve-image",
+        "--name",
+        "next",
+        "--domain",
+        "a.test,tls=off,take-from=shop_web",
+        "web",
+    )
+    release("--detach", web=service(2))
+    swarm("stack", "rollback", "--detach", "shop", "1")
+    assert not specs(swarm)["shop_web"].domains
+
+
+def test_a_drain_during_a_move_keeps_the_serving_task():
+    cell = TrackedCluster()
+    web = running_site(cell, "web")
+    previous = replace(web.spec, update=UpdateConfig(order="start-first"))
+    cell.rounds.put(
+        replace(web, spec=routed(web.spec), previous_spec=previous, outgoing_routes=web.spec.domains)
+    )
+    view, tasks = cell.rounds.view, cell.rounds.tasks(web)
+    assert drain.start_replacements(Plan(), view, ("node", "a"), view.node("a"), tasks, rounds.NOW) == {
+        tasks[0].id
+    }
+
+
+@pytest.mark.parametrize("option", [{}, {"protocol": "https"}, {"rate_limit": "1/s"}])
+def test_an_old_proxy_is_named_if_it_lacks_an_option(option):
+    cell = TrackedCluster()
+    web, node = running_site(cell, "web"), cell.rounds.view.node("b")
+    old = replace(node, description=replace(node.description, engine_version="0.3.0"))
+    cell.rounds.put(old, replace(web, spec=routed(web.spec, "a.test", **option)))
+    [domain] = status.domains(cell.rounds.view, {}, rounds.NOW, lambda service: True)
+    assert any("host-b is too old" in why.text for why in domain.reasons) == bool(option)
+
+
+def test_why_and_logs_know_the_web_uis_domain(swarm):
+    swarm("swarm", "update", "--ui-domain", "ui.test")
+    swarm("domain", "logs", "ui.test")
+    assert "ui.test: Pending" in swarm("why", "ui.test").stdout
