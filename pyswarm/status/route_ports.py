@@ -63,6 +63,6 @@ def match(task: Task, spec: ServiceSpec) -> bool:
     if not task.route_ports:
         return not tls_of_spec(spec)
     wanted = frozenset(port or image_port(task) for port in of_spec(spec))
-    if tls_of_task(task) & wanted != {port or image_port(task) for port in tls_of_spec(spec)}:
+    if tls_of_task(task) & wanted != frozenset(port or image_port(task) for port in tls_of_spec(spec)):
         return False
     return wanted <= of_task(task) if running_since(task) else wanted == of_task(task)
