@@ -38,6 +38,16 @@ def _lab_option(command: Any) -> Any:  # Any: click's decorators take and return
     )(command)
 
 
+def _parse_size(_context: click.Context, _option: click.Parameter, text: str | None) -> int | None:
+    from compose.units import parse_size
+
+    if text is None:
+        return None
+    if (size := parse_size(text)) is None:
+        raise click.BadParameter(f"{text!r} is not a size: use a number and a unit, such as 512M or 2G")
+    return size
+
+
 def _load(name: str, directory: Path | None) -> Lab:
     from cli.machine.lab import Lab
 
@@ -62,6 +72,12 @@ def lab() -> None:
     multiple=True,
     help="Give each machine its own copy of this directory, and hide the machines' files from each other.",
 )
+@click.option(
+    "--disk", metavar="SIZE", callback=_parse_size, help="Give each machine its own disk, such as 2G."
+)
+@click.option(
+    "--memory", metavar="SIZE", callback=_parse_size, help="Limit each machine's memory, such as 1G."
+)
 @click.option("--no-join", is_flag=True, help="Create the machines without forming a cluster.")
 def up(
     name: str,
@@ -71,6 +87,8 @@ def up(
     subnet: str,
     internet: bool,
     private_dirs: tuple[str, ...],
+    disk: int | None,
+    memory: int | None,
     no_join: bool,
 ) -> None:
     """Create the machines and form a cluster."""
@@ -84,6 +102,8 @@ def up(
         subnet=subnet,
         internet=internet,
         private_dirs=private_dirs,
+        disk=disk,
+        memory=memory,
         join=not no_join,
     )
     click.echo(_table(created, "", False), nl=False)
@@ -147,7 +167,7 @@ def exec_command(name: str, directory: Path | None, machine: str, command: tuple
 @_lab_option
 @click.argument("machine", nargs=-1, required=True)
 def kill(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
-    """Simulate a machine failure: disconnect its network and kill all its processes."""
+    """Simulate a power cut: disconnect a machine and kill its processes. With `up --disk`, unsynced data is lost."""
     found = _load(name, directory)
     for target in [found.machine(machine_name) for machine_name in machine]:
         target.kill()

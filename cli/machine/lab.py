@@ -7,6 +7,8 @@ parent and link prefix of its own. Everything is named after the lab, and is kep
 <directory>/lab.json              the lab's settings
 <directory>/<machine>/net, uts    the namespaces
 <directory>/<machine>/state, run  the machine's /var/lib/pyswarm and /run/pyswarm
+<directory>/<machine>/disk        the image of the disk at `state`, if it has one
+<directory>/<machine>/boot_id     its boot id, once it has been booted again
 """
 
 from __future__ import annotations
@@ -23,11 +25,13 @@ import socket
 import subprocess
 import sys
 import time
+import uuid
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from cli.machine.lab_hardware import CGROUPS, Disk, Memory, call, unmount_below
 from pyswarm.errors import Conflict, Fatal, Invalid, MissingProgram, NoSuchObject, Unavailable
 from pyswarm.host import supervisor
 
@@ -38,9 +42,10 @@ DEFAULT_SUBNET = "198.18.97.0/24"
 DIE_TIMEOUT = 20.0
 """Seconds that killed processes have to exit."""
 MAX_MACHINES = 100
+MIN_SIZE = 64 * 2**20
+"""The smallest disk or memory, in bytes."""
 _NAME = re.compile(r"[a-z][a-z0-9]{0,6}\Z")
 """A lab's name. It is short because links are named after it, and link names have at most 15 characters."""
-_CGROUPS = Path("/sys/fs/cgroup")
 _FORWARDING = Path("/proc/sys/net/ipv4/ip_forward")
 _PROGRAMS: Mapping[str, str] = {
     "ip": "iproute2",
@@ -63,6 +68,8 @@ class Machine:
     directory: Path
     private_dirs: Sequence[str] = ()
     """Directories of which this machine has its own copy. If there are any, it also has its own mount namespace."""
+    disk: Disk | None = None
+    memory: Memory | None = None
 
     @property
     def mount_namespace(self) -> Path:
@@ -95,6 +102,8 @@ class Machine:
         """The environment of every program on this machine. `environment.json` in its directory adds to it."""
         variables = {"PYSWARM_STATE_DIR": str(self.state), "PYSWARM_RUN_DIR": str(self.run)}
         with contextlib.suppress(FileNotFoundError):
+            variables["PYSWARM_BOOT_ID"] = (self.directory / "boot_id").read_text()
+        with contextlib.suppress(FileNotFoundError):
             variables |= json.loads((self.directory / "environment.json").read_text())
         return {**os.environ, **variables}
 
@@ -124,11 +133,12 @@ class Machine:
             # The module's name in 0.1.0, because a machine may run any release (see `environment`).
             program, *arguments = [*self._interpreter, "-m", "pyswarm.cli.main", *arguments]
         inside = [f"--net={self.directory / 'net'}", f"--uts={self.directory / 'uts'}"]
+        limited = self.memory.command_prefix() if self.memory else []
         if not self.private_dirs:
-            return ["nsenter", *inside, "--", program, *arguments]
+            return [*limited, "nsenter", *inside, "--", program, *arguments]
         # Entering a mount namespace resets the working directory.
         enter = shlex.join(["nsenter", *inside, f"--mount={self.mount_namespace}", "--", "env", "-C"])
-        return ["sh", "-c", f'exec {enter} "$PWD" "$@"', "sh", program, *arguments]
+        return [*limited, "sh", "-c", f'exec {enter} "$PWD" "$@"', "sh", program, *arguments]
 
     def exec(self, *command: str, timeout: float | None = 240.0) -> subprocess.CompletedProcess[str]:
         """Run a command on this machine and return its result, whether it failed or not."""
@@ -164,7 +174,7 @@ class Machine:
     def cgroups(self) -> list[Path]:
         """Return the directories of its containers' cgroups, the deepest first."""
         parent = self.cgroup.strip("/")
-        roots = [_CGROUPS / parent, *_CGROUPS.glob(f"*/{parent}")]
+        roots = [CGROUPS / parent, *CGROUPS.glob(f"*/{parent}")]
         found = [path for root in roots if root.is_dir() for path in (root, *_directories(root))]
         return sorted(found, key=lambda path: (-len(path.parts), str(path)))
 
@@ -186,9 +196,23 @@ class Machine:
         return [name for name in names if supervisor.holder(self.run / f"{name}.lock")]
 
     def kill(self) -> None:
-        """Simulate a power cut. The link goes down first, so that other machines see no connection close."""
-        _call("ip", "link", "set", self.link, "down")
-        self.end_processes()
+        """Simulate a power cut. The link goes down first, so that other machines see no connection close.
+
+        A machine with its own disk loses the data that was not yet written to it.
+        """
+        call("ip", "link", "set", self.link, "down")
+        if not self.disk:
+            self.end_processes()
+            return
+        # Running processes would see the disk fail, and exiting ones can sync it by releasing an overlay mount.
+        _send_signal(self.processes(), signal.SIGSTOP)
+        try:
+            self.disk.cut_power()
+        finally:
+            self.end_processes()
+        unmount_below(self.run)
+        self.disk.unmount()
+        self.disk.mount()
 
     def end_processes(self) -> None:
         """Send SIGKILL until no process is left. Once is not enough, because the daemons restart each other.
@@ -200,9 +224,7 @@ class Machine:
         while quiet < 2:
             pids = self.processes()
             quiet = 0 if pids else quiet + 1
-            for pid in pids:
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGKILL)
+            _send_signal(pids, signal.SIGKILL)
             for group in self.cgroups() if pids else ():  # frozen processes do not die
                 if (state := group / "freezer.state").exists():
                     state.write_text("THAWED")
@@ -223,17 +245,20 @@ class Machine:
         for group in self.cgroups():
             with contextlib.suppress(OSError):
                 group.rmdir()
+        if self.memory:
+            self.memory.create()
         for link in _links(self):
             if link not in ("lo", "eth0"):
                 _run_ignoring_failure(*self.argv(["ip", "link", "delete", link]))
-        _call(*self.argv(["nft", "flush", "ruleset"]))
+        call(*self.argv(["nft", "flush", "ruleset"]))
 
     def start(self) -> None:
         """Boot the machine after `kill`, with only its disk's contents left."""
         if self.daemons():
             raise Conflict(f"machine {self.name} is already running")
         self.clear()
-        _call("ip", "link", "set", self.link, "up")
+        (self.directory / "boot_id").write_text(str(uuid.uuid4()))
+        call("ip", "link", "set", self.link, "up")
         if not (self.state / "node.json").exists():
             return
         program = [*self._interpreter, "-c", _START, str(self.state)]
@@ -264,6 +289,10 @@ class Lab:
     internet: bool = False
     private_dirs: Sequence[str] = ()
     """Directories of which each machine has its own copy."""
+    disk: int | None = None
+    """The size of each machine's disk in bytes, or None if they use the host's."""
+    memory: int | None = None
+    """Each machine's memory limit in bytes."""
     forwarding: str = ""
     """The host's ip_forward value before this lab enabled forwarding; "" if the lab did not set it."""
     bridges: Sequence[str] = ()
@@ -299,6 +328,10 @@ class Lab:
                 link=f"{self.name}-{name}",
                 directory=self.directory / name,
                 private_dirs=self.private_dirs,
+                disk=Disk(self.directory / name / "disk", self.directory / name / "state")
+                if self.disk
+                else None,
+                memory=Memory(f"{self.name}-{name}", self.memory) if self.memory else None,
             )
             for number, name in enumerate(names)
         )
@@ -337,12 +370,15 @@ class Lab:
         join: bool = True,
         init_flags: Sequence[str] = (),
         private_dirs: Sequence[str] = (),
+        disk: int | None = None,
+        memory: int | None = None,
     ) -> Lab:
         """Create the machines, start a cluster on the first, and join the others. Any failure removes the lab again.
         Without `join`, no cluster is formed. `init_flags` are additional flags for `pyswarm init`."""
         _check_name(name)
         _check_machine()
         _check_sizes(managers, workers, subnet)
+        _check_hardware(disk, memory)
         directory = _lab_directory(name, directory)
         private_dirs = _checked_private_dirs(private_dirs, directory)
         if (directory / "lab.json").exists():
@@ -355,6 +391,8 @@ class Lab:
             workers=workers,
             internet=internet,
             private_dirs=private_dirs,
+            disk=disk,
+            memory=memory,
             forwarding=_FORWARDING.read_text().strip() if internet else "",
             bridges=_bridges() if internet else (),
         )
@@ -382,9 +420,9 @@ class Lab:
         settings = {key: value for key, value in asdict(self).items() if key != "directory"}
         (self.directory / "lab.json").write_text(json.dumps(settings, indent=1) + "\n")
         prefix = ipaddress.ip_network(self.subnet).prefixlen
-        _call("ip", "link", "add", self.bridge, "type", "bridge")
-        _call("ip", "addr", "add", f"{self.gateway}/{prefix}", "dev", self.bridge)
-        _call("ip", "link", "set", self.bridge, "up")
+        call("ip", "link", "add", self.bridge, "type", "bridge")
+        call("ip", "addr", "add", f"{self.gateway}/{prefix}", "dev", self.bridge)
+        call("ip", "link", "set", self.bridge, "up")
         if self.internet:
             self._open_internet()
         for machine in self.machines:
@@ -403,48 +441,52 @@ class Lab:
         """
         namespaces = self.machines[0].mount_namespace.parent
         namespaces.mkdir()
-        _call("mount", "--bind", "--make-private", str(namespaces), str(namespaces))
+        call("mount", "--bind", "--make-private", str(namespaces), str(namespaces))
         for machine in self.machines:
-            _call("mount", "--bind", "--make-private", str(machine.directory), str(machine.directory))
-            _call("mount", "--make-shared", str(machine.directory))
+            call("mount", "--bind", "--make-private", str(machine.directory), str(machine.directory))
+            call("mount", "--make-shared", str(machine.directory))
         for machine in self.machines:
             machine.mount_namespace.touch()
-            _call("unshare", f"--mount={machine.mount_namespace}", "--propagation", "unchanged", "true")
+            call("unshare", f"--mount={machine.mount_namespace}", "--propagation", "unchanged", "true")
             inside = ("nsenter", f"--mount={machine.mount_namespace}", "--")
             for path in (
                 str(self.directory),
                 *self.private_dirs,
             ):  # or the changes below would reach the host
-                parent = _call(
+                parent = call(
                     "findmnt", "--noheadings", "--first-only", "--output", "TARGET", "--target", path
                 )
-                _call(*inside, "mount", "--make-slave", parent.rstrip("\n"))
+                call(*inside, "mount", "--make-slave", parent.rstrip("\n"))
             for other in (str(each.directory) for each in self.machines if each != machine):
-                _call(*inside, "umount", other)
-                _call(*inside, "mount", "-t", "tmpfs", "-o", "ro", "none", other)
+                call(*inside, "umount", other)
+                call(*inside, "mount", "-t", "tmpfs", "-o", "ro", "none", other)
             for number, path in enumerate(self.private_dirs):
                 private_copy = machine.directory / f"private{number}"
-                _call("cp", "--archive", path, str(private_copy))
-                _call(*inside, "mount", "--bind", "--make-private", str(private_copy), path)
+                call("cp", "--archive", path, str(private_copy))
+                call(*inside, "mount", "--bind", "--make-private", str(private_copy), path)
 
     def _make(self, machine: Machine, prefix: int) -> None:
+        if machine.disk and self.disk:
+            machine.disk.create(self.disk)
+        if machine.memory:
+            machine.memory.create()
         net, uts = machine.directory / "net", machine.directory / "uts"
         net.touch()
         uts.touch()
-        _call("unshare", f"--net={net}", f"--uts={uts}", "hostname", machine.name)
-        _call("ip", "link", "add", machine.link, "type", "veth", "peer", "name", "eth0", "netns", str(net))
-        _call("ip", "link", "set", machine.link, "master", self.bridge, "up")
+        call("unshare", f"--net={net}", f"--uts={uts}", "hostname", machine.name)
+        call("ip", "link", "add", machine.link, "type", "veth", "peer", "name", "eth0", "netns", str(net))
+        call("ip", "link", "set", machine.link, "master", self.bridge, "up")
         for command in (
             f"ip addr add {machine.address}/{prefix} dev eth0",
             "ip link set lo up",
             "ip link set eth0 up",
             *([f"ip route add default via {self.gateway}"] if self.internet else []),
         ):
-            _call(*machine.argv(command.split()))
+            call(*machine.argv(command.split()))
 
     def _open_internet(self) -> None:
         _FORWARDING.write_text("1\n")
-        _call(
+        call(
             "nft",
             f"table ip {self.table} {{ chain out {{ type nat hook postrouting priority 100; "
             f'ip saddr {self.subnet} oifname != "{self.bridge}" masquerade; }}; }}',
@@ -484,7 +526,9 @@ class Lab:
         ]
 
     def _flags(self, machine: Machine) -> list[str]:
-        return ["--cgroup-parent", machine.cgroup, "--link-prefix", machine.link.replace("-", "")]
+        # systemd would put the containers into a slice, outside the cgroup that has the limit.
+        driver = ["--cgroup-driver", "cgroupfs"] if machine.memory else []
+        return [*driver, "--cgroup-parent", machine.cgroup, "--link-prefix", machine.link.replace("-", "")]
 
     def down(self) -> None:
         """Remove the lab: processes, mounts, namespaces, links, tables, cgroups and files."""
@@ -529,7 +573,7 @@ class Lab:
             out,
             *([] if can_receive else [arriving]),
         ]
-        _call(*source.argv(["nft", "; ".join(script)]))
+        call(*source.argv(["nft", "; ".join(script)]))
 
     def heal(self) -> None:
         """Remove all partitions. Killed machines stay down until `Machine.start` boots them."""
@@ -565,6 +609,14 @@ def _check_machine() -> None:
             raise MissingProgram(program, package, "needed to create the lab's machines")
 
 
+def _check_hardware(disk: int | None, memory: int | None) -> None:
+    for flag, size in (("--disk", disk), ("--memory", memory)):
+        if size is not None and size < MIN_SIZE:
+            raise Invalid(f"{flag} of {size} bytes is too small: use at least {MIN_SIZE // 2**20}M")
+    if disk and shutil.which("mkfs.ext4") is None:
+        raise MissingProgram("mkfs.ext4", "e2fsprogs", "needed to create the lab's disks")
+
+
 def _checked_private_dirs(paths: Sequence[str], lab: Path) -> tuple[str, ...]:
     resolved = sorted({Path(path).resolve() for path in paths})
     for path in resolved:
@@ -593,14 +645,6 @@ def _check_sizes(managers: int, workers: int, subnet: str) -> None:
 # ---------------------------------------------------------------------------------------------- the host
 
 
-def _call(*command: str) -> str:
-    """Run a program and return its output. Raises Fatal with its error if it fails."""
-    result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
-    if result.returncode:
-        raise Fatal(f"`{' '.join(command)}` failed: {result.stderr.strip() or result.stdout.strip()}")
-    return result.stdout
-
-
 def _run_ignoring_failure(*command: str) -> None:
     """Run a program and ignore its failure."""
     subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
@@ -612,6 +656,12 @@ def _bridges() -> list[str]:
 
 def _pids() -> Iterator[int]:
     return (int(entry.name) for entry in Path("/proc").iterdir() if entry.name.isdigit())
+
+
+def _send_signal(pids: Sequence[int], number: signal.Signals) -> None:
+    for pid in pids:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, number)
 
 
 def _namespaces_of(pid: int) -> set[int]:
@@ -630,20 +680,8 @@ def _directories(root: Path) -> list[Path]:
 
 
 def _links(machine: Machine) -> list[str]:
-    output = _call(*machine.argv(["ip", "-j", "link"]))
+    output = call(*machine.argv(["ip", "-j", "link"]))
     return [str(link["ifname"]) for link in json.loads(output or "[]")]
-
-
-def unmount_below(directory: Path, *, itself: bool = True) -> None:
-    """Unmount everything below a directory, the newest mount first, and with `itself` also a mount on it."""
-    mark = str(directory)
-    while True:
-        points = [line.split(" ")[4] for line in Path("/proc/self/mountinfo").read_text().splitlines()]
-        below = [point for point in points if (itself and point == mark) or point.startswith(f"{mark}/")]
-        if not below:
-            return
-        for point in reversed(below):
-            _call("umount", "-l", point.replace("\\040", " "))
 
 
 def _remove_cgroup(group: Path) -> None:

@@ -25,10 +25,10 @@ from pyswarm.api import FetchBundleResponse
 from pyswarm.bundle_format import DIGEST, FETCH_BATCH, MAX_CHUNKS, Entry, Part
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.host import durable
+from pyswarm.host.boot import boot_id
 
 log = logging.getLogger(__name__)
 
-BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 Fetch = Callable[[str, Sequence[str]], Awaitable[FetchBundleResponse]]
 """Takes a bundle's id and chunk ids, as in `FetchBundleRequest`."""
 
@@ -52,7 +52,7 @@ class BundleCache:
         self._chunks = directory / "chunks"
         self._manifests = directory / "manifests"
         self._trees = directory / "trees"
-        self._boot = BOOT_ID.read_text().strip()
+        self._boot = boot_id()
         self._recent: dict[str, UnpackedBundle] = {}
         """The bundles that were requested since the last collection."""
         self._writing = asyncio.Lock()

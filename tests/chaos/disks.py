@@ -8,7 +8,8 @@ import os
 import subprocess
 from pathlib import Path
 
-from cli.machine.lab import Machine, unmount_below
+from cli.machine.lab import Machine
+from cli.machine.lab_hardware import unmount_below
 
 MIB = 1024 * 1024
 _FILLER = "filler"

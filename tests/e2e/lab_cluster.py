@@ -25,7 +25,16 @@ SERVE = ("httpd", "-f", "-p", "80", "-h", "/www")
 class LabCluster(Cluster):
     """A cluster on a lab's machines. It starts empty: `init` creates it, and `join` adds machines."""
 
-    def __init__(self, letter: str, managers: int, workers: int, private_dirs: Sequence[str] = ()) -> None:
+    def __init__(
+        self,
+        letter: str,
+        managers: int,
+        workers: int,
+        private_dirs: Sequence[str] = (),
+        *,
+        disk: int | None = None,
+        memory: int | None = None,
+    ) -> None:
         """`letter` selects the lab's name and subnet (see `tests.lane.lab`). Each test module uses a different
         letter."""
         name, subnet = lane.lab(letter)
@@ -38,6 +47,8 @@ class LabCluster(Cluster):
             subnet=subnet,
             join=False,
             private_dirs=private_dirs,
+            disk=disk,
+            memory=memory,
         )
         self.first = self.lab.machines[0]
         self.state, self.run = self.first.state, self.first.run

@@ -4,12 +4,17 @@ from __future__ import annotations
 
 import os
 import subprocess
+import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from cli.machine.lab import Lab, Machine
+from cli.machine.lab_hardware import Disk, call
+from pyswarm.errors import Fatal
 from tests import lane
+from tests.e2e.cluster import until
 
 pytestmark = pytest.mark.root
 
@@ -52,3 +57,51 @@ def test_machines_with_private_directories_share_no_files(tmp_path: Path, monkey
     finally:
         lab.down()
     assert str(tmp_path) not in Path("/proc/self/mounts").read_text()
+
+
+@pytest.fixture
+def small_machine(tmp_path: Path) -> Iterator[Machine]:
+    name, subnet = lane.lab("n")
+    lab = Lab.up(
+        name=name, directory=tmp_path / "lab", subnet=subnet, workers=0, join=False, disk=2**26, memory=2**26
+    )
+    yield Lab.load(name, lab.directory).machines[0]
+    lab.down()
+    assert not lab.machines[0].cgroups()
+    until(lambda: str(tmp_path) not in call("losetup", "--list"), "the loop devices are free")
+
+
+def test_a_power_cut_loses_exactly_the_unsynced_data(small_machine: Machine) -> None:
+    synced, unsynced = small_machine.state / "synced", small_machine.state / "unsynced"
+    synced.write_text("kept")
+    call("sync", str(synced), str(small_machine.state))
+    unsynced.write_text("lost")
+    small_machine.kill()
+    small_machine.start()
+    assert synced.read_text() == "kept"
+    assert not unsynced.exists() or not unsynced.read_text()
+
+
+def test_a_disk_works_after_a_power_cut_while_the_host_has_a_file_open(small_machine: Machine) -> None:
+    with (small_machine.state / "open").open("w"):
+        small_machine.kill()
+        assert small_machine.exec("touch", str(small_machine.state / "new")).returncode == 0
+
+
+def test_a_power_cut_refuses_another_file_system(small_machine: Machine, tmp_path: Path) -> None:
+    (tmp_path / "other").touch()
+    with pytest.raises(Fatal, match="is not mounted at"):
+        Disk(tmp_path / "other", small_machine.state).cut_power()
+    (small_machine.state / "still-writable").touch()
+
+
+def test_each_boot_has_a_new_id_and_the_same_memory_limit(small_machine: Machine) -> None:
+    boot_ids = set()
+    for _ in range(3):
+        script = "from pyswarm.host.boot import boot_id; print(boot_id(), flush=True); b'x' * 2**27"
+        result = small_machine.exec(sys.executable, "-c", script)
+        assert result.returncode == -9, result.stderr
+        boot_ids.add(result.stdout)
+        small_machine.kill()
+        small_machine.start()
+    assert len(boot_ids) == 3

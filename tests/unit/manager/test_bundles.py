@@ -14,7 +14,6 @@ from deployer.binds.bundles import pack, upload
 from engine_api.structs import service_spec, service_spec_json
 from manager.bundles import storage
 from manager.bundles.fetching import read_bundle
-from node_agent.bundles import cache
 from node_agent.bundles.cache import BundleCache
 from pyswarm import bundles as limits
 from pyswarm.api import CreateRequest, DeployRequest, FetchBundleRequest, SpecBox, UploadBundleRequest
@@ -128,8 +127,7 @@ async def test_the_cache_survives_a_power_cut_and_drops_unused_bundles(
     await rig.assign(id := await rig.ship({"content": b"page"}))
     unpacked = await BundleCache(tmp_path / "node", rig.fetch).get("t1", id)
     (unpacked.root / "content").write_bytes(b"")
-    (tmp_path / "boot_id").write_text("next")
-    monkeypatch.setattr(cache, "BOOT_ID", tmp_path / "boot_id")
+    monkeypatch.setenv("PYSWARM_BOOT_ID", "next")
     offline = BundleCache(tmp_path / "node")
     await offline.collect({id})
     unpacked = await offline.get("t1", id)

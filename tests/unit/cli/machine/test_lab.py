@@ -55,6 +55,8 @@ def test_the_error_for_an_unknown_machine_lists_the_existing_ones() -> None:
     [
         ({"name": "Lab"}, "lab name"),
         ({"name": "eightlet"}, "lab name"),
+        ({"disk": 2}, "--disk of 2 bytes is too small"),
+        ({"memory": 0}, "--memory of 0 bytes is too small"),
         ({"managers": 0}, "at least one manager"),
         ({"workers": 100}, "too many"),
         ({"subnet": "198.18.0.1/24"}, "host bits"),
