@@ -12,6 +12,7 @@ import click
 from cli.app import current_app, warn
 from cli.lazy import GoCommand
 from pyswarm.errors import Conflict, Invalid, Locked, Unavailable
+from pyswarm.host import durable
 
 if TYPE_CHECKING:
     from manager.keys.sealer import Sealer
@@ -60,13 +61,9 @@ def backup(file: Path, encrypt: bool, passphrase_file: Path | None, images: bool
         count = asyncio.run(_save_state(config, file, passphrase))
         click.echo(f"Saved {count} objects in {file}.")
         return
-    temporary = file.with_name(f".{file.name}.part")
-    try:
+    with durable.replacing(file) as temporary:
         count = asyncio.run(_save_state(config, temporary, passphrase))
         more = current_app().run(lambda client: _append_data(client, temporary, passphrase, images, volumes))
-        temporary.replace(file)
-    finally:
-        temporary.unlink(missing_ok=True)
     click.echo(f"Saved {count} objects and {more} in {file}.")
 
 

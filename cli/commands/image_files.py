@@ -23,6 +23,7 @@ from pyswarm.clock import rfc3339
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct, Time
 from pyswarm.errors import Invalid
+from pyswarm.host import durable
 from pyswarm.remote import node_client
 
 if TYPE_CHECKING:
@@ -100,13 +101,8 @@ def _output(path: str | None) -> Generator[IO[bytes]]:
         yield sys.stdout.buffer
         sys.stdout.buffer.flush()
         return
-    temporary = Path(f"{path}.part")
-    try:
-        with temporary.open("wb") as file:
-            yield file
-        temporary.replace(path)
-    finally:
-        temporary.unlink(missing_ok=True)
+    with durable.replacing(Path(path), 0o666) as temporary, temporary.open("wb") as file:
+        yield file
 
 
 @contextmanager

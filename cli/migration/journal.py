@@ -98,8 +98,7 @@ class Journal:
         return record
 
     def remove(self, record: Record) -> None:
-        self._path(record).unlink()
-        durable.sync(self._directory)
+        durable.remove(self._path(record))
 
     @contextmanager
     def locked(self) -> Generator[None]:

@@ -26,6 +26,7 @@ from cli.migration.plan import Group, Stack, names
 from pyswarm.clock import Clock
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.host import durable
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -185,7 +186,7 @@ class Session:
         path = self.output / stack.name.replace("/", "-").lstrip(".") / "compose.yml"
         if path.exists() and path.read_bytes() != stack.compose_file.encode():
             previous = (path.with_name(f"compose.yml.{number}") for number in itertools.count(1))
-            path.rename(next(each for each in previous if not each.exists()))
+            durable.rename(path, next(each for each in previous if not each.exists()))
         path.parent.mkdir(parents=True, exist_ok=True)
         with open(
             path, "wb", opener=lambda path, flags: os.open(path, flags, 0o600)

@@ -9,14 +9,13 @@ import hashlib
 import json
 import os
 import socket
-import tempfile
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import cast
 
 from pyswarm.errors import Invalid
+from pyswarm.host import durable, json_records
 from pyswarm.images.context_listing import (
     FRAME,
     MAIN,
@@ -52,11 +51,8 @@ class DigestCache:
         cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")  # noqa: PTH111 - never raises
         self._file = Path(cache, "pyswarm", "contexts", name)
         self._stable_before = time.time_ns() - MIN_FILE_AGE_NS
-        self._before: dict[str, str] = {}
+        self._before = json_records.read(self._file, dict[str, str]) or {}
         self._now: dict[str, str] = {}
-        with suppress(OSError, ValueError):
-            found: object = json.loads(self._file.read_bytes())
-            self._before = cast("dict[str, str]", found) if isinstance(found, dict) else {}
 
     def digest(self, path: str, status: os.stat_result) -> str:
         key = f"{path} {status.st_ino} {status.st_size} {status.st_mtime_ns} {status.st_ctime_ns}"
@@ -72,9 +68,7 @@ class DigestCache:
         directory = self._file.parent
         with suppress(OSError):
             directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-            with tempfile.NamedTemporaryFile("w", dir=directory, delete=False) as temporary:
-                temporary.write(json.dumps(self._now))
-            Path(temporary.name).replace(self._file)
+            durable.write(self._file, json.dumps(self._now).encode())
             for old in sorted(directory.iterdir(), key=os.path.getmtime)[:-_MAX_CACHED_CONTEXTS]:
                 old.unlink()
 

@@ -16,13 +16,12 @@ import base64
 import binascii
 import contextlib
 import json
-import os
 import secrets
 from pathlib import Path
 
 from manager.keys.sealer import KEY_BYTES, Sealer
 from pyswarm.errors import Fatal, Invalid, PermissionDenied
-from pyswarm.host import nodeconfig
+from pyswarm.host import durable, nodeconfig
 from pyswarm.host.nodeconfig import write_private
 
 PREFIX = "SWMKEY-1-"
@@ -112,7 +111,7 @@ class Vault:
             _overwrite(self._node_key)
         _link(self._node_key, self._open_key)
         _overwrite(self._seal_key)
-        self._seal_key.unlink(missing_ok=True)
+        durable.remove(self._seal_key)
         self._key = key
         return True
 
@@ -121,7 +120,7 @@ class Vault:
             return False
         nodeconfig.keep_node_key(self._node_key)
         sealer.save(self._seal_key)
-        self._locked.unlink(missing_ok=True)
+        durable.remove(self._locked)
         self._open_key.unlink(missing_ok=True)
         self._key = None
         return True
@@ -132,7 +131,7 @@ def _link(path: Path, target: Path) -> None:
     scratch = path.with_name(f".{path.name}.link")
     scratch.unlink(missing_ok=True)
     scratch.symlink_to(target)
-    scratch.replace(path)
+    durable.rename(scratch, path)
 
 
 def _overwrite(path: Path) -> None:
@@ -140,4 +139,4 @@ def _overwrite(path: Path) -> None:
     with contextlib.suppress(FileNotFoundError), open(path, "r+b") as file:
         file.write(secrets.token_bytes(path.stat().st_size))
         file.flush()
-        os.fsync(file.fileno())
+        durable.sync(path)

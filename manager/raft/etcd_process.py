@@ -326,7 +326,7 @@ class EtcdProcess:
         member = self.config.directory / "member"
         if not member.exists():
             write_private(member, member_id.encode())
-        (self.config.directory / "begun").touch()
+        _write_changed(self.config.directory / "begun", b"")
         assert self._program is not None
         _write_changed(self._version_file, version_text(self._program[1]).encode())
 

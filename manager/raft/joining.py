@@ -22,6 +22,7 @@ from pyswarm.api import JoinRaftRequest, JoinRaftResponse
 from pyswarm.clock import in_step
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, PermissionDenied, Unavailable
+from pyswarm.host import durable
 from pyswarm.host.nodeconfig import write_private
 from pyswarm.transport.rpc import TLS
 
@@ -98,7 +99,7 @@ def record_removal(config: EtcdConfig) -> None:
     The marker means that the local etcd data is no longer valid.
     """
     with contextlib.suppress(FileNotFoundError):  # the whole directory is gone
-        (config.directory / "removed").touch()
+        durable.write(config.directory / "removed", b"")
 
 
 def stored_member_id(config: EtcdConfig) -> str:
@@ -123,9 +124,9 @@ def _clear_foreign_data(config: EtcdConfig, member_id: str) -> None:
     (directory / "begun").unlink(missing_ok=True)
     if (config.data_dir / "member").exists():
         shutil.rmtree(directory / "former", ignore_errors=True)
-        config.data_dir.rename(directory / "former")
+        durable.rename(config.data_dir, directory / "former")
     write_private(directory / "member", member_id.encode())
-    (directory / "removed").unlink(missing_ok=True)
+    durable.remove(directory / "removed")
 
 
 async def until_voter(config: EtcdConfig, tls: TLS, timeout: float = _JOIN_TIMEOUT) -> None:

@@ -91,7 +91,7 @@ class BundleCache:
             manifest = _verified(bundle_id, response.stack, response.manifest)
             data = json.dumps([response.stack, manifest]).encode()
             await asyncio.to_thread(_save, self._manifests / bundle_id, data)
-        missing = await asyncio.to_thread(lambda: [id for id in manifest if not (self._chunks / id).exists()])
+        missing = await asyncio.to_thread(lambda: [id for id in manifest if not self._has_chunk(id)])
         for start in range(0, len(missing), FETCH_BATCH):
             wanted = missing[start : start + FETCH_BATCH]
             for chunk in (await self.fetch(bundle_id, wanted)).chunks:
@@ -99,18 +99,22 @@ class BundleCache:
                     await asyncio.to_thread(_save, self._chunks / chunk.id, chunk.data)
         return manifest
 
+    def _has_chunk(self, id: str) -> bool:
+        """Return whether a chunk is stored and intact."""
+        try:
+            list(bundle_format.decode(id, (self._chunks / id).read_bytes()))
+        except (OSError, Invalid):
+            return False
+        return True
+
     def _manifest(self, bundle_id: str) -> Sequence[str] | None:
-        with suppress(FileNotFoundError, ValueError, Invalid):
+        with suppress(FileNotFoundError, ValueError, TypeError, AttributeError, Invalid):
             return _verified(bundle_id, *json.loads((self._manifests / bundle_id).read_bytes()))
         return None
 
     def _parts(self, manifest: Sequence[str]) -> Iterator[tuple[Part, bytes]]:
         for id in manifest:
-            try:
-                yield from bundle_format.decode(id, (self._chunks / id).read_bytes())
-            except Invalid:
-                (self._chunks / id).unlink()  # the next attempt fetches it again
-                raise
+            yield from bundle_format.decode(id, (self._chunks / id).read_bytes())
 
     def _unpack(self, manifest: Sequence[str], tree: Path) -> None:
         self._trees.mkdir(mode=0o700, exist_ok=True)
@@ -145,5 +149,5 @@ def _verified(bundle_id: str, stack: str, manifest: Sequence[str]) -> Sequence[s
 
 
 def _save(path: Path, data: bytes) -> None:
-    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    durable.make_directory(path.parent)
     durable.write(path, data)

@@ -17,6 +17,7 @@ from typing import Any
 
 from node_agent.self_update import installing, packing, standalone
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.host import durable
 from pyswarm.host.nodeconfig import NodeConfig
 
 MAX_PACKAGE_SIZE = 1 << 30
@@ -75,6 +76,7 @@ class Upgrades:
             if size > MAX_PACKAGE_SIZE:
                 raise Invalid(f"package {name} is larger than {MAX_PACKAGE_SIZE >> 20} MiB")
             raise Invalid(f"package {name} was damaged in transfer (checksum mismatch): try again")
+        await asyncio.to_thread(durable.sync_all, (target, self._incoming))
 
     def check(self, names: Sequence[str]) -> None:
         """Handle a dry run of `node.upgrade`: raise Invalid unless the uploaded packages can be installed."""
@@ -113,7 +115,7 @@ class Upgrades:
         """Handle the `ConfirmUpgrade` command: tell the installer process to keep the new version if `healthy`, and
         otherwise to roll back."""
         if installing.read(self._directory).phase == "trying":
-            (self._directory / ("good" if healthy else "bad")).write_text(text)
+            durable.write(self._directory / ("good" if healthy else "bad"), text.encode())
 
     def _installer_is_running(self) -> bool:
         """Return whether an installer is running."""
@@ -137,4 +139,4 @@ def prepare(directory: Path, job: installing.Job) -> None:
         (directory / name).unlink(missing_ok=True)
     shutil.rmtree(directory / "former", ignore_errors=True)
     standalone.bundle(directory / "program.pyz")
-    (directory / "job.json").write_text(json.dumps(asdict(job)))
+    durable.write(directory / "job.json", json.dumps(asdict(job)).encode())

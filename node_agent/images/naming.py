@@ -11,14 +11,13 @@ import asyncio
 import json
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import cast
 
 from node_agent.images.manifests import is_from_registry
 from node_agent.images.program import Buildah
 from node_agent.images.store import ImageStore, StoredImage
 from pyswarm.clock import Clock
 from pyswarm.concurrency import unbroken
-from pyswarm.host import durable
+from pyswarm.host import durable, json_records
 from pyswarm.images.references import Reference, familiar, other_spelling
 
 
@@ -103,10 +102,7 @@ class Names:
         return max(image.created, self._times().get(name, 0.0))
 
     def _times(self) -> Mapping[str, float]:
-        try:
-            return cast("Mapping[str, float]", json.loads(self._file.read_bytes()))
-        except (FileNotFoundError, ValueError):
-            return {}
+        return json_records.read(self._file, dict[str, float]) or {}
 
 
 def familiar_names(image: StoredImage) -> tuple[str, ...]:

@@ -11,12 +11,11 @@ import asyncio
 import json
 from collections.abc import Mapping
 from pathlib import Path
-from typing import cast
 
 from node_agent.images.parsed_file import ParsedFile
 from node_agent.images.store import ImageStore, StoredImage
 from pyswarm.concurrency import unbroken
-from pyswarm.host import durable
+from pyswarm.host import durable, json_records
 from pyswarm.images.references import Reference, familiar, parse
 
 
@@ -55,7 +54,4 @@ class Origins:
 
 
 def _read(file: Path) -> dict[str, dict[str, str]]:
-    try:
-        return cast("dict[str, dict[str, str]]", json.loads(file.read_bytes()))
-    except (FileNotFoundError, ValueError):
-        return {}
+    return json_records.read(file, dict[str, dict[str, str]]) or {}

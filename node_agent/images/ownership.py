@@ -16,7 +16,7 @@ from node_agent.images.store import ImageStore
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import Clock
 from pyswarm.concurrency import unbroken
-from pyswarm.host import durable
+from pyswarm.host import durable, json_records
 from pyswarm.images.references import parse
 
 BUILD_GRACE, COPY_GRACE = 6 * 3600.0, 60.0
@@ -103,10 +103,7 @@ class Ownership:
 
     @cached_property
     def _records(self) -> dict[str, _Record]:
-        try:
-            return {id: _Record(**fields) for id, fields in json.loads(self._file.read_bytes()).items()}
-        except (FileNotFoundError, ValueError, TypeError):
-            return {}
+        return json_records.read(self._file, dict[str, _Record]) or {}
 
     async def _update(self, changes: Mapping[str, _Record]) -> None:
         if changes.items() <= self._records.items():

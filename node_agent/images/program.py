@@ -60,6 +60,7 @@ class Buildah:
             f'[storage]\ndriver = "overlay"\ngraphroot = "{self.root}"\nrunroot = "{self.runroot}"\n'
         )
         registries.write_text(_registries_conf(self._access.insecure, self._access.mirrors))
+        (self.conf / "policy.json").write_text('{"default": [{"type": "insecureAcceptAnything"}]}\n')
         self._environment = {
             **os.environ,
             **self._access.environment(),
@@ -110,10 +111,7 @@ class Buildah:
         own policy."""
         if Path("/etc/containers/policy.json").exists():
             return ()
-        policy = self.conf / "policy.json"
-        if not policy.exists():
-            policy.write_text('{"default": [{"type": "insecureAcceptAnything"}]}\n')
-        return (f"--signature-policy={policy}",)
+        return (f"--signature-policy={self.conf / 'policy.json'}",)
 
     async def run(
         self,

@@ -13,7 +13,6 @@ from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import cast
 
 from node_agent.images.auth import Credentials, auth_file, decode_header
 from node_agent.images.library import Library
@@ -23,8 +22,9 @@ from node_agent.images.program import Progress
 from node_agent.images.store import StoredImage
 from node_agent.images.transfer import FROM_DEPLOY, Download, Piece
 from node_agent.interfaces import ImageConfig
-from pyswarm.concurrency import SingleFlight
+from pyswarm.concurrency import SingleFlight, unbroken
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
+from pyswarm.host import durable, json_records
 from pyswarm.images.references import parse
 
 _EVERY = re.compile(r"every_(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?\Z")
@@ -65,6 +65,7 @@ class Pulls:
     def __init__(self, library: Library) -> None:
         self._library = library
         self._pulled_file = library.buildah.conf / "pulled.json"
+        self._writing = asyncio.Lock()
         self.fetch: Fetch | None = None
         """Fetches images from other nodes; None while there is no connection to a manager."""
         self._configs: dict[str, tuple[tuple[int, int, int] | None, ImageConfig]] = {}
@@ -195,7 +196,7 @@ class Pulls:
             except Invalid as error:
                 raise Invalid(f"cannot pull image {reference}: {error}") from error
         await self._library.names.settle(wanted.pull_name)
-        self._note_pull(reference)
+        await self._note_pull(reference)
 
     async def _fetch(self, reference: str) -> None:
         """Fetch an image from another node by its digest, and give it the requested name."""
@@ -256,16 +257,12 @@ class Pulls:
 
     def pull_times(self) -> dict[str, float]:
         """Return the Unix time of the last pull of each reference."""
-        try:
-            return cast("dict[str, float]", json.loads(self._pulled_file.read_bytes()))
-        except (FileNotFoundError, ValueError):
-            return {}
+        return json_records.read(self._pulled_file, dict[str, float]) or {}
 
-    def _note_pull(self, reference: str) -> None:
-        times = {**self.pull_times(), reference: self._library.clock.now()}
-        fresh = self._pulled_file.with_suffix(".new")
-        fresh.write_text(json.dumps(times))
-        fresh.replace(self._pulled_file)
+    async def _note_pull(self, reference: str) -> None:
+        async with self._writing:
+            times = {**await asyncio.to_thread(self.pull_times), reference: self._library.clock.now()}
+            await unbroken(asyncio.to_thread(durable.write, self._pulled_file, json.dumps(times).encode()))
 
 
 def _check_platform(digest: str, manifests: Mapping[str, bytes]) -> None:

@@ -252,7 +252,9 @@ class StageBuilder:
         lengths = [len(store.raw_config(each).get("history") or ()) for each in chain]
         if lengths == list(range(first, first + len(inputs))):
             ids = [start, *(each.id for each in chain)]
-            self._cache.record({_key(ids[n], each): ids[n + 1] for n, each in enumerate(inputs) if each})
+            await self._cache.record(
+                {_key(ids[n], each): ids[n + 1] for n, each in enumerate(inputs) if each}
+            )
 
 
 async def _remove_tree(path: Path) -> None:

@@ -11,16 +11,18 @@ import asyncio
 import json
 from collections.abc import Mapping
 from pathlib import Path
-from typing import cast
 from weakref import WeakValueDictionary
 
 from node_agent.images.store import ImageStore
+from pyswarm.concurrency import unbroken
+from pyswarm.host import durable, json_records
 
 
 class StepCache:
     def __init__(self, file: Path, store: ImageStore) -> None:
         self._file = file
         self._store = store
+        self._writing = asyncio.Lock()
         self._known: dict[str, str] | None = None
         self._locks = WeakValueDictionary[str, asyncio.Lock]()
 
@@ -30,14 +32,13 @@ class StepCache:
         image_id = self._index().get(key, "")
         return image_id if image_id and self._store.has(image_id) else ""
 
-    def record(self, images: Mapping[str, str]) -> None:
+    async def record(self, images: Mapping[str, str]) -> None:
         """Add `images`, a mapping from a build step's key to an image id, to the cache. Entries whose image is no
         longer in the image store are dropped."""
         kept = {image.id for image in self._store.images()}
         self._known = {key: id for key, id in {**self._index(), **images}.items() if id in kept}
-        temporary = self._file.with_suffix(".new")
-        temporary.write_text(json.dumps(self._known))
-        temporary.replace(self._file)
+        async with self._writing:
+            await unbroken(asyncio.to_thread(durable.write, self._file, json.dumps(self._known).encode()))
 
     def lock(self, key: str) -> asyncio.Lock:
         """Return the lock that keeps concurrent builds from running the same step twice."""
@@ -45,8 +46,5 @@ class StepCache:
 
     def _index(self) -> Mapping[str, str]:
         if self._known is None:
-            try:
-                self._known = cast("dict[str, str]", json.loads(self._file.read_bytes()))
-            except (FileNotFoundError, ValueError):
-                self._known = {}
+            self._known = json_records.read(self._file, dict[str, str]) or {}
         return self._known

@@ -75,7 +75,7 @@ class StepSources:
         async with self._open(selection.origin) as tree:
             matches = await asyncio.to_thread(any, map(tree.glob, selection.sources))
         if matches and selection.origin not in self._contexts:
-            self._cache.record({key: selection.origin})  # spares the next build the mount
+            await self._cache.record({key: selection.origin})  # spares the next build the mount
         return matches
 
     async def _select(self, selection: Selection) -> Selected:
@@ -94,7 +94,7 @@ class StepSources:
             layout = await asyncio.to_thread(tree.select, ("*",) if remote else sources, options, archives)
             image = await self._image_of(tree, layout, options.mode) if layout else ""
         if version and image and not archives:
-            self._cache.record({key: image})
+            await self._cache.record({key: image})
         return Selected(image, archives)
 
     async def _version(self, selection: Selection) -> str:
@@ -114,7 +114,7 @@ class StepSources:
                     image = await self._library.buildah.make_image(
                         "commit", "--format=docker", "--quiet", container
                     )
-                self._cache.record({key: image})
+                await self._cache.record({key: image})
         return image
 
     @asynccontextmanager

@@ -13,6 +13,7 @@ from pathlib import Path
 from node_agent.images.buildah import Images
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.host import durable, json_records
 from pyswarm.images.dockerfiles import bases
 from pyswarm.images.dockerignore import DOCKERFILES
 from pyswarm.images.references import parse
@@ -59,11 +60,8 @@ def copied(record: Path) -> Mapping[str, str]:
     """Return the ids, by full name, of the images that were already copied into a sandbox, as listed in the file
     `record`.
     """
-    try:
-        return json.loads(record.read_text())
-    except (OSError, ValueError):
-        return {}
+    return json_records.read(record, dict[str, str]) or {}
 
 
 def note_copied(record: Path, images: Mapping[str, str]) -> None:
-    record.write_text(json.dumps({**copied(record), **images}))
+    durable.write(record, json.dumps({**copied(record), **images}).encode())

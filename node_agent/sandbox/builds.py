@@ -95,10 +95,14 @@ class SandboxedBuilds:
                     result.copy_image, directory / "store" / RESULT, directory / RESULT
                 )
                 (image,) = await self._images.load(directory / RESULT)
-                bases.note_copied(directory / _BUILT, {image.removeprefix("sha256:"): inner_id})
+                await asyncio.to_thread(
+                    bases.note_copied, directory / _BUILT, {image.removeprefix("sha256:"): inner_id}
+                )
                 for tag in request.tags:
                     await self._images.tag(image, tag)
-                bases.note_copied(directory / _COPIED, copied | bases.local(self._images, request.tags))
+                await asyncio.to_thread(
+                    bases.note_copied, directory / _COPIED, copied | bases.local(self._images, request.tags)
+                )
             finally:
                 await asyncio.to_thread(_clean, directory)
         return image.removeprefix("sha256:")

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Literal
 
 from node_agent.self_update import packing
-from pyswarm.host import startup
+from pyswarm.host import durable, json_records, startup
 from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.supervisor import hold, holder
 
@@ -76,16 +76,11 @@ class Failure(Exception):
 
 def read(directory: Path) -> Progress:
     """Return the progress of the most recent upgrade, as recorded in `directory`."""
-    try:
-        return Progress(**json.loads((directory / "progress.json").read_text()))
-    except (OSError, ValueError, TypeError):
-        return Progress()
+    return json_records.read(directory / "progress.json", Progress) or Progress()
 
 
 def note(directory: Path, phase: Phase, text: str = "") -> None:
-    new = directory / "progress.new"
-    new.write_text(json.dumps(asdict(Progress(phase, text))))
-    new.replace(directory / "progress.json")
+    durable.write(directory / "progress.json", json.dumps(asdict(Progress(phase, text))).encode())
 
 
 def installer_command(python: str, directory: Path, *, systemd: bool) -> list[str]:
@@ -137,7 +132,9 @@ def _pack_previous(installed: packing.Installed, packages: Sequence[str], direct
         return []
     target = directory / "former"
     target.mkdir(exist_ok=True)
-    return [str(packing.pack(installed.kind, target))]
+    package = packing.pack(installed.kind, target)
+    durable.sync_all((package, target, directory))
+    return [str(package)]
 
 
 def _roll_back(job: Job, previous: Sequence[str], reason: str) -> tuple[Phase, str]:
@@ -168,10 +165,12 @@ def install(packages: Sequence[str]) -> str:
     if packages[0].endswith(".deb"):
         wait = f"DPkg::Lock::Timeout={LOCK}"
         _run(*_APT, "-o", wait, *packages)
+        _run("sync", "--file-system", str(packing.PACKAGED))  # dpkg syncs only the files that it unpacks
         return f"{packing.PACKAGED}/bin/python"
     origin = packing.origin()
     _run(*_PIP, "--force-reinstall", "--no-deps", *packages)
     packing.keep_origin(origin)
+    _run("sync", "--file-system", sys.prefix)  # pip does not sync what it installs
     return sys.executable
 
 

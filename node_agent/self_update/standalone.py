@@ -17,6 +17,8 @@ _FILES = (
     "pyswarm/errors.py",
     "pyswarm/host/__init__.py",
     "pyswarm/host/deadline.py",
+    "pyswarm/host/durable.py",
+    "pyswarm/host/json_records.py",
     "pyswarm/host/startup.py",
     "pyswarm/host/supervisor.py",
     "pyswarm/host/tmpfs.py",

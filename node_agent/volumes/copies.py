@@ -12,7 +12,7 @@ from typing import Any
 
 from pyswarm.clock import Clock, rfc3339
 from pyswarm.concurrency import Background
-from pyswarm.host import durable
+from pyswarm.host import durable, json_records
 from pyswarm.host.subprocesses import spawn
 from pyswarm.objects import Task
 
@@ -80,10 +80,7 @@ class VolumeCopies:
 
     def writer(self, name: str) -> Writer:
         """Return the task that last mounted the volume for writing, or an empty `Writer` if that is unknown."""
-        try:
-            return Writer(**json.loads((self._root / name / WRITER).read_bytes()))
-        except (OSError, ValueError, TypeError):
-            return Writer()
+        return json_records.read(self._root / name / WRITER, Writer) or Writer()
 
     async def rows(self, names: Sequence[str]) -> Sequence[Mapping[str, Any]]:
         """Return a report on each volume for the managers. `Size` is None if it has not been measured yet."""

@@ -18,7 +18,6 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
-import subprocess
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, nullcontext, suppress
@@ -95,7 +94,7 @@ class VolumeMoves:
         for journal in self._root.glob(".settling-*"):
             try:
                 self._settle_journal(journal)
-            except (OSError, ValueError, PyswarmError) as error:
+            except (OSError, ValueError, TypeError, KeyError, AttributeError, PyswarmError) as error:
                 log.warning("cannot finish an interrupted update of volume replicas (%s): %s", journal, error)
         partial_copies = (
             each for each in self._root.glob("*/arriving") if not (each.parent / RECEIVED).exists()
@@ -187,12 +186,12 @@ class VolumeMoves:
         home = self._root / check_name(repository.volume)
         received, mark = home / RECEIVED, f"restored {number}\n"
         async with self._receive_locks[repository.volume]:
-            if number and received.exists() and received.read_text().startswith(mark):
-                return received.read_text().removeprefix(mark)
-            received.unlink(missing_ok=True)
+            if number and received.exists() and received.read_text(errors="replace").startswith(mark):
+                return received.read_text(errors="replace").removeprefix(mark)
+            await asyncio.to_thread(durable.remove, received)
             series = await self.backups.load(repository, snapshot, home / "arriving")
             await flush(self._root)
-            received.write_text(mark + series)
+            await unbroken(asyncio.to_thread(durable.write, received, (mark + series).encode()))
             return series
 
     async def make_space(self, name: str, need: int) -> None:
@@ -253,18 +252,19 @@ class VolumeMoves:
         async with self._receive_locks[name]:
             home = self._root / check_name(name)
             received = home / RECEIVED
-            if since and (not received.exists() or received.read_text() != since):
+            if since and (not received.exists() or received.read_text(errors="replace") != since):
                 raise Conflict(
                     f"volume {name}: the previous transfer {since!r} did not arrive on this node: a full copy is needed"
                 )
-            received.unlink(missing_ok=True)
+            await asyncio.to_thread(durable.remove, received)
             home.mkdir(parents=True, exist_ok=True)
             arriving = home / "arriving"
             try:
                 if since and not arriving.exists():  # the previous replica has to stay complete
                     await clone_links(self._store.data(name), arriving)
                 yield VolumeReceiver(arriving, home / "receiving", blocks=blocks)
-                received.write_text(number)
+                await flush(home)  # later transfers build on this one, and send only what has changed
+                await unbroken(asyncio.to_thread(durable.write, received, number.encode()))
             except BaseException:  # no later transfer can build on a partial one
                 await unbroken(asyncio.to_thread(self._remove_incoming, name))
                 raise
@@ -334,23 +334,26 @@ class VolumeMoves:
                     raise Conflict(f"volume {name}: the new replica has not arrived on this node")
                 entries[name] = {"labels": labels[name], "inode": (home / "arriving").stat().st_ino}
             journal = self._root / f".settling-{RandomIds().new_id()}"
-            journal.write_text(json.dumps({"copied": copied, "volumes": entries}))
-            return await unbroken(asyncio.to_thread(self._settle_journal, journal))
+            plan = json.dumps({"copied": copied, "volumes": entries}).encode()
+
+            def settle() -> Mapping[str, str]:
+                durable.write(journal, plan)
+                return self._settle_journal(journal)
+
+            return await unbroken(asyncio.to_thread(settle))
 
     def _settle_journal(self, journal: Path) -> Mapping[str, str]:
         try:
-            _sync(journal)
             plan = json.loads(journal.read_bytes())
             volumes = plan["volumes"]
             earlier = {name: self._swap(name, volume["inode"]) for name, volume in volumes.items()}
             kept = {
                 name: self._settle(name, volume["labels"], plan["copied"]) for name, volume in volumes.items()
             }
-            _sync(journal)
+            mounts.sync_filesystem(self._root)
             return {name: kept[name] or earlier[name] for name in volumes}
         finally:
-            journal.unlink()
-            _sync(self._root)
+            durable.remove(journal)
 
     def _swap(self, name: str, inode: int) -> str:
         """Move a received copy of a volume into place as its data directory. Safe to repeat after an interruption.
@@ -364,11 +367,11 @@ class VolumeMoves:
             return ""
         kept = self._clear_replaced(name)
         if not data.exists():
-            arriving.rename(data)
+            durable.rename(arriving, data)
             return kept
         if arriving.stat().st_ino == inode:
             mounts.exchange(arriving, data)
-        arriving.rename(home / "replaced")
+        durable.rename(arriving, home / "replaced")
         return kept
 
     def _settle(self, name: str, labels: Mapping[str, str], copied: float) -> str:
@@ -381,14 +384,14 @@ class VolumeMoves:
         if arriving.exists() and data.exists():
             mounts.exchange(arriving, data)
             # Rename immediately, or a retry would mistake the old data for the incoming copy.
-            arriving.rename(home / "replaced")
+            durable.rename(arriving, home / "replaced")
             kept = self._clear_replaced(name) or kept
         elif arriving.exists():
-            arriving.rename(data)
+            durable.rename(arriving, data)
         if copied:
             durable.write(home / COPIED, str(copied).encode())
         else:
-            (home / COPIED).unlink(missing_ok=True)
+            durable.remove(home / COPIED)
         self._store.create(LocalVolume(name=name, labels=labels, created=self._clock.now()))
         return kept
 
@@ -396,7 +399,7 @@ class VolumeMoves:
         """Protect this node's replica of the volume from deletion. A replica is normally deleted when a newly received
         copy replaces it (`settle`); after this call, it is saved as a separate volume instead.
         """
-        (self._root / check_name(name) / COPIED).unlink(missing_ok=True)
+        durable.remove(self._root / check_name(name) / COPIED)
 
     def _clear_replaced(self, name: str) -> str:
         """Delete or preserve a volume's old data, after a copy from elsewhere has replaced it.
@@ -416,9 +419,9 @@ class VolumeMoves:
         now = datetime.fromtimestamp(self._clock.now(), UTC)
         kept = f"{name[:200]}.kept-{now:%Y%m%d-%H%M%S}"
         (self._root / kept).mkdir()
-        data.rename(self._root / kept / "_data")
+        durable.rename(data, self._root / kept / "_data")
         with suppress(FileNotFoundError):  # no task on this node has written to the volume
-            (self._root / name / WRITER).rename(self._root / kept / WRITER)
+            durable.rename(self._root / name / WRITER, self._root / kept / WRITER)
         self._store.create(LocalVolume(name=kept, labels={KEPT_OF: name}, created=self._clock.now()))
         return kept
 
@@ -427,10 +430,6 @@ class VolumeMoves:
         async with self._receive_locks[name]:
             await asyncio.to_thread(remove_tree, self._root / check_name(name) / "sent")
             await asyncio.to_thread(self._remove_incoming, name)
-
-
-def _sync(path: Path) -> None:
-    subprocess.run(("sync", "--file-system", str(path)), check=False)
 
 
 async def _prepend(first: Piece, rest: AsyncIterator[Piece]) -> AsyncGenerator[Piece]:

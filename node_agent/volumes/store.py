@@ -19,11 +19,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
-from typing import Any, cast
 
 from node_agent.storage import mounts
 from pyswarm.errors import Conflict, Fatal, Invalid, NoSuchObject, NotFound
-from pyswarm.host import durable
+from pyswarm.host import durable, json_records
 from pyswarm.specs import NO_SIZE, VolumeSpec
 from pyswarm.validation.mount_options import without_passwords
 
@@ -82,11 +81,10 @@ class VolumeStore:
         """Return a volume. Raises NotFound if none has this name."""
         path = self._root / check_name(name) / _RECORD
         try:
-            raw = cast("dict[str, Any]", json.loads(path.read_bytes()))
-            return LocalVolume(**raw)
+            return replace(json_records.parse(path.read_bytes(), LocalVolume), name=name)
         except FileNotFoundError:
             raise NoSuchObject("volume", name) from None
-        except (ValueError, TypeError) as error:
+        except ValueError as error:
             raise DamagedRecord(
                 f"volume {name}: its record {path} is damaged ({error}). This does not affect its data: start a "
                 "service that mounts the volume, with the same driver options as before, to rebuild the record"
@@ -198,19 +196,21 @@ class VolumeStore:
             empty_directory(data)
         try:
             with mounts.path_in_root(lower, target, directory=True) as source:
-                marker.touch()
+                durable.write(marker, b"")
                 copy_tree(source, data)
-                marker.unlink()
+                durable.sync_all(durable.tree(data))
+                durable.remove(marker)  # if it came back, the next start would empty the volume
                 with suppress(FileNotFoundError):
                     os.utime(home / _ORIGIN)
         except (FileNotFoundError, NotADirectoryError):
-            marker.unlink(missing_ok=True)
+            durable.remove(marker)
 
     def note_origin(self, name: str, origin: str) -> None:
         """Record which task mounts a new anonymous volume, and where, for example `web.1:/data`. If the volume is later
         moved to the node's trash of removed volumes, this text identifies it to the user."""
-        with suppress(FileExistsError), (self._root / name / _ORIGIN).open("x") as file:
-            file.write(origin)
+        path = self._root / name / _ORIGIN
+        if not path.exists():
+            durable.write(path, origin.encode())
 
     def origin(self, name: str) -> str:
         """Return which task mounted an anonymous volume, and where, for example `web.1:/data`. Returns "" if that was
@@ -244,7 +244,7 @@ class VolumeStore:
             raise Conflict(f"volume {name} is still mounted at {home / '_data'}")
         gone = self._root / f".{name}.removed"
         remove_tree(gone)  # left by an interrupted removal
-        home.rename(gone)  # Atomic, because a new volume of this name may already be arriving.
+        durable.rename(home, gone)  # Atomic, because a new volume of this name may already be arriving.
         _delete("rm", "-rf", "--", str(gone))
 
     def size(self, name: str) -> int:

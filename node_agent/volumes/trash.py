@@ -23,7 +23,7 @@ from pathlib import Path
 from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, remove_tree
 from pyswarm.clock import Clock
 from pyswarm.errors import Conflict, NoSuchObject, NotFound
-from pyswarm.host import durable
+from pyswarm.host import durable, json_records
 
 log = logging.getLogger(__name__)
 
@@ -130,7 +130,7 @@ class Trash:
             with self._lock:
                 _write(home, entry)
                 self._directory.mkdir(mode=0o700, exist_ok=True)
-                home.rename(self._directory / entry.id)
+                durable.rename(home, self._directory / entry.id)
         except OSError as error:
             log.warning(
                 "volume %s cannot be moved to the trash, so it is deleted permanently: %s", name, error
@@ -154,14 +154,15 @@ class Trash:
             for part in source.iterdir():
                 if part.name not in ("_data", _RECORD):
                     remove_tree(part)
-            source.rename(home)
+            durable.rename(source, home)
         (home / _RECORD).unlink(missing_ok=True)
         self._store.create(LocalVolume(name=name, created=self._clock.now()))
 
     def delete(self, id: str) -> None:
         """Delete a trash entry permanently. Raises NotFound."""
         with self._lock:
-            renamed = self._entry_directory(id).rename(self._directory / f"{id}.deleted")
+            renamed = self._directory / f"{id}.deleted"
+            durable.rename(self._entry_directory(id), renamed)
         remove_tree(renamed)
 
     def delete_moved(self, name: str) -> None:
@@ -225,8 +226,8 @@ class Trash:
         An entry whose record was damaged by a power cut is still returned.
         """
         directory = self._directory / id
-        with suppress(OSError, ValueError, TypeError):
-            return replace(TrashEntry(**json.loads((directory / _RECORD).read_bytes())), id=id)
+        if entry := json_records.read(directory / _RECORD, TrashEntry):
+            return replace(entry, id=id)
         with suppress(FileNotFoundError):
             return TrashEntry(id=id, reason="unknown", trashed=directory.stat().st_mtime)
         return None

@@ -14,7 +14,7 @@ from node_agent.volumes.store import LocalVolume, VolumeStore
 from node_agent.volumes.trash import Trash
 from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError
-from pyswarm.host import durable
+from pyswarm.host import durable, json_records
 
 MAX_REPORTED = 2_000
 """Maximum number of volumes that the agent reports to the managers when it connects."""
@@ -66,7 +66,7 @@ class VolumeUses:
         with suppress(OSError, PyswarmError):  # a full or damaged disk must not keep the node from leaving
             for volume in self._volumes.list():
                 if not (volume.anonymous or ANONYMOUS in volume.labels):
-                    self._volumes.data(volume.name).with_name(_LEFT_BY).write_text(node_id)
+                    durable.write(self._volumes.data(volume.name).with_name(_LEFT_BY), node_id.encode())
 
     def inherited(self, node_id: str) -> dict[str, str]:
         """Return the volumes left from this machine's earlier membership in a cluster, each mapped to the node id that
@@ -166,9 +166,4 @@ class VolumeUses:
 
     def names_of(self, task_id: str) -> Sequence[str]:
         """Return the names of the volumes that a task or standalone container uses."""
-        try:
-            return [
-                str(name) for name in json.loads((self._paths.task_state(task_id) / "volumes").read_bytes())
-            ]
-        except (FileNotFoundError, ValueError):
-            return []
+        return json_records.read(self._paths.task_state(task_id) / "volumes", list[str]) or []

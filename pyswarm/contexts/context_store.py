@@ -171,11 +171,10 @@ def unpacked(data: bytes) -> Stored:
 def write_new(path: Path, data: bytes) -> None:
     """Write a file that only its owner can read. Raises Conflict if the file exists."""
     try:
-        descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+        path.touch(0o600, exist_ok=False)
     except FileExistsError:
         raise Conflict(f"{path} already exists: choose another file name") from None
-    with open(descriptor, "wb") as file:
-        file.write(data)
+    write_private(path, data)
 
 
 def use(name: str) -> None:

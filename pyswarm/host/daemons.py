@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from pyswarm.errors import Fatal, Unavailable
-from pyswarm.host import startup, supervisor
+from pyswarm.host import durable, startup, supervisor
 from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig, record_registration_problem
 
@@ -48,9 +48,10 @@ def start(config: NodeConfig) -> None:
         return
     names = units(config)
     for name, text in names.items():
-        (UNIT_DIR / name).write_text(text)
+        durable.write(UNIT_DIR / name, text.encode(), 0o644)
     _systemctl("daemon-reload")
     _systemctl("enable", "--now", *names)
+    durable.sync_all(UNIT_DIR.glob("*.wants"))
 
 
 def _ensure_group() -> None:

@@ -18,6 +18,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TypeVar
 
+from pyswarm.host import durable
+
 T = TypeVar("T")
 
 _totals: dict[str, list[float]] = {}
@@ -40,9 +42,8 @@ def write_on_signal(name: str) -> None:
         return
 
     def write(number: int, frame: object) -> None:
-        scratch = target / f"{name}.new"
-        scratch.write_text(json.dumps({"spans": _totals, "cpu": time.process_time(), **_longest}))
-        scratch.replace(target / f"{name}.json")
+        report = json.dumps({"spans": _totals, "cpu": time.process_time(), **_longest})
+        durable.write(target / f"{name}.json", report.encode(), 0o644)
         _totals.clear()
         _longest["stall"] = 0.0
 

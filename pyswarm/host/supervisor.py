@@ -25,7 +25,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from types import FrameType
 
-from pyswarm.host import tmpfs
+from pyswarm.host import durable, tmpfs
 
 BACKOFF_MIN, BACKOFF_MAX = 0.1, 10.0
 STABLE = 10.0
@@ -60,9 +60,7 @@ class Daemon:
         if self.started:
             self.restarts += 1
         with contextlib.suppress(OSError):
-            scratch = self.run / f"{self.name}.restarts.new"
-            scratch.write_text(str(self.restarts))
-            scratch.replace(self.run / f"{self.name}.restarts")
+            durable.write(self.run / f"{self.name}.restarts", str(self.restarts).encode(), 0o644)
         self.started = time.monotonic()
         adopted = holder(self.run / f"{self.name}.lock")
         if adopted:
