@@ -25,7 +25,6 @@ import socket
 import subprocess
 import sys
 import time
-import uuid
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
@@ -257,7 +256,7 @@ class Machine:
         if self.daemons():
             raise Conflict(f"machine {self.name} is already running")
         self.clear()
-        (self.directory / "boot_id").write_text(str(uuid.uuid4()))
+        (self.directory / "boot_id").write_text(os.urandom(16).hex())
         call("ip", "link", "set", self.link, "up")
         if not (self.state / "node.json").exists():
             return
