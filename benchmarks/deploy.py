@@ -8,6 +8,9 @@ Each time is measured from the edit of a web page until the commands have return
 page. The image has busybox, one large file of random bytes, and many small text files (10,000 at the default image size
 of 400 MB). The report also shows the bytes that each worker received, pyswarm's CPU time by program, and each program's
 memory.
+
+With --sync-cost, pyswarm runs a second time under libeatmydata, which turns its sync calls into no-ops. etcd and
+buildah bypass the C library, so they sync in both runs.
 """
 
 from __future__ import annotations
@@ -15,6 +18,7 @@ from __future__ import annotations
 import argparse
 import compileall
 import contextlib
+import ctypes.util
 import json
 import os
 import resource
@@ -78,7 +82,7 @@ class Platform:
     def __init__(self, machines: Sequence[Machine], directory: Path, stack: contextlib.ExitStack) -> None:
         self.machines = machines
         self.registry = f"{machines[0].address}:{REGISTRY_PORT}"
-        self.environment = {"XDG_CACHE_HOME": str(directory / "cache")}
+        self.environment = {"XDG_CACHE_HOME": str(directory / f"cache-{self.title}")}
         self.known_layers: set[str] = set()
         config = directory / f"registry-{self.title}.yml"
         storage = {"filesystem": {"rootdirectory": str(directory / "registry")}}
@@ -121,10 +125,15 @@ class Platform:
 
 class Pyswarm(Platform):
     title = "pyswarm"
+    preload = ""
+    """A library for LD_PRELOAD on all machines."""
 
     def __init__(self, directory: Path, stack: contextlib.ExitStack) -> None:
         cluster = LabCluster("d", 1, 2)
         stack.callback(cluster.leave)
+        if self.preload:
+            for machine in cluster.lab.machines:
+                (machine.directory / "environment.json").write_text(json.dumps({"LD_PRELOAD": self.preload}))
         cluster.init()
         cluster.lab.join_all()
         super().__init__(cluster.lab.machines, directory, stack)
@@ -146,6 +155,11 @@ class Pyswarm(Platform):
     def layers(self) -> Mapping[str, int]:
         lines = self.run("pyswarm", "image", "history", "--no-human", "--no-trunc", "--format=json", "app")
         return {step["ID"]: int(step["Size"]) for step in map(json.loads, lines.splitlines())}
+
+
+class UnsyncedPyswarm(Pyswarm):
+    title = "unsynced"
+    preload = ctypes.util.find_library("eatmydata") or ""
 
 
 class Docker(Platform):
@@ -365,6 +379,13 @@ def print_bytes(results: Mapping[str, Mapping[str, Cost]]) -> None:
         print(f"{row:36}{cells}{changed}")
 
 
+def print_sync_cost(synced: Mapping[str, Cost], unsynced: Mapping[str, Cost]) -> None:
+    print(f"\n{'seconds':36}{'with syncing':>18}{'without':>18}{'ratio':>12}")
+    for row, ours in synced.items():
+        baseline = unsynced[row].seconds
+        print(f"{row:36}{ours.seconds:18.2f}{baseline:18.2f}{ours.seconds / baseline:12.2f}")
+
+
 def largest(values: Counter[str], unit: str, count: int) -> str:
     return ", ".join(f"{name} {value:{unit}}" for name, value in values.most_common(count))
 
@@ -379,7 +400,13 @@ def main() -> None:
     )
     parser.add_argument("--runs", type=int, default=3, help="the short rows are medians of this many runs")
     parser.add_argument("--no-docker", action="store_true", help="measure only pyswarm, without the pull")
+    parser.add_argument("--sync-cost", action="store_true", help="also measure pyswarm without syncing")
     options = parser.parse_args()
+    kinds = [Pyswarm] if options.no_docker else [Docker, Pyswarm]
+    if options.sync_cost:
+        if not UnsyncedPyswarm.preload:
+            parser.error("--sync-cost needs libeatmydata: apt-get install eatmydata")
+        kinds = [*kinds, UnsyncedPyswarm]
     pulled = 0 if options.no_docker else options.pull_size or options.size * 5 // 2
     for package in PACKAGES:  # as pip does when it installs pyswarm
         compileall.compile_dir(Path(__file__).parent.parent / package, quiet=1)
@@ -391,12 +418,14 @@ def main() -> None:
     memory: dict[str, Counter[str]] = {}
     with tempfile.TemporaryDirectory(dir="/var/tmp", prefix="psdeploy-") as name:
         write_contexts(Path(name), options.size, pulled)
-        for kind in (Pyswarm,) if options.no_docker else (Docker, Pyswarm):
+        for kind in kinds:
             with contextlib.ExitStack() as stack:
                 platform = kind(Path(name), stack)
                 with peak_memory(platform) as memory[kind.title]:
                     results[kind.title] = measure(platform, Path(name), options.runs)
             print(f"{kind.title} measured; load average {os.getloadavg()[0]:.1f}", flush=True)
+    if options.sync_cost:
+        print_sync_cost(results[Pyswarm.title], results.pop(UnsyncedPyswarm.title))
     print_times(results)
     print_bytes(results)
     print("\npyswarm's CPU seconds by program; the agents' children are mostly buildah")
