@@ -177,6 +177,9 @@ chaos-data: deps-dev .venv/installed-dev
 chaos-postgres: deps-dev .venv/installed-dev
 	$(BIN)/python -m tests.chaos.postgres --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),20)
 
+soak: deps-dev .venv/installed-dev ## Run releases, crashes and power cuts on a small server, and report growth (SEED=7, FOR=15m; as root)
+	$(BIN)/python -m tests.chaos.soak --seed $(or $(SEED),1) --for $(or $(FOR),15m)
+
 BENCHMARKS = $(filter-out simulated_agents network_traffic,$(basename $(notdir $(wildcard benchmarks/*.py))))
 # Only the command line overrides this: some systems export NAME as the host's name.
 NAME := task

@@ -20,6 +20,7 @@ LONGEST_FIRST = (
     "e2e/test_week.py",
     "compose/test_compose_differential.py",
     "e2e/test_trust.py",
+    "e2e/test_soak.py",
     "e2e/test_clients.py",
     "e2e/test_systemd.py",
     "e2e/test_installing.py",

@@ -28,7 +28,7 @@ class Disk:
         """Create an empty disk of `size` bytes, and mount it."""
         self.image.touch(mode=0o600)
         os.truncate(self.image, size)
-        call("mkfs.ext4", "-q", "-b", "4096", "-m", "0", "-E", "lazy_itable_init=0", str(self.image))
+        call("mkfs.ext4", "-q", "-m", "0", "-E", "lazy_itable_init=0", str(self.image))
         self.mount()
         (self.mount_point / "lost+found").rmdir()
         call("sync", "--file-system", str(self.mount_point))

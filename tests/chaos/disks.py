@@ -9,7 +9,7 @@ import subprocess
 from pathlib import Path
 
 from cli.machine.lab import Machine
-from cli.machine.lab_hardware import unmount_below
+from cli.machine.lab_hardware import Disk
 
 MIB = 1024 * 1024
 _FILLER = "filler"
@@ -17,12 +17,7 @@ _FILLER = "filler"
 
 def attach(machine: Machine, mib: int) -> None:
     """Create and mount the disk, before anything runs on the machine. `Lab.down` unmounts it and removes the image."""
-    with _image(machine).open("wb") as file:
-        file.truncate(mib * MIB)
-    _call("mkfs.ext4", "-q", "-m", "0", "-E", "lazy_itable_init=0", str(_image(machine)))
-    machine.state.mkdir(mode=0o700)
-    _mount(machine)
-    (machine.state / "lost+found").rmdir()
+    _disk(machine).create(mib * MIB)
 
 
 def fill(machine: Machine) -> None:
@@ -57,25 +52,17 @@ def inject_error(machine: Machine) -> None:
 
 def repair(machine: Machine) -> None:
     """Run e2fsck on the disk and mount it again. Nothing may be running on the machine."""
-    unmount_below(machine.state)
-    # Any mount namespace that was created meanwhile keeps the read-only file system alive, and mounting the same file
-    # would attach that one again. A copy is a new device.
-    copy = _image(machine).with_suffix(".repaired")
-    _call("cp", "--sparse=always", str(_image(machine)), str(copy))
-    copy.replace(_image(machine))
+    disk = _disk(machine)
+    disk.unmount()
     checked = subprocess.run(
-        ("e2fsck", "-y", "-f", str(_image(machine))), capture_output=True, text=True, check=False
+        ("e2fsck", "-y", "-f", str(disk.image)), capture_output=True, text=True, check=False
     )
     assert checked.returncode in (0, 1), f"the disk could not be repaired: {checked.stdout}"
-    _mount(machine)
+    disk.mount()
 
 
-def _image(machine: Machine) -> Path:
-    return machine.directory / "disk"
-
-
-def _mount(machine: Machine) -> None:
-    _call("mount", "-o", "loop,errors=remount-ro", str(_image(machine)), str(machine.state))
+def _disk(machine: Machine) -> Disk:
+    return Disk(machine.directory / "disk", machine.state)
 
 
 def _device(machine: Machine) -> str:
@@ -84,8 +71,3 @@ def _device(machine: Machine) -> str:
         if point == str(machine.state):
             return device
     raise AssertionError(f"{machine.name} has no disk of its own")
-
-
-def _call(*command: str) -> None:
-    result = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert result.returncode == 0, f"{' '.join(command)}: {result.stderr}"

@@ -19,10 +19,11 @@ _START_POSTGRES = """#!/bin/sh
 set -e
 if [ ! -e /data/initialized ]; then
     rm -rf /data/pg /wal/pg
-    initdb -A trust -U postgres --no-sync --locale=C --wal-segsize=1 -D /data/pg -X /wal/pg > /dev/null
+    initdb -A trust -U postgres --locale=C --wal-segsize=1 -D /data/pg -X /wal/pg > /dev/null
     echo 'host all all all trust' >> /data/pg/pg_hba.conf
     echo 'CREATE TABLE records (number int, text text)' | postgres --single -D /data/pg postgres > /dev/null
     touch /data/initialized
+    /usr/bin/sync /data/pg/pg_hba.conf /data/initialized /data
 fi
 rm -f /data/pg/postmaster.pid
 exec postgres -D /data/pg -c listen_addresses='*' -c unix_socket_directories=/tmp

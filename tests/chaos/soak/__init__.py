@@ -1,0 +1,1 @@
+"""The soak: a small, unattended server under releases, scheduled jobs, crashes and power cuts."""

@@ -1,0 +1,19 @@
+"""A short soak with each fault once; `make soak` runs a long one."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.chaos.soak import growth
+from tests.chaos.soak.rounds import soak
+
+pytestmark = [pytest.mark.e2e, pytest.mark.root]
+
+
+@pytest.mark.timeout(900)
+def test_a_small_server_recovers_unattended_and_stops_growing() -> None:
+    with soak(seed=1, revisions=2) as server:
+        for fault in ("power cut during a boot", "daemon crash during a release", "database crash"):
+            server.play(fault)
+        server.fill_history()
+        server.check_growth([server.play_calm_round() for _ in range(growth.MIN_SAMPLES)])
