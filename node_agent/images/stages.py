@@ -111,7 +111,7 @@ class StageBuilder:
                     rest = await self._preserve_targets(rest)
                 request = self._request if final and end == len(inputs) else replace(self._request, tags=())
                 parent, image_id = image_id, await self._run(request, rest)
-                self._record(parent, image_id, len(rest.stages[-1]) - 1, inputs[start:end])
+                await self._record(parent, image_id, len(rest.stages[-1]) - 1, inputs[start:end])
             return image_id
 
     async def _steps_that_lose_targets(self, steps: Sequence[Step]) -> Sequence[int]:
@@ -233,7 +233,7 @@ class StageBuilder:
             finally:
                 await _remove_tree(copy)
 
-    def _record(self, start: str, result: str, steps_run: int, inputs: Sequence[str]) -> None:
+    async def _record(self, start: str, result: str, steps_run: int, inputs: Sequence[str]) -> None:
         """Record in the build cache the images that one run of buildah produced.
 
         `steps_run` is the number of steps that buildah ran, from the image `start` to the image `result`. The last
