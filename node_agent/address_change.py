@@ -124,6 +124,7 @@ def restart_daemons(config: NodeConfig) -> None:
     if manager := supervisor.holder(config.run / "manager.lock"):
         with suppress(ProcessLookupError):
             os.kill(manager, signal.SIGTERM)
+    logging.shutdown()
     os._exit(os.EX_TEMPFAIL)
 
 

@@ -19,6 +19,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
 from node_agent.session import Session
+from node_agent.threads import in_thread
 from pyswarm.api import IssueResponse
 from pyswarm.clock import Clock, in_step
 from pyswarm.errors import PyswarmError, Unavailable
@@ -89,7 +90,7 @@ class Identity:
                 pass
 
     async def _step(self) -> None:
-        trusted = self._trust(self._config())
+        trusted = await in_thread(self._trust, self._config())
         try:
             await self._follow()
         finally:
@@ -102,15 +103,15 @@ class Identity:
         if role != config.role:
             log.info("this node's role is changing to %s", role)
             await self._new_certificate(role)
-            self._apply_role(role)
+            await in_thread(self._apply_role, role)
             config = self._config()
             # Save the key before the manager's files are deleted: with autolock it may be stored among them.
-            self._store_plain_key(config)
+            await in_thread(self._store_plain_key, config)
             await asyncio.to_thread(daemons.follow_role, config)
             # Save the key again, because the manager may have encrypted it again before it stopped.
-            self._store_plain_key(config)
+            await in_thread(self._store_plain_key, config)
             self._changed()
-        elif self._renewal_due(config):
+        elif await in_thread(self._renewal_due, config):
             await self._new_certificate(role)
             self._changed()
         elif self._node is not None:
@@ -176,12 +177,14 @@ class Identity:
         """Request and store a certificate for `role`. Raises Unavailable if the managers have not recorded the role
         yet."""
         config = self._config()
-        response = await self._renew(pki.create_request(config.cert("node.key"), config.node_id).decode())
+        response = await self._renew(
+            pki.create_request(await in_thread(config.cert, "node.key"), config.node_id).decode()
+        )
         if response.role != role:
             raise Unavailable(
                 f"the managers issued a certificate for the role {response.role}, but this node needs the role {role}"
             )
-        write_private(config.certs / "node.pem", response.cert.encode())
+        await in_thread(write_private, config.certs / "node.pem", response.cert.encode())
         self._certified_address = config.advertise_addr
         if self._node is not None:
             serial = pki.identity(response.cert.encode()).serial
@@ -238,5 +241,10 @@ async def reconnect_on_trust_change(session: Session, config: Callable[[], NodeC
     """
     while True:
         await asyncio.sleep(in_step(TRUST_REPORT_PERIOD))
-        if session.reported is not None and with_trust(session.reported, config()) != session.reported:
+        if (reported := session.reported) is None:
+            continue
+        if (
+            await asyncio.to_thread(with_trust, reported, config()) != reported
+            and session.reported is reported
+        ):
             session.reconnect()

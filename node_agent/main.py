@@ -14,7 +14,7 @@ import shutil
 import signal
 import sys
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from dataclasses import astuple, replace
+from dataclasses import astuple, dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -36,6 +36,7 @@ from node_agent.docker_socket import engine_socket
 from node_agent.docker_socket.docker_relay import DockerRelay
 from node_agent.fence import Fence
 from node_agent.health.report import HealthMonitor
+from node_agent.health.stalls import StallDetector
 from node_agent.health.usage import MachineUsage
 from node_agent.identity import Identity, reconnect_on_trust_change, with_trust
 from node_agent.images.buildah import Images
@@ -45,6 +46,7 @@ from node_agent.logs.forwarding import Forwarder
 from node_agent.logs.log_files import Logs, limits
 from node_agent.network.manager import NetworkManager
 from node_agent.network.plan.managers import manager_ports
+from node_agent.node_settings import NodeSettings
 from node_agent.peer_transfer import PeerTransfers
 from node_agent.proxy.service import Proxy
 from node_agent.runtime import cdi
@@ -56,6 +58,7 @@ from node_agent.storage.task_storage import Storage
 from node_agent.stream_handlers import StreamHandlers
 from node_agent.task.containers import Containers
 from node_agent.task.offline_restart import ManagerLink
+from node_agent.threads import LastRead, ThreadPool, in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.freeze import VolumeFreezer
 from node_agent.worker import Worker
@@ -74,7 +77,7 @@ from pyswarm.host.limits import (
 from pyswarm.host.nodeconfig import NodeConfig, RegistrationProblem, record_registration_problem
 from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.images.access import RegistryAccess
-from pyswarm.objects import ContainerStats, Node, NodeDescription, TaskState, TaskStatusUpdate, alive
+from pyswarm.objects import ContainerStats, Node, NodeDescription, Task, TaskState, TaskStatusUpdate, alive
 from pyswarm.specs import NodeSpec
 from pyswarm.status import docker_socket
 from pyswarm.status.standalone import is_standalone
@@ -115,11 +118,20 @@ SPANS = {
 """Maps methods of the worker's interfaces to the names of their timing spans."""
 
 
+@dataclass(frozen=True, slots=True)
+class _Stored:
+    """The data from the disk that the node needs to register with a manager."""
+
+    tls: TLS
+    description: NodeDescription
+    """Only the fields about certificates and volumes are current."""
+
+
 class Agent:
     """Wires together and runs the components of a node's agent."""
 
     def __init__(self, config: NodeConfig) -> None:
-        self._config = config
+        self._settings = NodeSettings(config)
         self._clock = SystemClock()
         self._paths = Paths(
             state=config.state / "agent",
@@ -130,6 +142,10 @@ class Agent:
         for directory in (self._paths.state, self._paths.run):
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._outbox = Outbox()
+        self._stalls = StallDetector(self._paths.state, self._clock)
+        self._stored = LastRead(self._read_stored)
+        self._certificate = config.cert("node.pem")
+        self._has_reflinks = disk.has_reflinks(self._paths.state / "volumes")
         self._other_port = asyncio.Event()
         """Set when the cluster's data path port has changed."""
         self._other_managers = asyncio.Event()
@@ -185,6 +201,7 @@ class Agent:
             report=self._report,
             managers=self._managers,
             proxy=self._proxy,
+            disk_stalled=self._stalls.excuses,
         )
         self._fence = Fence(
             self._paths.run,
@@ -193,6 +210,10 @@ class Agent:
             self._worker.stop_task,
             self._runtime.kill_command,
         )
+
+    @property
+    def _config(self) -> NodeConfig:
+        return self._settings.current
 
     async def _heartbeat(self) -> bool:
         return self._current_session is not None and await self._current_session.heartbeat()
@@ -238,7 +259,7 @@ class Agent:
                 self._storage,
                 self._health.examine,
             ).handlers(),
-            NodeCommands(self._config, self._save_settings, self._network).handlers(),
+            NodeCommands(self._config, self._settings.save, self._network).handlers(),
             ProxyCommands(self._paths.access_log).handlers(),
             ContainerCommands(
                 self._storage,
@@ -254,7 +275,8 @@ class Agent:
             request_handler=StreamHandlers(self._runtime, self._logs, commands, self._worker.added_groups),
             outbox=self._outbox,
             managers=self._config.managers,
-            tls=self._tls,
+            refresh=self._stored.refresh,
+            tls=lambda: self._stored.value.tls,
             describe=self._describe,
             stats=self._stats,
             machine_stats=MachineUsage(self._config.state).sample,
@@ -272,9 +294,9 @@ class Agent:
         )
         self._identity = Identity(
             config=lambda: self._config,
-            apply_role=lambda role: self._save_settings(role=role),
+            apply_role=lambda role: self._settings.save(role=role),
             renew=session.renew,
-            changed=session.reconnect,
+            changed=lambda: self._on_identity_change(session),
             clock=self._clock,
         )
         self._images.fetch_from(partial(self._direct_images.fetch, session.fetch_image))
@@ -290,7 +312,12 @@ class Agent:
         return TLS(self._config.cert("ca.pem"), self._config.cert("node.pem"), self._config.cert("node.key"))
 
     def _remember_managers(self, managers: Sequence[str]) -> None:
-        self._save_settings(managers=tuple(managers))
+        self._settings.change(managers=tuple(managers))
+        self._other_managers.set()
+
+    def _on_identity_change(self, session: Session) -> None:
+        self._other_managers.set()  # the role may have changed
+        session.reconnect()
 
     def _on_node(self, node: Node | None, roots: str) -> None:
         self._identity.receive(node, roots)
@@ -299,7 +326,7 @@ class Agent:
 
     def _on_data_port(self, port: int) -> None:
         if port != self._config.data_path_port:
-            self._save_settings(data_path_port=port)
+            self._settings.change(data_path_port=port)
             self._other_port.set()
 
     async def _follow_managers(self) -> None:
@@ -322,7 +349,7 @@ class Agent:
                 found = await asyncio.to_thread(address_change.other_addresses, self._config)
             confirmations = confirmations + 1 if found and found == previous else 0
             if confirmations >= address_change.CONFIRMATIONS[self._config.role]:
-                self._save_settings(**found)
+                await in_thread(self._settings.save, **found)
                 address_change.restart_daemons(self._config)
 
     async def _follow_port(self) -> None:
@@ -332,36 +359,35 @@ class Agent:
             self._other_port.clear()
             await self._network.use_port(self._config.data_path_port)
 
-    def _describe(self) -> NodeDescription:
-        """Return the node's current description, including its certificate, subnets and volumes."""
-        return replace(
+    def _read_stored(self) -> _Stored:
+        self._certificate = self._config.cert("node.pem")
+        tls = self._tls()
+        description = replace(
             with_trust(self._description, self._config),
-            wireguard_key=self._network.wireguard_key,
-            subnets=self._network.machine_subnets(),
             volumes=self._storage.uses.held(),
             inherited_volumes=self._storage.uses.inherited(self._config.node_id),
             volume_filesystem=disk.filesystem_type(self._paths.state / "volumes"),
+        )
+        return _Stored(tls, description)
+
+    def _describe(self) -> NodeDescription:
+        """Return the node's current description, including its certificate, subnets and volumes."""
+        stored = self._stored.value.description
+        return replace(
+            self._description,
+            findings=(*self._stalls.findings, *self._description.findings),
+            root_ca=stored.root_ca,
+            certificate_issuer=stored.certificate_issuer,
+            store_roots=stored.store_roots,
+            wireguard_key=self._network.wireguard_key,
+            subnets=self._network.machine_subnets(),
+            volumes=stored.volumes,
+            inherited_volumes=stored.inherited_volumes,
+            volume_filesystem=stored.volume_filesystem,
             preflight=True,
             project_files=True,
-            volume_reflinks=disk.has_reflinks(self._paths.state / "volumes"),
+            volume_reflinks=self._has_reflinks,
         )
-
-    def _save_settings(self, **changes: Any) -> None:
-        """Save node settings that changed at run time (typed `Any` because their types differ).
-
-        If the settings file is damaged, it is replaced with the agent's current settings.
-        """
-        try:
-            self._config = nodeconfig.update(self._config.state, **changes)
-        except (Fatal, OSError) as error:
-            self._config = replace(self._config, **changes)
-            if isinstance(error, Fatal):
-                nodeconfig.save(self._config)
-            else:
-                log.warning("cannot write the node's settings, so they are kept only in memory: %s", error)
-        nodeconfig.keep_copy(self._config)
-        if changes.keys() & {"managers", "role"}:
-            self._other_managers.set()
 
     def _manager_addresses(self) -> tuple[str, str]:
         """Return the join and API addresses of this node's manager; both are "" on a worker."""
@@ -381,7 +407,7 @@ class Agent:
         If the node's certificate has expired, the managers close the connection without saying why. So this method
         checks the certificate itself, and records its expiry instead of `reason`.
         """
-        expired_for = self._clock.now() - pki.identity(self._config.cert("node.pem")).not_after
+        expired_for = self._clock.now() - pki.identity(self._certificate).not_after
         if expired_for >= 0:
             ended = f"this node's certificate expired {human.duration(expired_for).lower()} ago"
             fix = "run `pyswarm leave --force` and join again"
@@ -416,6 +442,7 @@ class Agent:
 
     async def run(self, *, stop_at_once: bool = False) -> None:
         watch_stalls()
+        asyncio.get_running_loop().set_default_executor(ThreadPool())
         stop = asyncio.Event()
         if stop_at_once:
             stop.set()
@@ -432,6 +459,8 @@ class Agent:
                 parts: list[Part] = [
                     session.run,
                     self._fence.run,
+                    self._settings.run,
+                    lambda: self._stalls.run(session.update_description),
                     self._proxy.run,
                     self._identity.run,
                     self._docker_relay.run,
@@ -475,7 +504,7 @@ class Agent:
         """
         while True:
             await asyncio.sleep(in_step(TRASH_PERIOD))
-            if not self._storage.trash.empty:
+            if not await asyncio.to_thread(lambda: self._storage.trash.empty):
                 try:
                     await asyncio.to_thread(self._storage.trash.sweep)
                 except OSError as error:
@@ -518,7 +547,9 @@ class Agent:
         while True:
             await asyncio.sleep(in_step(MACHINE_PERIOD))
             found = replace(
-                await asyncio.to_thread(describe, self._config, self._runtime.cgroup, cdi.read()),
+                await asyncio.to_thread(
+                    describe, self._config, self._runtime.cgroup, await asyncio.to_thread(cdi.read)
+                ),
                 hostname=self._description.hostname,
                 findings=self._description.findings,
             )
@@ -544,7 +575,9 @@ class Agent:
             await asyncio.sleep(in_step(HEALTH_PERIOD))
             with contextlib.suppress(OSError):  # out of processes or files: the next check comes soon
                 await self._health.check_if_due(session.clock_offset)
-            found = self._health.findings()
+            if self._stored.overdue:
+                session.update_description()
+            found = await asyncio.to_thread(self._health.findings)
             if {(f.check, f.severe) for f in found} != {
                 (f.check, f.severe) for f in self._description.findings
             }:
@@ -556,13 +589,17 @@ class Agent:
         async with asyncio.TaskGroup() as group:
             while True:
                 tasks = self._worker.tasks()
-                self._forwarder.start_readers(tasks, group)
+                await self._forwarder.start_readers(tasks, group)
                 if with_socket := [task for task in tasks.values() if engine_socket.mounted(task)]:
                     await asyncio.to_thread(engine_socket.renew, self._paths, with_socket)
-                for task_id, task in tasks.items():
-                    with contextlib.suppress(Invalid):
-                        self._logs.rotate(task_id, limits(task.spec.log_driver))
+                if tasks:
+                    await in_thread(self._rotate_full_logs, tasks)
                 await asyncio.sleep(ROTATE_PERIOD if tasks else in_step(IDLE_PERIOD))
+
+    def _rotate_full_logs(self, tasks: Mapping[str, Task]) -> None:
+        for task_id, task in tasks.items():
+            with contextlib.suppress(Invalid, FileNotFoundError):  # the task may be removed meanwhile
+                self._logs.rotate(task_id, limits(task.spec.log_driver))
 
     async def leave(self, *, purge: bool) -> None:
         """Remove every container and its resources. With `purge`, also remove volumes and images."""
@@ -594,7 +631,7 @@ async def restart_on_resource_error(part: Part) -> None:
 
 def main() -> int:
     state = Path(sys.argv[1])
-    telemetry.setup("node_agent", nodeconfig.log_format(state))
+    telemetry.setup("node_agent", nodeconfig.log_format(state), queued=True)
     return telemetry.exit_code(lambda: _run(nodeconfig.load(state), sys.argv[2:]))
 
 

@@ -35,7 +35,7 @@ from pyswarm.api import (
     UpdateStatusRequest,
 )
 from pyswarm.clock import Clock, in_step
-from pyswarm.concurrency import run_isolated
+from pyswarm.concurrency import Background, run_isolated
 from pyswarm.errors import PyswarmError, Removed, Unavailable
 from pyswarm.host.telemetry import leaves
 from pyswarm.objects import (
@@ -165,12 +165,14 @@ class Session:
         refused: Callable[[PyswarmError], None] = lambda reason: None,
         on_contact: Callable[[], None] = lambda: None,
         machine_stats: Callable[[], MachineStats | None] = lambda: None,
+        refresh: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0),
         proxy_reports: Callable[[], AsyncIterator[ProxyReport]] | None = None,
     ) -> None:
         """Set up the agent's session with the managers. The callbacks include:
 
         - `registered`: called with the manager's address when a session starts, and with "" when it ends.
         - `refused`: called with the reason when no manager accepted the registration.
+        - `refresh`: awaited before `tls` and `describe` are called, to read the files that they need.
         - `on_contact`: called whenever a manager responds.
         - `on_node`: called with this node's record and the root CA certificates to trust, as they arrive.
         - `on_data_port`: called with the UDP port for overlay traffic between nodes.
@@ -179,6 +181,8 @@ class Session:
         self._request_handler = request_handler
         self._outbox = outbox
         self._managers = list(managers)
+        self._refresh = refresh
+        self._requests = Background()
         self._tls = tls
         self._describe = describe
         self._stats = stats
@@ -221,6 +225,12 @@ class Session:
         self._random = random.Random()
 
     async def run(self) -> None:
+        try:
+            await self._stay_connected()
+        finally:
+            await self._requests.end()
+
+    async def _stay_connected(self) -> None:
         backoff = BACKOFF_MIN
         while not self._shutdown_announced:
             started = self._clock.monotonic()
@@ -267,6 +277,7 @@ class Session:
 
     async def _connect(self, manager: str) -> None:
         self._ending = asyncio.Event()  # created first, so that any later change can end this session
+        await self._refresh()
         connection = channel(f"ipv4:{manager}", tls=self._tls())
         try:
             stub = Stub(connection, RPC_TIMEOUT)
@@ -487,6 +498,7 @@ class Session:
                 )
                 return
             self._description_changed.clear()
+            await self._refresh()
             request = UpdateStatusRequest(session_id=first.session_id, description=self._describe())
             await stub.unary("Dispatcher.UpdateStatus", request)
             self.reported = request.description
@@ -494,7 +506,7 @@ class Session:
     async def _report_stats(self, stub: Stub, session: str) -> None:
         while True:
             await asyncio.sleep(in_step(STATS_PERIOD))
-            stats, machine = tuple(await self._stats()), self._machine_stats()
+            stats, machine = tuple(await self._stats()), await asyncio.to_thread(self._machine_stats)
             if stats or machine:
                 await stub.unary(
                     "Dispatcher.UpdateStatus",
@@ -510,10 +522,12 @@ class Session:
 
     async def _listen(self, stub: Stub, session: str) -> None:
         demands: AsyncIterator[Demand] = stub.stream("Dispatcher.Listen", ListenRequest(session_id=session))
-        async with asyncio.TaskGroup() as group:
+        try:
             async for demand in demands:
-                group.create_task(self._serve_request(stub, demand))
+                self._requests.start(self._serve_request(stub, demand), f"request {demand.id}")
             raise Unavailable("the manager closed the request stream")
+        finally:
+            self._requests.cancel()  # The next session must not wait for a request that waits for the disk.
 
     async def _serve_request(self, stub: Stub, demand: Demand) -> None:
         """Serve one request from the manager (logs, exec or a node command).

@@ -13,7 +13,7 @@ import asyncio
 import logging
 import os
 from collections import Counter
-from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
@@ -34,7 +34,9 @@ from node_agent.task.lifecycle import StopOverrides
 from node_agent.task.offline_restart import ManagerLink
 from node_agent.task.records import Records, SavedTask
 from node_agent.task.supervisor import STOP_PER_SPEC, Supervisor, attempt
+from node_agent.threads import in_thread
 from pyswarm.clock import Clock
+from pyswarm.concurrency import until_first
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Assignments, Node, Task, TaskState, TaskStatusUpdate, Volume, terminal
 from pyswarm.specs import Hook
@@ -45,6 +47,9 @@ CONNECT_TIMEOUT = 10.0
 """Seconds allowed for connecting a running container to another network."""
 REMOVAL_TIMEOUT = 10.0
 """Seconds to wait for the cleanup of a task that the managers removed. Its exit was reported earlier."""
+
+SWEEP_TIMEOUT = 5.0
+"""Seconds that further assignments wait for the removal of unassigned tasks, which a stalled disk holds up."""
 
 
 class Worker:
@@ -65,6 +70,7 @@ class Worker:
         options: WorkerOptions | None = None,
         managers: ManagerLink | None = None,
         proxy: ProxyPort | None = None,
+        disk_stalled: Callable[[float], Awaitable[bool]] | None = None,
     ) -> None:
         """Create the worker. `report` is called on each change of a task's status, and must not block.
 
@@ -99,6 +105,7 @@ class Worker:
             dependencies=self._dependencies,
             run_watchers=self.run_watchers,
             managers=managers,
+            disk_stalled=disk_stalled,
         )
         self._supervisors: dict[str, Supervisor] = {}
         """The supervisor of each assigned task, by task id."""
@@ -116,6 +123,9 @@ class Worker:
         None until the worker has done that once, because unused images of a previous agent may still be mounted.
         """
         self._shutting_down = False
+        self._sweeping = asyncio.Lock()
+        self._being_swept: Collection[str] = ()
+        """The ids of the unassigned tasks and standalone containers that are being removed."""
         self._unsaved = asyncio.Event()
         self._assignments_changed = asyncio.Event()
         """Wakes the callers of `connected` each time the networks of standalone containers have been updated. To wake
@@ -140,6 +150,7 @@ class Worker:
             await self.__aexit__(None, None, None)
             raise
         self._spawn(self._resync_loop(), "resync")
+        self._spawn(self._release_images_loop(), "release images")
         self._spawn(self._save_loop(), "save assignment")
         return self
 
@@ -148,6 +159,7 @@ class Worker:
         for task in list(self._running):
             task.cancel()
         await self._group.__aexit__(None, None, None)
+        await self._records.on_disk.flush_all()
 
     def statuses(self) -> Sequence[TaskStatusUpdate]:
         """Return the current status of every task, sorted by id, for the start of a new session.
@@ -224,7 +236,7 @@ class Worker:
             self._wake(supervisor)
         self._run_preflights(assignments.successors)
         if assignments.complete:
-            await self._sweep()
+            await until_first(self._spawn(self._sweep_until_done(), "sweep"), timeout=SWEEP_TIMEOUT)
         return applied
 
     def set_stop_options(self, task_id: str, overrides: StopOverrides) -> None:
@@ -388,7 +400,7 @@ class Worker:
 
     def _new(self, task: Task) -> Supervisor:
         """Create a supervisor for a task that this agent has no record of: a new task, or one from before a reboot."""
-        known = self._records.status_on_disk(task.id)
+        known = self._records.on_disk.loaded(task.id)
         status = lifecycle.started_before(task.status, known)
         container: lifecycle.Container = "absent"
         if task.id in self._leftovers:
@@ -419,6 +431,9 @@ class Worker:
 
     async def _supervise(self, supervisor: Supervisor) -> None:
         """Run the supervisor until the task ends, and remove the task if it is no longer assigned."""
+        if supervisor.id in self._being_swept or supervisor.task.layer in self._being_swept:
+            async with self._sweeping:
+                pass  # the sweep would remove the new container too
         await supervisor.run()
         self._images_in_use = None  # Its image may have been mounted and become unused between two checks.
         if supervisor.removed:
@@ -452,6 +467,15 @@ class Worker:
             return True
         return await self._proxy.settled()
 
+    async def _sweep_until_done(self) -> None:
+        async with self._sweeping:
+            while True:
+                try:
+                    return await self._sweep()
+                except (PyswarmError, OSError) as error:
+                    _log.warning("cannot look for unassigned tasks, will retry: %s", error)
+                await asyncio.sleep(self._options.resource_retry_delay)
+
     async def _sweep(self) -> None:
         """Remove the containers, network namespaces and files of tasks that are not assigned to this node."""
         found = (
@@ -461,13 +485,15 @@ class Worker:
         )
         known = {task_id for each in found for task_id in each}
         layers = {supervisor.task.layer for supervisor in self._supervisors.values()}
-        unknown = sorted(known - set(self._supervisors) - layers)
-        for task_id in unknown:
+        self._being_swept = sorted(known - set(self._supervisors) - layers)
+        for task_id in self._being_swept:
             _log.info("removing task %s, which is not assigned to this node", task_id)
             await attempt("delete the container", task_id, self._runtime.delete(task_id))
             await attempt("delete its network namespace", task_id, self._network.detach(task_id))
+            await self._records.on_disk.forget(task_id)
             await attempt("delete its files", task_id, self._storage.forget(task_id))
             self._records.forget(task_id)
+        self._being_swept = ()
         self._leftovers.clear()
 
     def _owner(self, mode: str) -> Supervisor:
@@ -492,6 +518,7 @@ class Worker:
     # ------------------------------------------------------------------------------------ adoption
 
     async def _adopt(self) -> None:
+        await in_thread(self._records.on_disk.load)
         running = set(await self._runtime.known())
         self._leftovers = running | set(await self._network.known())
         kept = self._records.load_assignment()
@@ -539,6 +566,7 @@ class Worker:
                     await self._task_removed.wait()
 
     async def _forget(self, supervisor: Supervisor) -> None:
+        await self._records.on_disk.forget(supervisor.id)
         await attempt("delete its files", supervisor.id, self._storage.forget(supervisor.id))
         self._records.forget(supervisor.id)
         layer = supervisor.task.layer
@@ -558,6 +586,10 @@ class Worker:
             await self._apply_network()
             await self._reconnect()
             await self._repair_network()
+
+    async def _release_images_loop(self) -> None:
+        while True:
+            await asyncio.sleep(self._options.resync_interval)
             await self._release_images()
 
     async def _repair_network(self) -> None:

@@ -132,6 +132,11 @@ class Background:
         elif error is not None:
             log.error("%s failed", task.get_name(), exc_info=error)
 
+    def cancel(self) -> None:
+        """Cancel the tasks that are still running, without waiting for them."""
+        for task in self._working:
+            task.cancel()
+
     async def end(self) -> None:
         """Cancel the tasks that are still running, and wait until all have finished."""
         await end(*self._working)

@@ -16,6 +16,7 @@ from typing import Any
 from node_agent.interfaces import BindMount, ImagePort, Paths, StoragePort
 from node_agent.storage import mounts
 from node_agent.storage.layers import DOCKERENV
+from node_agent.threads import in_thread
 from node_agent.worker import Worker
 from pyswarm.api.node_commands import FilesRequest
 from pyswarm.errors import Invalid, NotFound
@@ -106,7 +107,7 @@ class ContainerFiles:
 
     @asynccontextmanager
     async def _stopped_paths(self, container: Task) -> AsyncGenerator[RootPaths]:
-        known = self._storage.layer_image(container.layer)
+        known = await in_thread(self._storage.layer_image, container.layer)
         spec = container.spec.container
         image = await self._images.ensure(f"sha256:{known}" if known else spec.image, "never", "")
         lower = await self._images.mount(image)

@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Any
 
 from node_agent.description import generic_resource
+from node_agent.threads import in_thread
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host import nodeconfig, supervisor
 from pyswarm.host.nodeconfig import NodeConfig
@@ -40,13 +41,13 @@ class Settings:
     async def change(self, changes: Mapping[str, Any]) -> Mapping[str, Any]:
         """Apply all of the changes or none, and return the resulting settings. The daemons that use a changed setting
         are restarted; containers are not affected."""
-        config = nodeconfig.load(self._config.state)
+        config = await in_thread(nodeconfig.load, self._config.state)
         new = {name: value for name, value in _validate(changes).items() if value != getattr(config, name)}
         for name in LISTENERS:
             if new.get(name):
                 _check_free(new[name])
         if new:
-            self._save(**new)
+            await in_thread(self._save, **new)
             manager = any(name in (*LISTENERS, "log_format") for name in new)
             agent = any(name not in LISTENERS for name in new)
             asyncio.get_running_loop().call_later(_PAUSE, self._restart, manager, agent)

@@ -11,13 +11,14 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 
 from node_agent.interfaces import LogSelection, Paths
 from node_agent.logs.joining import LineJoiner
 from node_agent.logs.log_files import Logs
 from node_agent.logs.sinks import Origin, open_sink
+from node_agent.threads import in_thread
 from pyswarm.docker import labels, safe_regex
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.logs.position import Mark
@@ -42,14 +43,14 @@ class Forwarder:
         self._node = node
         self._work: dict[str, asyncio.Task[None]] = {}
 
-    def start_readers(self, tasks: Mapping[str, Task], group: asyncio.TaskGroup) -> None:
+    async def start_readers(self, tasks: Mapping[str, Task], group: asyncio.TaskGroup) -> None:
         """Start a reader in `group` for each of the node's tasks that needs one. A reader exits after the task's last
         line."""
         for task_id, task in tasks.items():
             driver = task.spec.log_driver
             if driver is None or driver.name not in FORWARDING or task_id in self._work:
                 continue
-            if self._paths.log(task_id).exists():
+            if await in_thread(self._paths.log(task_id).exists):
                 self._work[task_id] = group.create_task(self._forward(task))
         for task_id in [id for id, work in self._work.items() if work.done() and id not in tasks]:
             del self._work[task_id]
@@ -65,7 +66,7 @@ class Forwarder:
                     log.warning("cannot forward the log of task %s to the log server: %s", task.name, error)
                 logged = True
                 await asyncio.sleep(RETRY)
-                if not self._paths.log(task.id).exists():
+                if not await in_thread(self._paths.log(task.id).exists):
                     return
 
     async def _send(self, task: Task) -> None:
@@ -73,7 +74,7 @@ class Forwarder:
         assert driver is not None
         sink = await asyncio.to_thread(open_sink, driver.name, driver.options, origin(task, self._node))
         mark = self._paths.task_state(task.id) / "forwarded"
-        before, resume = _read(mark)
+        before, resume = await in_thread(_read, mark)
         sent, start = before, resume
         count, position, joiner = 0, Mark(), LineJoiner()
         try:
@@ -88,13 +89,13 @@ class Forwarder:
                     start = position
                 if count >= _BATCH:
                     count = 0
-                    _write(mark, sent, start)
+                    await in_thread(_write, mark, sent, start)
             for message in joiner.finish():
                 await asyncio.to_thread(sink.send, *message)
             sent = start = max(sent, position)
         finally:
-            _write(mark, sent, start)
-            sink.close()
+            with closing(sink):
+                await in_thread(_write, mark, sent, start)
 
 
 def _read(mark: Path) -> tuple[Mark, Mark]:

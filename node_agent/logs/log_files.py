@@ -20,6 +20,7 @@ from typing import Literal, cast
 
 from node_agent.interfaces import LogLine, LogSelection, Paths
 from node_agent.logs import inotify
+from node_agent.threads import in_thread
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.docker.units import parse_size
 from pyswarm.errors import Invalid, Unavailable
@@ -290,10 +291,10 @@ class Logs:
         """
         files = _Files(self._paths.log(task_id))
         try:
-            files.open()
-            await asyncio.to_thread(_position, files, wanted)
+            await in_thread(files.open)
+            await in_thread(_position, files, wanted)
             source = self._followed(task_id, files, wanted.until) if wanted.follow else _existing_lines(files)
-            chosen = _LineFilter(wanted, files.written())
+            chosen = _LineFilter(wanted, await in_thread(files.written))
             async for lines in source:
                 found = chosen.of(lines)
                 if found:
@@ -301,7 +302,7 @@ class Logs:
                 if chosen.done:
                     return
         finally:
-            files.close()
+            await in_thread(files.close)
 
     async def _followed(self, task_id: str, files: _Files, until: float) -> AsyncIterator[list[bytes]]:
         changed = asyncio.Event()
@@ -316,10 +317,9 @@ class Logs:
                 if not subscriptions:
                     subscriptions = self._subscribe(task_id, wake)
                 changed.clear()
-                ended = self._is_complete(task_id)
-                while (lines := _next(files)) is not None:
+                ended = await in_thread(self._is_complete, task_id)
+                while (lines := await in_thread(_next, files)) is not None:
                     yield lines
-                    await asyncio.sleep(0)
                 if ended or (until and self._clock.now() > until):
                     return
                 with suppress(TimeoutError):
@@ -454,11 +454,11 @@ def _position(files: _Files, wanted: LogSelection) -> None:
 async def _existing_lines(files: _Files) -> AsyncIterator[list[bytes]]:
     """Yield the lines that exist now, up to the end of the newest file."""
     while files.descriptors:
-        lines = await asyncio.to_thread(files.read)
+        lines = await in_thread(files.read)
         if lines is not None:
             yield lines
         elif len(files.descriptors) > 1:
-            files.start(1, 0)
+            await in_thread(files.start, 1, 0)
         else:
             return
 

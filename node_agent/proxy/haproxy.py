@@ -89,8 +89,12 @@ class HAProxy:
         argv = [program, "-D", "-f", config.CONFIG, "-p", f"{generation}.pid"]
         if previous:
             argv += ["-x", f"{self._generation}.sock", "-sf", str(previous)]
-        self._access_log.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with self._access_log.open("ab") as log:
+        if (
+            not self._access_log.exists()
+        ):  # mkdir and O_CREAT wait for a frozen file system, even if the name exists
+            self._access_log.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            self._access_log.touch()
+        with open(os.open(self._access_log, os.O_WRONLY | os.O_APPEND), "ab") as log:
             self._write(layout, generation, held, log.fileno())
             try:
                 _run(argv, self._directory, log.fileno())

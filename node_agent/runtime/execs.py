@@ -25,7 +25,7 @@ from pathlib import Path
 from node_agent.interfaces import ExecEvent, ExecInput
 from node_agent.runtime import crun
 from node_agent.runtime.oci_spec.process import DEFAULT_COLS, DEFAULT_ROWS
-from node_agent.runtime.processes import writable
+from node_agent.runtime.processes import kill_and_reap, writable
 from pyswarm.api import FOLLOWED
 from pyswarm.concurrency import first_result, run_concurrently
 from pyswarm.errors import Invalid
@@ -340,8 +340,7 @@ class Exec:
         self._process.send_signal(signal.SIGSTOP)
         for leader in self._leaders():
             kill_session(leader, self._command.processes, self._process.pid)
-        self._process.kill()
-        self._process.wait()
+        kill_and_reap(self._process)
         self._ended = True
 
     def _leaders(self) -> list[int]:

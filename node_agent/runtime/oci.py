@@ -44,6 +44,7 @@ from node_agent.runtime.oci_spec.context import Json
 from node_agent.runtime.oci_spec.resources import disk_paths, limits
 from node_agent.runtime.processes import alive, read_text, start_time
 from node_agent.runtime.programs import OciRuntimes
+from node_agent.threads import in_thread
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.concurrency import Background
 from pyswarm.docker import human
@@ -131,14 +132,14 @@ class Conmon:
             await existing.wait_for_creation()
             if existing.pid:
                 if await self._status(existing) == "created":
-                    tmpfs_modes.apply(existing.pid, launch.mounts)
+                    await in_thread(tmpfs_modes.apply, existing.pid, launch.mounts)
                 return existing.pid
             await self.delete(task_id)
-            self._paths.log(task_id).unlink(missing_ok=True)
+            await in_thread(self._paths.log(task_id).unlink, missing_ok=True)
         runtime = self._runtime_for(launch.task)
         is_crun = Path(runtime).name == "crun"
         if is_crun:
-            launch = crun.adapt_mounts(launch)
+            launch = await in_thread(crun.adapt_mounts, launch)
         deep = any("rro" in mount.options for mount in launch.mounts) and host.recursive_read_only(runtime)
         bundle = build(
             launch,
@@ -150,7 +151,7 @@ class Conmon:
         if is_crun:
             crun.adapt_limits(bundle.config["linux"]["resources"], self.layout)
         if cdi.wants_devices(launch.task):
-            cdi.inject(bundle.config, cdi.chosen(launch.task, cdi.read()), host.device)
+            cdi.inject(bundle.config, cdi.chosen(launch.task, await in_thread(cdi.read)), host.device)
         for warning in bundle.warnings:
             log.warning("task %s: %s", task_id, warning)
         async with self._slots:
@@ -165,6 +166,7 @@ class Conmon:
 
     async def _make(self, launch: Launch, bundle: Bundle, runtime: str) -> int:
         task_id, spec = launch.task.id, launch.task.spec.container
+        await in_thread(self._paths.task_state(task_id).mkdir, 0o700, parents=True, exist_ok=True)
         for path in (self._exits, self._runtimes.root, self._sockets):
             path.mkdir(0o700, parents=True, exist_ok=True)
         directory = self._bundle(task_id)
@@ -178,7 +180,6 @@ class Conmon:
             stdin_once=_stdin_once(spec),
         ).save(directory)
         logfile = self._paths.log(task_id)
-        logfile.parent.mkdir(0o700, parents=True, exist_ok=True)
         request = conmon.Start(
             program=self._conmon,
             runtime=runtime,
@@ -207,7 +208,7 @@ class Conmon:
         # conmon is init's parent and reaps it only when it writes the exit file, so the pid has not been reused.
         write(directory / "init", f"{pid} {start_time(pid)}")
         self._adopt(task_id)
-        tmpfs_modes.apply(pid, launch.mounts)
+        await in_thread(tmpfs_modes.apply, pid, launch.mounts)
         return pid
 
     def _runtime_for(self, task: Task) -> str:
@@ -465,7 +466,7 @@ class Conmon:
         if not request.argv:
             raise Invalid("exec: there is no command to run")
         container = self._require_running(task_id)
-        process = self._exec_process(container, request)
+        process = await asyncio.to_thread(self._exec_process, container, request)  # may read /etc/passwd
         return self._events(container, process, request, stdin)
 
     async def _events(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import select
+import subprocess
 from contextlib import suppress
 from pathlib import Path
 
@@ -102,3 +103,12 @@ async def exits_within(descriptor: int, timeout: float) -> bool:
     except TimeoutError:
         return False
     return True
+
+
+def kill_and_reap(process: subprocess.Popen[bytes]) -> None:
+    """Kill a child process. One that waits for a disk cannot die yet, so a thread reaps it later."""
+    process.kill()
+    try:
+        process.wait(0.05)
+    except subprocess.TimeoutExpired:
+        asyncio.get_running_loop().run_in_executor(None, process.wait)

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from node_agent.runtime import host
 from node_agent.runtime.container import Container
-from node_agent.runtime.processes import exits_within, readable
+from node_agent.runtime.processes import exits_within, kill_and_reap, readable
 from pyswarm.errors import Fatal, Invalid, Unavailable
 from pyswarm.host.limits import lacking
 
@@ -105,8 +105,7 @@ class OciRuntimes:
             raise
         finally:
             if process.poll() is None:
-                process.kill()
-                process.wait()
+                kill_and_reap(process)
             os.close(descriptor)
             os.close(reader)
         return process.returncode, output.decode(errors="replace")

@@ -11,14 +11,17 @@ from __future__ import annotations
 import os
 import shutil
 import stat
+import threading
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from pathlib import Path
+from weakref import WeakValueDictionary
 
 from node_agent.interfaces import Paths
 from node_agent.storage import mounts
 from node_agent.volumes import tree_size
 from pyswarm.errors import Invalid
+from pyswarm.host import durable
 from pyswarm.objects import Task
 from pyswarm.status.standalone import is_standalone
 
@@ -46,23 +49,28 @@ class Layers:
         self._paths = paths
         self._users: dict[str, set[str]] = {}
         """For each standalone container's layer, the ids of the tasks that have it mounted."""
+        self._locks: WeakValueDictionary[str, threading.Lock] = WeakValueDictionary()
+        self._locks_guard = threading.Lock()
+
+    def _lock(self, owner: str) -> threading.Lock:
+        """Return the lock that a thread holds while it mounts or unmounts this layer."""
+        with self._locks_guard:
+            return self._locks.setdefault(owner, threading.Lock())
 
     def owner(self, task_id: str) -> str:
         """Return the owner of a task's layer: the id of its standalone container, or the task's own id."""
-        try:
-            return (self._paths.task_state(task_id) / _OWNER).read_text()
-        except FileNotFoundError:
-            return task_id
+        return _read_id(self._paths.task_state(task_id) / _OWNER) or task_id
 
     def image(self, owner: str) -> str:
         """Return the id of the image under a standalone container's layer, or "" if the layer does not exist yet."""
-        try:
-            return (self._paths.task_state(owner) / _IMAGE).read_text()
-        except FileNotFoundError:
-            return ""
+        return _read_id(self._paths.task_state(owner) / _IMAGE)
 
     def mount(self, task: Task, image_id: str, lower: Path) -> Path:
         """Mount the task's root file system and return its path. Raises Invalid."""
+        with self._lock(task.layer or task.id):
+            return self._mount(task, image_id, lower)
+
+    def _mount(self, task: Task, image_id: str, lower: Path) -> Path:
         base = self._paths.task_state(task.layer or task.id)
         merged = base / "merged"
         if is_standalone(task):
@@ -85,10 +93,10 @@ class Layers:
         else:
             state_directory = self._paths.task_state(task.id)
             state_directory.mkdir(parents=True, exist_ok=True)
-            (state_directory / _OWNER).write_text(task.layer)
+            durable.write(state_directory / _OWNER, task.layer.encode())
             (base / _UNUSED).unlink(missing_ok=True)
-        if new:
-            (base / _IMAGE).write_text(image_id)
+        if not self.image(task.layer):
+            durable.write(base / _IMAGE, image_id.encode())
 
     def _make(self, base: str, root: os.stat_result) -> None:
         """Create the overlayfs directories of a writable layer: `upper`, `work` and `merged`. If the layer already
@@ -108,13 +116,14 @@ class Layers:
         """Release a task's root file system, and unmount it if no other task shares it. Returns False if another task
         still uses it."""
         owner = self.owner(task_id)
-        users = self._users.get(owner, set())
-        users.discard(task_id)
-        if users:
-            return False
-        self._users.pop(owner, None)
-        with suppress(OSError):
-            mounts.unmount(self._paths.task_state(owner) / "merged")
+        with self._lock(owner):
+            users = self._users.get(owner, set())
+            users.discard(task_id)
+            if users:
+                return False
+            self._users.pop(owner, None)
+            with suppress(OSError):
+                mounts.unmount(self._paths.task_state(owner) / "merged")
         return True
 
     def remove(self, owner: str) -> None:
@@ -148,6 +157,15 @@ class Layers:
                         mounts.is_mount(directory / "merged"),
                     )
         return found
+
+
+def _read_id(path: Path) -> str:
+    """Return the id in a file, or "" if the file is missing or damaged."""
+    try:
+        text = path.read_text("ascii")
+    except (FileNotFoundError, ValueError):
+        return ""
+    return text if text.isprintable() else ""
 
 
 def make_directory(path: str) -> bool:

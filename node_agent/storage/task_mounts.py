@@ -15,12 +15,13 @@ from pathlib import Path
 from node_agent.interfaces import BindMount, BindSourceMissing, ImageConfig, Paths, shared_memory
 from node_agent.runtime.oci_spec.mounts import DEFAULT_SHM
 from node_agent.storage import mounts
+from node_agent.threads import in_thread
 from node_agent.volumes import LocalVolume, VolumeStore, check_name, from_spec
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.uses import VolumeUses
 from pyswarm.bundles import is_project_mount
 from pyswarm.clock import Clock
-from pyswarm.concurrency import SingleFlight, unbroken
+from pyswarm.concurrency import SingleFlight
 from pyswarm.errors import Invalid, PyswarmError, reworded
 from pyswarm.objects import Task, Volume
 from pyswarm.specs import Mount
@@ -76,13 +77,12 @@ class TaskMounts:
         work = _MountPlan(task, image, lower, {volume.spec.name: volume for volume in volumes.values()})
         if _touches_devices(work):
             await asyncio.to_thread(self._volume_mounts, work)
-        elif image.volumes or any(mount.type == "volume" for mount in task.spec.container.mounts):
-            await unbroken(asyncio.to_thread(self._volume_mounts, work))  # syncs the volumes' records
-        else:
-            self._volume_mounts(work)
+        elif image.volumes or task.spec.container.mounts:
+            await in_thread(self._volume_mounts, work)
         for name, target in work.fill:
             await self._fill_once(name, lower, target)
-        self._subpaths(work)
+        if work.mounts:
+            await in_thread(self._subpaths, work)
         if task.spec.container.ipc_mode == "shareable":
             work.mounts.append(self._shared_memory(task))
         return work.mounts
@@ -250,10 +250,13 @@ class TaskMounts:
 
         Cancelling a caller leaves the copy running, because other callers may need it and a thread cannot be stopped.
         """
-        if name not in self._filling.keys and not self._volumes.needs_filling(name):
-            return
+
+        def fill() -> None:
+            if self._volumes.needs_filling(name):
+                self._volumes.fill(name, lower, target)
+
         try:
-            await self._filling.do(name, lambda: asyncio.to_thread(self._volumes.fill, name, lower, target))
+            await self._filling.do(name, lambda: asyncio.to_thread(fill))
         except OSError as error:
             raise Invalid(
                 f"volume {name}: cannot copy the image's {target}: {error.strerror} ({error.filename})"

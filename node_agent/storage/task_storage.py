@@ -20,6 +20,7 @@ from node_agent.storage.layers import Layers
 from node_agent.storage.project.project_mounts import ProjectMounts
 from node_agent.storage.task_files import TaskFiles
 from node_agent.storage.task_mounts import TaskMounts, refuse_duplicates
+from node_agent.threads import in_thread
 from node_agent.volumes import VolumeStore
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.moves import VolumeMoves
@@ -63,7 +64,7 @@ class Storage:
         """Set up a task's writable layer, volumes, secrets and configs, and return its root and its mounts in order."""
         self._check_run()
         binds = await self._mounts.make(task, image, lower, volumes)
-        root = self._layers.mount(task, image.id, lower)
+        root = await in_thread(self._layers.mount, task, image.id, lower)
         binds += self._files.write(task, secrets, configs)
         refuse_duplicates(binds)
         return root, sorted(binds, key=lambda mount: mount.target.count("/"))
@@ -90,8 +91,8 @@ class Storage:
         spec = task.spec.container
         wanted = spec.user or image.user
         groups = (*spec.groups, *spec.group_add)
-        passwd = users.read_inside(str(root), "/etc/passwd")
-        group = users.read_inside(str(root), "/etc/group") if wanted or groups else ""
+        passwd = await in_thread(users.read_inside, str(root), "/etc/passwd")
+        group = await in_thread(users.read_inside, str(root), "/etc/group") if wanted or groups else ""
         found = users.resolve(wanted or "0", passwd, group)
         extra_gids = [users.resolve(f"{found.uid}:{name}", passwd, group).gid for name in groups]
         extra = tuple(dict.fromkeys((*found.groups, *extra_gids)))
@@ -114,6 +115,9 @@ class Storage:
         A standalone container that was created but never started (`docker create`) can have files too. It is left out,
         because it has no task.
         """
+        return await asyncio.to_thread(self._known)
+
+    def _known(self) -> Sequence[str]:
         found = set[str]()
         for base in (self._paths.state / "tasks", self._paths.run / "tasks"):
             with suppress(FileNotFoundError):
@@ -137,7 +141,7 @@ class Storage:
 
         A container that was started has a task, and its files are deleted when its tasks are cleaned up.
         """
-        for owner in set(self._layers.unused()) & set(containers):
+        for owner in set(await in_thread(self._layers.unused)) & set(containers):
             await self.forget(owner)
 
     async def forget_strays(self, known: Collection[str]) -> None:
@@ -145,7 +149,7 @@ class Storage:
         created containers are skipped, because they may be newer than the caller's list `known`.
         """
         old = self._clock.now() - _MIN_STRAY_AGE
-        await self.forget_unused(self._layers.strays(known, old))
+        await self.forget_unused(await in_thread(self._layers.strays, known, old))
 
     def _check_run(self) -> None:
         if not self._verified:

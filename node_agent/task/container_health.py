@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 
 from node_agent.interfaces import RuntimePort
@@ -34,7 +34,14 @@ class Probe:
 
 
 class ContainerHealth:
-    def __init__(self, runtime: RuntimePort, clock: Clock, task_id: str) -> None:
+    def __init__(
+        self,
+        runtime: RuntimePort,
+        clock: Clock,
+        task_id: str,
+        disk_stalled: Callable[[float], Awaitable[bool]] | None,
+    ) -> None:
+        self._disk_stalled = disk_stalled
         self._runtime, self._clock, self._task_id = runtime, clock, task_id
         self.probes: deque[Probe] = deque(maxlen=PROBES)
         """The most recent checks."""
@@ -69,7 +76,13 @@ class ContainerHealth:
                 health = replace(health, last_at=self._clock.monotonic())
                 continue
             ended = self._clock.monotonic()
-            health = lifecycle.observe(policy, health, code, output, began, ended)
+            previous, health = health, lifecycle.observe(policy, health, code, output, began, ended)
+            turns_unhealthy = health.state == "unhealthy" and previous.state != "unhealthy"
+            if turns_unhealthy and self._disk_stalled is not None and await self._disk_stalled(began):
+                _log.warning(
+                    "task %s: ignoring failed health checks while the disk is stalled", self._task_id
+                )
+                health = replace(health, state=previous.state, streak=0)
             self.probes.append(
                 Probe(self._clock.now() - ended + began, self._clock.now(), code, output, health.streak)
             )

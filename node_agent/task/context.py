@@ -6,7 +6,7 @@ This state consists of the agent's components and the data that the managers hav
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection
+from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -127,6 +127,8 @@ class NodeContext:
     dependencies: Dependencies
     run_watchers: Collection[Callable[[str], None]]
     """Called before a container's processes start or resume, with the id of its task or standalone container."""
+    disk_stalled: Callable[[float], Awaitable[bool]] | None = None
+    """Returns whether a stalled disk may have failed a health check that began at this monotonic time."""
     managers: ManagerLink | None = None
     """Reports whether the managers are reachable, so that the node can restart containers itself when they
     are not. If None, only the managers restart tasks.

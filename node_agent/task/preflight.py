@@ -13,6 +13,7 @@ from collections.abc import Callable
 from node_agent.task import lifecycle, project_files
 from node_agent.task.context import NodeContext
 from node_agent.task.preparation import Preparation
+from node_agent.threads import in_thread
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import PreflightResult, Reason, Task
 from pyswarm.status import external
@@ -47,7 +48,7 @@ async def _check(context: NodeContext, successor: Task) -> Reason | None:
     lifecycle.health_policy(spec.healthcheck, image.healthcheck, image.shell)
     task = await preparation.with_image_mounts(task, lambda _: None)
     lower = await context.images.mount(image)
-    context.storage.check_binds(task, image, lower)
+    await in_thread(context.storage.check_binds, task, image, lower)
     await context.storage.resolve_user(task, image, lower)
     await project_files.check(context, task, await project_files.fetch(context, task))
     return None

@@ -11,6 +11,7 @@ from typing import Any
 from node_agent.interfaces import BindMount, ImageConfig, Launch, shared_memory
 from node_agent.task import links, project_files
 from node_agent.task.context import NodeContext, RunningTask
+from node_agent.threads import in_thread
 from pyswarm.concurrency import both
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, Task
@@ -69,13 +70,13 @@ class Preparation:
         known = self._dependencies.tables.networks
         return all(known[attachment.network_id].network.spec.name == "bridge" for attachment in task.networks)
 
-    def pinned_to_layer_image(self, task: Task) -> ContainerSpec:
+    async def pinned_to_layer_image(self, task: Task) -> ContainerSpec:
         """Return the task's container spec. If the task runs a standalone container that already has a writable layer,
         the spec is pinned to the id of the image on which that layer was created, because the image's tag may have
         moved since.
         """
         spec = replace(task.spec.container, pull_policy=task.spec.pull_policy)
-        known = self._context.storage.layer_image(task.layer) if is_standalone(task) else ""
+        known = await in_thread(self._context.storage.layer_image, task.layer) if is_standalone(task) else ""
         return replace(spec, image=f"sha256:{known}", pull_policy="never") if known else spec
 
     async def with_image_mounts(self, task: Task, use: Callable[[str], None]) -> Task:

@@ -9,6 +9,7 @@ that ran before a reboot is reported as failed instead of being run again.
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import os
 from collections.abc import Mapping, Sequence
@@ -19,6 +20,10 @@ from typing import TypeVar
 
 from node_agent.interfaces import Paths
 from node_agent.task.lifecycle import started_before
+from node_agent.threads import in_thread
+from pyswarm.concurrency import Background
+from pyswarm.host import durable
+from pyswarm.host.limits import lacking
 from pyswarm.objects import Assignments, Task, TaskState, TaskStatus, terminal
 from pyswarm.transport import wire
 
@@ -76,6 +81,73 @@ def _write(path: str, data: bytes) -> None:
     os.replace(temporary, path)  # noqa: PTH105
 
 
+class DiskStatuses:
+    """The statuses that survive a reboot. They are written in the background, and in order for each task."""
+
+    def __init__(self, paths: Paths) -> None:
+        self._paths = paths
+        self._loaded: dict[str, TaskStatus | None] = {}
+        self._unwritten: dict[str, bytes] = {}
+        self._writers: dict[str, asyncio.Task[None]] = {}
+        self._background = Background()
+
+    def load(self) -> None:
+        """Read the statuses that earlier agents saved. Waits for the disk."""
+        for path in (self._paths.state / "tasks").glob("*/status"):
+            try:
+                self._loaded[path.parent.name] = _read(path, TaskStatus)
+            except OSError as error:
+                if lacking(error):
+                    raise
+                _log.warning("the task record %s cannot be read and is ignored: %s", path, error)
+
+    def loaded(self, task_id: str) -> TaskStatus | None:
+        """Return the STARTING or terminal status that an earlier agent saved, possibly before a reboot."""
+        return self._loaded.get(task_id)
+
+    def save(self, task_id: str, data: bytes) -> None:
+        self._unwritten[task_id] = data
+        if task_id not in self._writers:
+            self._writers[task_id] = self._background.start(self._write_latest(task_id), f"save {task_id}")
+
+    def catch_up(self) -> None:
+        """Retry the writes that failed earlier."""
+        for task_id, data in list(self._unwritten.items()):
+            self.save(task_id, data)
+
+    async def flush(self, task_id: str) -> None:
+        """Wait until the task's latest status is on disk, or writing it has failed."""
+        if writer := self._writers.get(task_id):
+            await asyncio.wait({writer})
+
+    async def flush_all(self) -> None:
+        for task_id in list(self._writers):
+            await self.flush(task_id)
+
+    async def forget(self, task_id: str) -> None:
+        """Stop writing the task's status, so that its directory can be deleted."""
+        await self.flush(task_id)
+        self._unwritten.pop(task_id, None)
+        self._loaded.pop(task_id, None)
+
+    async def _write_latest(self, task_id: str) -> None:
+        try:
+            while (data := self._unwritten.get(task_id)) is not None:
+                await in_thread(self._write, task_id, data)
+                if self._unwritten.get(task_id) is data:
+                    del self._unwritten[task_id]
+        except OSError as error:
+            _log.warning("task %s: cannot write its status to disk, will retry: %s", task_id, error)
+        finally:
+            del self._writers[task_id]
+
+    def _write(self, task_id: str, data: bytes) -> None:
+        directory = self._paths.task_state(task_id)
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        durable.write(directory / "status", data)
+        durable.sync(directory.parent)
+
+
 class Records:
     """Stores the agent's records of its tasks in files.
 
@@ -83,7 +155,7 @@ class Records:
     """
 
     def __init__(self, paths: Paths) -> None:
-        self._paths = paths
+        self.on_disk = DiskStatuses(paths)
         self._directory = paths.run / "agent"
         self._failed_writes: dict[str, bytes] = {}
         """The data of failed writes, by path."""
@@ -101,14 +173,12 @@ class Records:
 
     def catch_up(self) -> None:
         """Retry the writes that failed earlier."""
+        self.on_disk.catch_up()
         for path, data in list(self._failed_writes.items()):
             self._write_best_effort(path, data)
 
     def _file(self, task_id: str, kind: str) -> str:
         return f"{self._directory}/{task_id}.{kind}"
-
-    def _on_disk(self, task_id: str) -> str:
-        return f"{self._paths.task_state(task_id)}/status"
 
     def save_task(self, task: Task) -> None:
         """Save a task, only on the tmpfs because its environment may contain passwords."""
@@ -119,7 +189,7 @@ class Records:
         data = wire.to_bytes(status)
         self._write_best_effort(self._file(task_id, "status"), data)
         if status.state == TaskState.STARTING or terminal(status.state):
-            self._write_best_effort(self._on_disk(task_id), data)
+            self.on_disk.save(task_id, data)
 
     def save_images(self, task_id: str, image_ids: Sequence[str]) -> None:
         """Save the ids of the images that the task's root and mounts come from."""
@@ -150,14 +220,10 @@ class Records:
         status = _read(Path(self._file(task.id, "status")), TaskStatus)
         return SavedTask(
             task=task,
-            status=status or started_before(task.status, self.status_on_disk(task.id)),
+            status=status or started_before(task.status, self.on_disk.loaded(task.id)),
             image_ids=image_ids,
             untouched=status is None,
         )
-
-    def status_on_disk(self, task_id: str) -> TaskStatus | None:
-        """Return the task's STARTING or terminal status from disk, which may date from before a reboot."""
-        return _read(Path(self._on_disk(task_id)), TaskStatus)
 
     def save_assignment(self, assignment: Assignments) -> None:
         """Save the secrets, configs, volumes, network tables and ports that the managers have assigned to this node.

@@ -119,7 +119,7 @@ class Supervisor:
         """Held while the container is being paused or unpaused, and throughout a freeze."""
         self._frozen = False
         self._passed_check = asyncio.Event()
-        self.health = ContainerHealth(context.runtime, context.clock, task.id)
+        self.health = ContainerHealth(context.runtime, context.clock, task.id, context.disk_stalled)
         self._current_step: asyncio.Future[None] | None = None
         """The current step, if a stop request may cancel it."""
         self.gone = asyncio.Event()
@@ -270,7 +270,9 @@ class Supervisor:
     async def _prepare_launch(self) -> ImageConfig:
         """Set up everything needed to create the container, and return its image. Safe to repeat."""
         task, variables = self._preparation.expanded_task(self.task)
-        image = await self._have_image(self._preparation.pinned_to_layer_image(task), task.spec.registry_auth)
+        image = await self._have_image(
+            await self._preparation.pinned_to_layer_image(task), task.spec.registry_auth
+        )
         self.image = image
         self.image_ids = (image.id,)
         self._health_policy()
@@ -374,6 +376,7 @@ class Supervisor:
     async def _start_process(self) -> float:
         """Start the container's process. Returns the time just before the start, which clients use as `since` for
         logs."""
+        await self._records.on_disk.flush(self.id)  # or a power cut could make the task run twice
         before = self._clock.now()
         self._announce_run()
         await self._runtime.start(self.id)

@@ -101,6 +101,7 @@ async def restart_after_thread_exhaustion() -> None:
         else:
             if refused:
                 log.warning("the machine can start new processes again: restarting this daemon")
+                logging.shutdown()
                 os._exit(os.EX_TEMPFAIL)
 
 

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 
 from pyswarm.clock import rfc3339
 from pyswarm.errors import PyswarmError
+from pyswarm.host.log_writer import LogWriter
 
 bound: contextvars.ContextVar[dict[str, str] | None] = contextvars.ContextVar("bound", default=None)
 """Ids that every log line of the current asyncio task carries."""
@@ -41,9 +42,10 @@ class _Json(logging.Formatter):
         return json.dumps(line)
 
 
-def setup(daemon: str, log_format: str = "text", level: int = logging.INFO) -> None:
-    """Send the process's logs to standard error, which systemd or the supervisor collects."""
-    handler = logging.StreamHandler(sys.stderr)
+def setup(daemon: str, log_format: str = "text", level: int = logging.INFO, *, queued: bool = False) -> None:
+    """Send the process's logs to standard error, which systemd or the supervisor collects. With `queued`, a
+    thread writes them: call `logging.shutdown` before `os._exit`."""
+    handler = LogWriter(sys.stderr.fileno()) if queued else logging.StreamHandler(sys.stderr)
     handler.setFormatter(_Json() if log_format == "json" else _Text())
     logging.basicConfig(level=level, handlers=[handler], force=True)
     logging.getLogger(daemon).setLevel(level)

@@ -19,6 +19,7 @@ from pyswarm.clock import SystemClock
 from pyswarm.objects import Assignments, Node, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
 from pyswarm.specs import ContainerSpec, TaskSpec
 from tests.agent_fakes import FakeImages, FakeNetwork, FakeRuntime, FakeStorage, Machine
+from tests.inline_executor import InlineExecutor
 
 IDS = ("t1", "t2", "t3")
 TURNS = 120
@@ -119,6 +120,7 @@ async def turns(count: int) -> None:
 
 async def play(history: History, operations: list[tuple[str, str, str]]) -> None:
     """Run one agent after another. Each lives until the next kill or reboot."""
+    asyncio.get_running_loop().set_default_executor(InlineExecutor())
     rest = iter([*operations, ("end", "", "")])
     operation = ""
     while operation != "end":

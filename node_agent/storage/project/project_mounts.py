@@ -18,9 +18,9 @@ from node_agent.storage import mounts
 from node_agent.storage.project import tree
 from node_agent.storage.project.volume import ProjectVolume
 from node_agent.storage.task_mounts import bind_subpath, clean_path
+from node_agent.threads import in_thread
 from node_agent.volumes.store import VolumeStore, remove_tree
 from pyswarm.bundles import is_project_mount
-from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
 from pyswarm.specs import Mount
@@ -46,7 +46,7 @@ class ProjectMounts:
         """Bring the task's project volumes up to date, and mount them and its bundles. Safe to repeat."""
         for name, volume in self._volumes_of(launch.task, bundles):
             await self._run_exclusively(name, partial(volume.prepare, launch.user[:2]))
-        await unbroken(asyncio.to_thread(self._bind_all, launch, bundles))
+        await in_thread(self._bind_all, launch, bundles)
 
     def release(self, task_id: str) -> None:
         """Delete the layers over a task's bundles, once they are unmounted."""
@@ -69,7 +69,7 @@ class ProjectMounts:
     async def _run_exclusively(self, volume: str, work: Callable[[], None]) -> None:
         async with self._locks.setdefault(volume, asyncio.Lock()):
             try:
-                await unbroken(asyncio.to_thread(work))
+                await in_thread(work)
             except OSError as error:
                 raise Invalid(
                     f"volume {volume}: cannot update the project's files: {error.strerror}"

@@ -120,7 +120,7 @@ async def test_lines_reach_the_server_once(tmp_path: Path) -> None:
         task = _task(syslog_address=f"udp://127.0.0.1:{server.getsockname()[1]}")
         for _ in range(2):
             async with asyncio.timeout(5), asyncio.TaskGroup() as group:
-                Forwarder(paths, Logs(paths), NODE).start_readers({"t1": task}, group)
+                await Forwarder(paths, Logs(paths), NODE).start_readers({"t1": task}, group)
             with paths.log("t1").open("a") as log:
                 log.write("2023-11-14T22:13:20.000000002+00:00 stderr F as old\n")
         assert [server.recv(1000).rpartition(b": ")[2] for _ in range(3)] == [b"one", b"two", b"as old"]
@@ -175,7 +175,7 @@ async def test_pieces_are_joined_and_sent_once_whenever_the_server_fails(
     monkeypatch.setattr(forwarding, "RETRY", 0)
     for _ in range(2):
         async with asyncio.timeout(30), asyncio.TaskGroup() as group:
-            Forwarder(paths, Logs(paths), NODE).start_readers({"t1": _task()}, group)
+            await Forwarder(paths, Logs(paths), NODE).start_readers({"t1": _task()}, group)
     assert received == [b"one\n", b"two\n", b'{"a":1}\n', b"no newline"]
 
 

@@ -1,0 +1,87 @@
+"""Runs disk access in threads, so that a stalled disk cannot stop the event loop, which serves DNS and heartbeats.
+
+The run directory is a tmpfs, and may be used on the loop."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+from collections.abc import AsyncGenerator, Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager, ExitStack, asynccontextmanager, suppress
+from functools import partial
+from typing import Generic, ParamSpec, TypeVar
+
+from pyswarm.concurrency import SingleFlight, within
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+MAX_THREADS = 4096
+"""A stalled disk holds a thread for each task and request. asyncio's own pool, of four threads more than the machine
+has cores, would have none left for network updates. Threads are started only when all others are busy."""
+READ_TIMEOUT = 2.0
+"""Seconds that `LastRead` waits for the disk."""
+
+
+class ThreadPool(ThreadPoolExecutor):
+    """The agent's default executor."""
+
+    def __init__(self) -> None:
+        super().__init__(MAX_THREADS, "agent")
+
+    def _adjust_thread_count(self) -> None:
+        # At the machine's process limit, the call stays queued for one of the existing threads.
+        with suppress(RuntimeError):
+            super()._adjust_thread_count()
+
+
+async def in_thread(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    """Call a function in a thread. Cancellations take effect after it returns, so no cleanup can overtake it."""
+    call = partial(function, *args, **kwargs)
+    future = asyncio.get_running_loop().run_in_executor(None, contextvars.copy_context().run, call)
+    try:
+        await asyncio.wait({future})
+    except asyncio.CancelledError:
+        while not future.done():
+            with suppress(asyncio.CancelledError):
+                await asyncio.wait({future})
+        future.exception()  # mark it as retrieved
+        raise
+    return future.result()
+
+
+@asynccontextmanager
+async def entered(create: Callable[[], AbstractContextManager[T]]) -> AsyncGenerator[T]:
+    """Create, enter and exit a context manager, such as a file, in threads. It is not told of the block's errors."""
+    stack = ExitStack()
+    try:
+        yield await in_thread(lambda: stack.enter_context(create()))
+    finally:
+        await in_thread(stack.close)
+
+
+class LastRead(Generic[T]):
+    """A value from the disk that stays available while the disk is stalled."""
+
+    def __init__(self, read: Callable[[], T]) -> None:
+        self._read = read
+        self._reading = SingleFlight[None, None]()
+        self._value: T | None = None
+        self.overdue = False
+        """Whether the last call of `refresh` kept an older value."""
+
+    @property
+    def value(self) -> T:
+        """The latest value. `refresh` must have succeeded once."""
+        assert self._value is not None
+        return self._value
+
+    async def refresh(self) -> None:
+        """Read the value again. If there is an older value, each read is awaited for at most READ_TIMEOUT."""
+        if not (self.overdue and self._reading.keys):
+            timeout = None if self._value is None else READ_TIMEOUT
+            self.overdue = not await within(timeout, self._reading.do(None, self._update))
+
+    async def _update(self) -> None:
+        self._value = await asyncio.to_thread(self._read)
