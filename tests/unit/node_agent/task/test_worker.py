@@ -55,6 +55,7 @@ from pyswarm.specs import (
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from tests.agent_fakes import FakeImages, FakeNetwork, FakeRuntime, FakeStorage, Machine
+from tests.inline_executor import InlineExecutor
 
 S = TaskState
 DEADLINE = 5.0
@@ -93,6 +94,7 @@ class Bench:
     @asynccontextmanager
     async def agent(self) -> AsyncGenerator[Worker]:
         """Run a new agent on the same machine. Leaving the block is like kill -9: nothing is cleaned up."""
+        asyncio.get_running_loop().set_default_executor(InlineExecutor())
         async with self.make() as worker:
             yield worker
 
