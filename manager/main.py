@@ -42,6 +42,7 @@ from manager.raft.voting import etcd_config, has_others, joined, manager_caller,
 from manager.store import Compacted, Put, StaleWrite
 from manager.store.etcd import EtcdStore
 from manager.store.layout import in_parts
+from manager.store.quarantine import Quarantine
 from manager.store.schema import refuse_newer
 from manager.ui_socket import WebUISocket
 from pyswarm import __version__
@@ -51,7 +52,7 @@ from pyswarm.concurrency import run_isolated, within
 from pyswarm.errors import Fatal, Unavailable
 from pyswarm.host import nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import keep_threads_at_fork, raise_file_limit, restart_after_thread_exhaustion
-from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig
+from pyswarm.host.nodeconfig import DAMAGED_RECORDS, SOCKET_GROUP, NodeConfig
 from pyswarm.host.spans import watch_stalls, write_on_signal
 from pyswarm.objects import Cluster, Object
 from pyswarm.transport.local_socket import LocalSocket
@@ -92,6 +93,7 @@ class Manager:
         self._authority = Authority(sealer, self._clock, Cfssl(config.certs))
         self._etcd = etcd or EtcdProcess(etcd_config(config), node_tls(config))
         self._store = EtcdStore.connect([self._etcd.config.local_endpoint], self._etcd.tls, seal=self._sealer)
+        self._store.quarantine = Quarantine(config.state / DAMAGED_RECORDS, config.node_id)
         self._membership = Membership(self._store.client)
         self._revision = SharedRevision()
         self._revoked: frozenset[str] = frozenset()

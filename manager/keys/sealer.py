@@ -14,6 +14,7 @@ from pathlib import Path
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
+from manager.store import DamagedData
 from pyswarm.errors import Fatal, Invalid
 from pyswarm.host.nodeconfig import write_private
 
@@ -59,7 +60,7 @@ class Sealer:
             return b""
         header, rest = sealed[:_HEADER], sealed[_HEADER:]
         if header[:1] != _FORMAT or len(rest) <= _NONCE_BYTES:
-            raise Fatal("encrypted data in the store is damaged: restore a backup")
+            raise DamagedData("encrypted data in the store is damaged: restore a backup")
         cipher = self._ciphers.get(header[1:])
         if cipher is None:
             raise Fatal(
@@ -70,7 +71,7 @@ class Sealer:
         try:
             return cipher.decrypt(rest[:_NONCE_BYTES], rest[_NONCE_BYTES:], header)
         except InvalidTag:
-            raise Fatal("encrypted data in the store is damaged: restore a backup") from None
+            raise DamagedData("encrypted data in the store is damaged: restore a backup") from None
 
     def save(self, path: Path) -> None:
         """Write the keys atomically to a file that only its owner can read."""

@@ -48,7 +48,12 @@ CRASH_LOOP_THRESHOLD = 3
 """The number of consecutive failures of one replica that count as a crash loop."""
 CRASH_WINDOW = 3600.0
 """A replica that runs for a while between its crashes is reported if that many fall within these seconds."""
-_CHECKS: Mapping[str, Topic] = {"disk": "disk", "etcd": "disk", "certificate": "certificate"}
+_CHECKS: Mapping[str, Topic] = {
+    "disk": "disk",
+    "etcd": "disk",
+    "records": "disk",
+    "certificate": "certificate",
+}
 """The node health checks for which even a warning causes a notification, each mapped to its notification topic. Other
 checks cause one only for severe problems."""
 _EXPIRY = (Code.CERTIFICATE_EXPIRING, Code.CERTIFICATE_EXPIRED)

@@ -18,7 +18,7 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import Protocol
 
-from pyswarm.errors import Conflict, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, Fatal, PyswarmError, Unavailable
 from pyswarm.objects import Kind, Object
 
 NOT_LEADING = "this manager is no longer the leader: try again"
@@ -74,6 +74,10 @@ class StaleWrite(Conflict):
         super().__init__(message)
         self.kind = kind
         self.id = id
+
+
+class DamagedData(Fatal):
+    """Raised when stored bytes are not those that were written."""
 
 
 class Deposed(Unavailable):

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, suppress
 from typing import Protocol
 
 from google.protobuf.message import DecodeError
@@ -13,6 +13,7 @@ from manager.store import (
     Batch,
     Change,
     Compacted,
+    DamagedData,
     Deposed,
     Event,
     Fence,
@@ -38,6 +39,7 @@ from manager.store.layout import (
     name_taken,
     stale,
 )
+from manager.store.quarantine import Quarantine
 from pyswarm.errors import Fatal, Unavailable
 from pyswarm.objects import Kind, Object, unique_name
 from pyswarm.transport.rpc import TLS
@@ -78,6 +80,8 @@ class EtcdStore:
     def __init__(self, client: EtcdClient, prefix: str = PREFIX, seal: Seal | None = None) -> None:
         self._client = client
         self._seal = seal
+        self.quarantine: Quarantine | None = None
+        """Takes the damaged records that reads find. Without it, such a read fails."""
         self._keys = Keys(prefix)
         self._writes: dict[str, int] = {}
         """The number of times that each of this process's leader election keys has been written in etcd. Every commit
@@ -117,7 +121,7 @@ class EtcdStore:
         request = pb.RangeRequest(key=start, range_end=end, limit=min(max_page, _FIRST_PAGE))
         while True:
             page = await self._client.call(RANGE, request, repeatable=True, attempt=self._client.timeout)
-            objects.extend(self._decode(kv) for kv in page.kvs)
+            objects += await self._readable(page.kvs)
             revision = request.revision or page.header.revision
             if not page.more:
                 return Listing(tuple(objects), revision)
@@ -133,24 +137,34 @@ class EtcdStore:
         await self._settle()
         request = pb.RangeRequest(key=self._keys.object(kind, id))
         found = await self._client.call(RANGE, request, repeatable=True)
-        return self._decode(found.kvs[0]) if found.kvs else None
+        return next(iter(await self._readable(found.kvs)), None)
+
+    async def _readable(self, records: Iterable[pb.KeyValue]) -> Sequence[Object]:
+        objects: list[Object] = []
+        for record in records:
+            try:
+                objects.append(self._decode(record))
+            except DamagedData:
+                if not (self.quarantine and await self.quarantine.take(self._client, self._keys, record)):
+                    raise
+        return objects
 
     def _decode(self, kv: pb.KeyValue) -> Object:
         kind, id = self._keys.parse(kv.key)
-        value = kv.value
-        if value.startswith(SEALED):
-            if self._seal is None:
-                raise Fatal(
-                    f"the store's {kind} {id} is encrypted, and this manager has no key to decrypt it"
-                )
-            value = self._seal.open(value)
-        try:
-            return decode(kind, value, kv.mod_revision)
-        except DecodeError as error:
-            raise Fatal(
-                f"the store's {kind} {id} cannot be read ({error}): restore a backup with "
-                "`pyswarm restore FILE`"
-            ) from error
+        if not kv.value.startswith(SEALED):
+            with suppress(DecodeError):
+                obj = decode(kind, kv.value, kv.mod_revision)
+                if obj.id == id:  # an empty value, and some garbage, is valid protobuf
+                    return obj
+        elif self._seal is None:
+            raise Fatal(f"the store's {kind} {id} is encrypted, and this manager has no key to decrypt it")
+        else:
+            with suppress(DamagedData):
+                return decode(kind, self._seal.open(kv.value), kv.mod_revision)
+        raise DamagedData(
+            f"this manager's record of {kind} {id} is damaged: unless another manager takes over, restore a "
+            "backup with `pyswarm restore FILE`"
+        )
 
     def _encode(self, obj: Object) -> bytes:
         data = encode(obj)

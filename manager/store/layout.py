@@ -5,6 +5,7 @@
 <prefix>/obj3/<kind>/<id>      the same, for kinds that were added after release 0.3.0
 <prefix>/data/chunk/<id>       the same, but left out when all kinds are listed or watched
 <prefix>/idx/<kind>/<name>     the id of the object that has this name
+<prefix>/damaged/<kind>/<id>/<version>  the id of the first manager that could not read this record
 <prefix>/election/<lease>      a candidate for leader, attached to its lease; the oldest key is the leader
 
 Newer kinds are kept apart because a leader of an older release stops if it finds an unknown kind in its range."""
@@ -185,6 +186,9 @@ class Keys:
 
     def name(self, kind: Kind, name: str) -> bytes:
         return self.names + f"{kind}/{name}".encode()
+
+    def witness(self, kind: Kind, id: str, version: int) -> bytes:
+        return self._root + f"damaged/{kind}/{id}/{version}".encode()
 
     def candidate(self, lease: int) -> bytes:
         return self.election + f"{lease:016x}".encode()

@@ -180,6 +180,15 @@ def clock(facts: MachineState) -> Iterator[Finding]:
         )
 
 
+def records(facts: MachineState) -> Iterator[Finding]:
+    if facts.lost_objects:
+        yield Finding(
+            check="records",
+            text=f"damaged records were taken out of the cluster's state: {', '.join(facts.lost_objects[:10])}",
+            remedy="deploy or create these objects again, and check this machine's disk",
+        )
+
+
 def certificate(facts: MachineState) -> Iterator[Finding]:
     until, since = facts.certificate_until, facts.certificate_since
     left = until - facts.now
@@ -292,6 +301,7 @@ CHECKS: Sequence[Callable[[MachineState], Iterator[Finding]]] = (
     memory,
     clock,
     certificate,
+    records,
     names,
     resolvers,
     store,

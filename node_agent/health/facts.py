@@ -17,7 +17,8 @@ from pathlib import Path
 from node_agent.health.nameservers import unresponsive
 from node_agent.health.store import Store, inspect_store
 from pyswarm.errors import PyswarmError
-from pyswarm.host.nodeconfig import STATE_DIR, NodeConfig
+from pyswarm.host import json_records
+from pyswarm.host.nodeconfig import DAMAGED_RECORDS, STATE_DIR, NodeConfig
 from pyswarm.transport import pki
 
 PROGRAMS = ("etcd", "runc", "conmon", "buildah", "nft", "catatonit")
@@ -26,6 +27,8 @@ _ROOT_ONLY_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 """Directories that the daemons search, but that other users' PATH lacks on Debian."""
 LINKS = ("bridge", "veth", "vxlan")
 """The kinds of network interface that the kernel must support for container networks."""
+LOSS_REPORTED = 7 * 86_400.0
+"""Seconds for which a damaged record of the store is reported."""
 CONNECT_TIMEOUT = 2.0
 """Seconds that another machine has to accept a connection."""
 
@@ -77,6 +80,8 @@ class MachineState:
     """The nameservers that were queried and did not answer."""
     store: Store = field(default_factory=Store)
     """The state of etcd, if this node is a manager."""
+    lost_objects: tuple[str, ...] = ()
+    """The objects whose damaged records this manager has recently taken out of the store."""
     connections: tuple[ConnectionTest, ...] = ()
 
 
@@ -127,7 +132,15 @@ def gather_cheap(config: NodeConfig | None, now: float) -> MachineState:
         memory_free=memory.get("MemAvailable", 0),
         certificate_since=since,
         certificate_until=until,
+        lost_objects=_lost_objects(state / DAMAGED_RECORDS, now),
     )
+
+
+def _lost_objects(directory: Path, now: float) -> tuple[str, ...]:
+    with contextlib.suppress(OSError):
+        recent = (path for path in directory.glob("*.json") if now - path.stat().st_mtime < LOSS_REPORTED)
+        return tuple(sorted(json_records.read(path, str) or path.stem for path in recent))
+    return ()
 
 
 def _disk(path: Path) -> Disk:

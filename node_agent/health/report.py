@@ -20,7 +20,7 @@ UNHEALTHY_PERIOD = 60.0
 """Seconds between full health checks: HEALTHY_PERIOD on a node without problems, UNHEALTHY_PERIOD on a node with
 problems. A full check starts a dozen programs.
 """
-CHEAP_CHECKS = ("disk", "memory", "certificate")
+CHEAP_CHECKS = ("disk", "memory", "certificate", "records")
 """The health checks that are cheap to run. Only a problem found by one of these can keep new tasks off the node.
 
 Problems found by the other checks are always reported as mere warnings: if such a problem were severe, the node could

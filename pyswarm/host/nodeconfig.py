@@ -35,6 +35,8 @@ SEAL_KEY = Path("manager/seal.key")
 LOCKED_KEYS = Path("manager/keys.locked")
 """The file, in the state directory, that holds a manager's keys when autolock is on: the key that encrypts the cluster
 state at rest, and the node's private key. Both are encrypted with the unlock key."""
+DAMAGED_RECORDS = "damaged-records"
+"""The directory, in a manager's state directory, with the damaged records that it has taken out of the store."""
 FORCE_NEW_CLUSTER = Path("manager/force-new-cluster")
 """A marker file in the state directory. It makes the manager's next start form a one-member Raft group from its
 data."""
@@ -277,8 +279,8 @@ def _read(path: Path) -> NodeConfig:
         ) from None
     except (ValueError, TypeError, KeyError, AttributeError) as error:
         raise Fatal(
-            f"{path} is damaged ({error}): restore it from a backup, or remove this node's state with "
-            "`pyswarm leave --force` and join again"
+            f"{path} is damaged ({error}): correct it, or restore a copy. Otherwise a node that is not the "
+            "only manager can run `pyswarm leave --force`, which keeps its volumes, and join again"
         ) from None
 
 
