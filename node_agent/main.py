@@ -449,6 +449,7 @@ class Agent:
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, stop.set)
         try:
+            await self._images.repair()
             async with self._worker:
                 gc.freeze()
                 self._storage.moves.freezer = self._new_freezer()

@@ -76,5 +76,5 @@ class NodeCommands:
         return {}
 
     async def _confirm_upgrade(self, request: ask.ConfirmUpgrade, exchange: Exchange) -> ask.Nothing:
-        self._upgrades.confirm(healthy=request.good, text=request.text)
+        await asyncio.to_thread(self._upgrades.confirm, healthy=request.good, text=request.text)
         return {}

@@ -181,7 +181,7 @@ class VolumeCommands:
         return {"kept": await self._storage.moves.settle(request.name, request.labels, request.copied)}
 
     async def _keep_replica(self, request: ask.KeepReplica, exchange: Exchange) -> ask.Nothing:
-        self._storage.moves.keep_replica(request.name)
+        await asyncio.to_thread(self._storage.moves.keep_replica, request.name)
         return {}
 
     async def _discard(self, request: ask.DiscardVolume, exchange: Exchange) -> ask.Nothing:

@@ -7,6 +7,7 @@ same store, so the node's tasks can use it without a registry.
 from __future__ import annotations
 
 import asyncio
+import logging
 import shutil
 from contextlib import suppress
 
@@ -21,11 +22,14 @@ from node_agent.images.mirrors import Mirrors
 from node_agent.images.mounts import Holders
 from node_agent.images.pull import Fetch, Pulls
 from node_agent.images.push import Pushes
+from node_agent.images.repair import repair
 from node_agent.interfaces import Paths
 from node_agent.storage import mounts
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.errors import PyswarmError
 from pyswarm.images.access import RegistryAccess
+
+log = logging.getLogger(__name__)
 
 
 class Images:
@@ -59,6 +63,13 @@ class Images:
         self.save, self.load = archives.save, archives.load
         copies = Copies(library)
         self.push, self.export, self.export_size = Pushes(library).push, copies.export, copies.size
+
+    async def repair(self) -> None:
+        """Remove damaged images. Call this before any other method."""
+        try:
+            await asyncio.to_thread(repair, self._library.buildah.root, self._library.clock)
+        except Exception:  # the intact images can still run
+            log.exception("cannot check the image store")
 
     def fetch_from(self, fetch: Fetch) -> None:
         """Set the function that fetches images from other nodes."""

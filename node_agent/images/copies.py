@@ -8,7 +8,7 @@ import gzip
 import json
 import os
 import stat
-from collections.abc import AsyncGenerator, Collection, Generator, Iterator
+from collections.abc import AsyncGenerator, Collection, Generator, Iterator, Mapping
 from contextlib import closing
 from functools import cache
 
@@ -17,7 +17,7 @@ from node_agent.images.store import Layer
 from node_agent.images.transfer import CHUNK, FROM_DEPLOY, PROOF, Piece, directory_files, partial_layers
 from pyswarm.errors import Fatal
 
-_FILE_ENTRY = 1
+FILE_ENTRY = 1
 """In tar-split, the type of an entry that stands for a file's contents. The other type holds headers and padding."""
 
 
@@ -59,7 +59,7 @@ class Copies:
 def _chunks(layer: Layer, skipped: int) -> Iterator[bytes]:
     """Yield a layer's archive after its first `skipped` bytes, in chunks of about CHUNK bytes."""
     gathered, size = list[bytes](), 0
-    with closing(_archive(layer)) as parts:
+    with closing(layer_archive(layer)) as parts:
         for part in parts:
             gathered.append(part[skipped:])
             size, skipped = size + len(gathered[-1]), max(0, skipped - len(part))
@@ -69,7 +69,7 @@ def _chunks(layer: Layer, skipped: int) -> Iterator[bytes]:
     yield b"".join(gathered)
 
 
-def _archive(layer: Layer) -> Generator[bytes]:
+def layer_archive(layer: Layer) -> Generator[bytes]:
     """Yield the exact bytes of the archive that a layer was unpacked from.
 
     The store keeps everything but the files' contents in tar-split format: one JSON object per line."""
@@ -77,15 +77,20 @@ def _archive(layer: Layer) -> Generator[bytes]:
     real_directory = cache(os.path.realpath)
     with gzip.open(layer.tar_split) as entries:
         for entry in map(json.loads, entries):
-            if entry["type"] != _FILE_ENTRY:
+            if entry["type"] != FILE_ENTRY:
                 yield base64.b64decode(entry.get("payload") or "")
             elif entry.get("size"):
-                name = entry.get("name") or os.fsdecode(base64.b64decode(entry["name_raw"]))
+                name = entry_name(entry)
                 directory, _, base = f"{root}{name}".rpartition("/")
                 path = f"{real_directory(directory)}/{base}"
                 if not path.startswith(root) or not stat.S_ISREG(os.lstat(path).st_mode):
                     raise ValueError(f"{name} is not a regular file inside the image layer")
                 yield from _contents(path, entry["size"])
+
+
+def entry_name(entry: Mapping[str, str]) -> str:
+    """Return the path in a tar-split entry, which is encoded if it is not UTF-8."""
+    return entry.get("name") or os.fsdecode(base64.b64decode(entry.get("name_raw", "")))
 
 
 def _contents(path: str, size: int) -> Iterator[bytes]:

@@ -9,14 +9,13 @@ from contextlib import suppress
 from pathlib import Path
 
 from node_agent.images.library import Library
+from node_agent.images.store import HOLDER
 from node_agent.images.stripping import stripped
 from node_agent.interfaces import ImageConfig
 from node_agent.storage import mounts
 from pyswarm.concurrency import SingleFlight
 from pyswarm.errors import Invalid, PyswarmError
 
-_HOLDER = "pyswarm-"
-"""The name prefix of the working containers that hold an image's mount and keep the image from being removed."""
 _ID_LENGTH = 40
 
 
@@ -54,7 +53,7 @@ class Holders:
         return await self._mounting.do(image.id, lambda: self._mount(image.id))
 
     async def _mount(self, image_id: str) -> Path:
-        name = _HOLDER + image_id[:_ID_LENGTH]
+        name = HOLDER + image_id[:_ID_LENGTH]
         async with self._releasing:
             pass  # a release may be removing this image's container
         try:
@@ -101,9 +100,9 @@ class Holders:
             return {}
         found = json.loads(await self._library.buildah.run("containers", "--json") or "[]") or []
         # Identify the image by the container's name: the container may be based on a variant (see `stripping`).
-        ids = {_HOLDER + image.id[:_ID_LENGTH]: image.id for image in self._library.store.images()}
+        ids = {HOLDER + image.id[:_ID_LENGTH]: image.id for image in self._library.store.images()}
         return {
             str(entry["containername"]): ids.get(entry["containername"], str(entry["imageid"]))
             for entry in found
-            if str(entry["containername"]).startswith(_HOLDER)
+            if str(entry["containername"]).startswith(HOLDER)
         }

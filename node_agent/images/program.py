@@ -17,7 +17,7 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import closing, contextmanager, nullcontext, suppress
 from pathlib import Path
 
-from node_agent.images.syncing import StoreSync
+from node_agent.images.syncing import StoreSync, copy_indexes
 from node_agent.interfaces import Paths
 from pyswarm.concurrency import both, within
 from pyswarm.errors import Fatal, Invalid, MissingProgram, PyswarmError
@@ -145,9 +145,10 @@ class Buildah:
                     await _stop_steps(process)
         if code != 0:
             raise _failure(command, code, error_lines)
-        if command in _ADD_LAYERS:
+        if command in (*_ADD_LAYERS, "tag"):  # a tag may name the cached steps of a build that failed
             await asyncio.to_thread(self._sync.layers)
-        if command in (*_ADD_LAYERS, "from", "tag"):
+            await asyncio.to_thread(copy_indexes, self.root)
+        if command in (*_ADD_LAYERS, "from", "tag", "rmi"):
             await asyncio.to_thread(self._sync.metadata)
         return "\n".join(output)
 

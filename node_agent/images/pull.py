@@ -19,6 +19,7 @@ from node_agent.images.library import Library
 from node_agent.images.manifests import members_of, proven
 from node_agent.images.platforms import node_architecture
 from node_agent.images.program import Progress
+from node_agent.images.repair import was_removed
 from node_agent.images.store import StoredImage
 from node_agent.images.transfer import FROM_DEPLOY, Download, Piece
 from node_agent.interfaces import ImageConfig
@@ -81,6 +82,15 @@ class Pulls:
             cached = self._configs.get(reference)
             if cached is not None and cached[0] == self._library.store.stamp():
                 return cached[1]
+        try:
+            return await self._obtain(reference, policy, auth)
+        except Invalid as error:
+            removed = await asyncio.to_thread(was_removed, self._library.buildah.root, reference)
+            if not removed or self._find(reference) is not None:
+                raise
+            raise Invalid(f"{error} (this node's copy was damaged, and has been removed)") from error
+
+    async def _obtain(self, reference: str, policy: str, auth: str) -> ImageConfig:
         image = self._find(reference)
         if image is None and _from_nodes_first(reference, policy):
             with suppress(PyswarmError):

@@ -31,6 +31,8 @@ VARIANT = "localhost/pyswarm-variant:"
 """The name prefix of image variants: copies of an image without its ONBUILD triggers or volumes (see
 `node_agent.images.stripping`). These names are hidden from users.
 """
+HOLDER = "pyswarm-"
+"""The name prefix of the working containers that hold an image's mount and keep the image from being removed."""
 _CACHE_NAME = re.compile(r"[0-9a-f]{64}-tmp:latest\Z")
 
 
@@ -60,6 +62,15 @@ class Layer:
     directory: Path
     tar_split: Path
     """The file with the archive's headers and padding, from which the exact archive can be rebuilt."""
+
+    @classmethod
+    def from_record(cls, root: Path, record: Mapping[str, Any]) -> Layer:
+        return cls(
+            digest=str(record.get("diff-digest") or ""),
+            size=int(record.get("diff-size") or 0),
+            directory=root / "overlay" / str(record["id"]) / "diff",
+            tar_split=root / "overlay-layers" / f"{record['id']}.tar-split.gz",
+        )
 
 
 def unix_time(text: str) -> float:
@@ -166,7 +177,7 @@ class ImageStore:
     def manifests(self, image: StoredImage) -> Mapping[str, bytes]:
         """Return the image's original manifests and indexes, by digest."""
         directory = self._images_file.parent / image.id
-        files = {digest: directory / _file_name(_MANIFEST + digest) for digest in image.digests}
+        files = {digest: directory / file_name(_MANIFEST + digest) for digest in image.digests}
         for digest in self._kept_digests().get(image.id, ()):
             files[digest] = self._kept_file(image.id, digest)
         return {digest: path.read_bytes() for digest, path in sorted(files.items()) if path.is_file()}
@@ -250,19 +261,13 @@ class ImageStore:
 
     def config_bytes(self, image: StoredImage) -> bytes:
         """Return the image's configuration exactly as it is stored. Its digest is the image's id."""
-        return (self._images_file.parent / image.id / _file_name(f"sha256:{image.id}")).read_bytes()
+        return (self._images_file.parent / image.id / file_name(f"sha256:{image.id}")).read_bytes()
 
     def layers_of(self, image: StoredImage) -> Sequence[Layer]:
         """Return an image's layers, lowest first."""
         records = self._layers.get()
         return [
-            Layer(
-                digest=str(records[id].get("diff-digest") or ""),
-                size=int(records[id].get("diff-size") or 0),
-                directory=self._root / "overlay" / id / "diff",
-                tar_split=self._layers_file.with_name(f"{id}.tar-split.gz"),
-            )
-            for id in reversed(list(_lower(image.layer, records)))
+            Layer.from_record(self._root, records[id]) for id in reversed(list(_lower(image.layer, records)))
         ]
 
     def layer_digests(self) -> Sequence[str]:
@@ -322,11 +327,13 @@ def _load_list(path: Path) -> Sequence[Mapping[str, Any]]:
     except FileNotFoundError:
         return []
     except ValueError as error:
-        raise Fatal(f"image store is damaged: {path} is not JSON ({error})") from error
+        raise Fatal(
+            f"image store is damaged: {path} is not JSON ({error}): restart the agent to repair it"
+        ) from error
     return cast("Sequence[Mapping[str, Any]]", data or [])
 
 
-def _file_name(key: str) -> str:
+def file_name(key: str) -> str:
     """Return the name of the file in which containers-storage keeps an image's manifest or configuration (a "big data"
     item) with this key.
     """

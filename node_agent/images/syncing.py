@@ -5,24 +5,20 @@ Files are synced one by one, because syncing the file system would also wait for
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+import threading
 from contextlib import suppress
-from itertools import islice
+from itertools import chain
 from pathlib import Path
 
 from node_agent.images.store import complete_layers
 from pyswarm.clock import SystemClock
 from pyswarm.host import durable
 
-_SYNCED = "pyswarm-synced"
+MARKER = "pyswarm-synced"
 """A marker file in a layer's directory, next to its content. buildah removes it with the layer."""
 _WRITTEN_BACK = 24 * 3600.0
 """The age in seconds at which a layer without a marker, stored by an earlier release, counts as synced."""
-_THREADS = 16
-"""Concurrent syncs share a commit of the file system's journal."""
-_BATCH = 1024
+_copying = threading.Lock()
 
 
 class StoreSync:
@@ -34,13 +30,11 @@ class StoreSync:
 
     def layers(self) -> None:
         """Sync the content of the layers that have not been synced yet. Blocks."""
-        oldest = SystemClock().now() - _WRITTEN_BACK
         for layer_id in complete_layers(self._root):
             layer = self._root / "overlay" / layer_id
             with suppress(FileNotFoundError):  # removed meanwhile
-                if not (layer / _SYNCED).exists() and layer.stat().st_mtime > oldest:
-                    _sync_all(_tree(layer / "diff"))
-                    (layer / _SYNCED).touch()
+                if not (layer / MARKER).exists() and is_recent(layer):
+                    sync_layer(self._root, layer_id)
 
     def metadata(self) -> None:
         """Sync the changed records of layers, images and working containers. Blocks."""
@@ -49,37 +43,39 @@ class StoreSync:
         for layer in overlay.glob("*"):
             paths += (layer, layer / "link", layer / "lower")
         for name in ("overlay-layers", "overlay-images", "overlay-containers"):
-            paths += _tree(self._root / name)
+            paths += durable.tree(self._root / name)
         versions: set[tuple[Path, int, int]] = set()
         for path in paths:
             with suppress(FileNotFoundError, NotADirectoryError):
                 if path.is_dir() or path.is_file():  # on XFS, `overlay` also holds a block device
                     status = path.stat()
                     versions.add((path, status.st_ctime_ns, status.st_size))
-        _sync_all(path for path, _, _ in versions - self._synced)
+        durable.sync_all(path for path, _, _ in versions - self._synced)
         self._synced = versions
 
 
-def _tree(root: Path) -> Iterator[Path]:
-    """Yield the directories and regular files of a tree. Links, devices and pipes are synced with their directory."""
-    pending = [root]
-    while pending:
-        yield (directory := pending.pop())
-        with suppress(FileNotFoundError), os.scandir(directory) as entries:
-            for entry in entries:
-                if entry.is_dir(follow_symlinks=False):
-                    pending.append(Path(entry.path))
-                elif entry.is_file(follow_symlinks=False):
-                    yield Path(entry.path)
+def is_recent(layer: Path) -> bool:
+    """Return whether the layer in this directory is so new that the kernel may not have written it back."""
+    return layer.stat().st_mtime > SystemClock().now() - _WRITTEN_BACK
 
 
-def _sync_all(paths: Iterable[Path]) -> None:
-    remaining = iter(paths)
-    with ThreadPoolExecutor(_THREADS, "image-sync") as threads:
-        while batch := list(islice(remaining, _BATCH)):
-            list(threads.map(_sync, batch))
+def sync_layer(root: Path, layer_id: str) -> None:
+    """Sync a layer and mark it as synced. A lost marker only causes a check at the next boot."""
+    layer = root / "overlay" / layer_id
+    if is_recent(layer):
+        tar_split = root / "overlay-layers" / f"{layer_id}.tar-split.gz"
+        durable.sync_all(chain((layer / "link", layer / "lower", tar_split), durable.tree(layer / "diff")))
+    (layer / MARKER).touch()
 
 
-def _sync(path: Path) -> None:
-    with suppress(FileNotFoundError):
-        durable.sync(path)
+def copy_of(index: Path) -> Path:
+    return index.with_name(f"pyswarm-{index.name}")
+
+
+def copy_indexes(root: Path) -> None:
+    """Copy the lists of layers and images, so that damage to one file does not lose every image."""
+    for index in (root / "overlay-layers/layers.json", root / "overlay-images/images.json"):
+        with _copying, suppress(OSError):  # an empty store, or a full disk
+            data, copy = index.read_bytes(), copy_of(index)
+            if data and not (copy.exists() and copy.read_bytes() == data):
+                durable.write(copy, data)

@@ -27,6 +27,7 @@ from pyswarm.clock import Clock, RandomIds
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
+from pyswarm.host import durable
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec, TaskSpec
@@ -220,12 +221,15 @@ async def _lines(stream: asyncio.StreamReader, on_line: Callable[[str], None]) -
 
 
 def _prepare(directory: Path) -> None:
+    if (directory / "work").exists():  # a crash interrupted the last build, whose layers may be incomplete
+        remove_tree(directory)
     _clean(directory)
     directory.parent.mkdir(mode=0o700, exist_ok=True)
     (directory / "root").mkdir(parents=True, exist_ok=True)
     for name in ("store", "work"):
         (directory / name).mkdir(exist_ok=True)
         os.chown(directory / name, jail.FIRST_ID, jail.FIRST_ID)
+    durable.sync(directory)
 
 
 def _clean(directory: Path) -> None:

@@ -263,7 +263,6 @@ class VolumeMoves:
                 if since and not arriving.exists():  # the previous replica has to stay complete
                     await clone_links(self._store.data(name), arriving)
                 yield VolumeReceiver(arriving, home / "receiving", blocks=blocks)
-                await flush(home)  # later transfers build on this one, and send only what has changed
                 await unbroken(asyncio.to_thread(durable.write, received, number.encode()))
             except BaseException:  # no later transfer can build on a partial one
                 await unbroken(asyncio.to_thread(self._remove_incoming, name))

@@ -10,7 +10,10 @@ from pathlib import Path
 import pytest
 
 from node_agent.images.syncing import StoreSync
+from node_agent.volumes.copies import VolumeCopies, Writer
 from node_agent.volumes.store import LocalVolume, VolumeStore
+from node_agent.volumes.trash import Trash
+from pyswarm.clock import SystemClock
 
 
 @pytest.fixture
@@ -31,7 +34,7 @@ def test_a_new_volume_is_synced(tmp_path: Path, synced: set[int]) -> None:
     assert {(tmp_path / name).stat().st_ino for name in (".", "db", "db/volume.json")} <= synced
 
 
-@pytest.mark.parametrize("content", [b"", b"\0" * 64, b"{", b"[]"])
+@pytest.mark.parametrize("content", [b"", b"\0" * 64, b"{", b"[]", b'{"name": "db", "labels": 1}'])
 def test_a_damaged_record_hides_no_volume_and_is_rebuilt(tmp_path: Path, content: bytes) -> None:
     store, database = VolumeStore(tmp_path), LocalVolume(name="db", labels={"stack": "shop"})
     store.create(database)
@@ -42,6 +45,29 @@ def test_a_damaged_record_hides_no_volume_and_is_rebuilt(tmp_path: Path, content
     store.create(database)
     assert store.get("db") == database
     assert (store.data("db") / "rows").read_text() == "1"
+
+
+@pytest.mark.parametrize(
+    "content", [b"", b"\xff", b"null", b"[1]", b'{"at": "x"}', b'{"id": "a", "trashed": []}']
+)
+def test_damaged_records_of_writers_and_the_trash_read_as_unknown(tmp_path: Path, content: bytes) -> None:
+    VolumeStore(tmp_path).create(LocalVolume(name="db"))
+    (tmp_path / "db/writer.json").write_bytes(content)
+    assert VolumeCopies(tmp_path, SystemClock()).writer("db") == Writer()
+    trash = Trash(tmp_path, SystemClock())
+    trash.put("db", "removed")
+    next(tmp_path.glob(".trash/*/trashed.json")).write_bytes(content)
+    assert [entry.reason for entry in trash.entries()] == ["unknown"]
+
+
+def test_files_from_the_image_are_synced(tmp_path: Path, synced: set[int]) -> None:
+    (tmp_path / "image/data/sub").mkdir(parents=True)
+    (tmp_path / "image/data/sub/seed").write_text("1")
+    store = VolumeStore(tmp_path / "volumes")
+    store.create(LocalVolume(name="db"))
+    synced.clear()
+    store.fill("db", tmp_path / "image", "/data")
+    assert {(store.data("db") / name).stat().st_ino for name in ("..", ".", "sub", "sub/seed")} <= synced
 
 
 def test_data_survives_a_failure_to_write_its_record(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

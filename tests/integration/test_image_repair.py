@@ -1,0 +1,114 @@
+"""The check of a real image store at the agent's start, after the kinds of damage that a power cut leaves."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import json
+import shutil
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from node_agent.images.buildah import Images
+from node_agent.images.store import ImageStore, Layer
+from node_agent.images.syncing import MARKER
+from node_agent.storage import mounts
+from pyswarm.api.node_commands import BuildImage
+from pyswarm.errors import Invalid
+from tests.integration.image_lab import *  # noqa: F403  fixtures
+from tests.integration.image_lab import Lab, built
+
+pytestmark = pytest.mark.root
+
+
+async def _build(lab: Lab, images: Images, name: str) -> Layer:
+    """Build and mount an image, and return its top layer."""
+    (lab.context / name).write_text(name)
+    text = f"FROM scratch\nCOPY Dockerfile /\nCOPY {name} /page\n"
+    await images.build(BuildImage(context=str(lab.context), dockerfile_inline=text, tags=(name,)), print)
+    assert (await _page(images, name)).read_text() == name
+    image = images.find(name)
+    assert image is not None
+    return ImageStore(lab.paths.state / "images", lab.directory / "none").layers_of(image)[-1]
+
+
+async def _page(images: Images, name: str) -> Path:
+    return await images.mount(await images.ensure(name, "never", "")) / "page"
+
+
+async def _restart(lab: Lab, *, reboot: bool = True) -> Images:
+    if reboot:
+        mounts.unmount_below(lab.paths.state)
+        shutil.rmtree(lab.paths.run / "images")
+    images = Images(lab.paths)
+    await images.repair()
+    return images
+
+
+async def test_a_damaged_image_is_removed_alone_and_the_same_build_restores_it(
+    lab: Lab, images: Images
+) -> None:
+    await built(lab, images)
+    for name, content, marked, reboot in (
+        ("diff/page", b"", True, True),
+        ("diff/page", b"\0\0\0", False, True),
+        ("lower", b"", True, True),
+        ("tar-split", b"", False, True),
+        ("diff/page", b"", False, False),  # an upgrade from 0.3.0
+    ):
+        layer = await _build(lab, images, "app")
+        page = await _page(images, "app")
+        (layer.tar_split if name == "tar-split" else layer.directory.parent / name).write_bytes(content)
+        for marker in () if marked else lab.paths.state.glob(f"images/overlay/*/{MARKER}"):
+            marker.unlink()
+        images = await _restart(lab, reboot=reboot)
+        assert reboot or page.exists()
+        assert images.find("demo:1") is not None
+        with pytest.raises(Invalid, match="copy was damaged"):
+            await _page(images, "app")
+    await _build(lab, images, "app")
+
+
+async def test_damaged_indexes_and_locks_lose_no_image(lab: Lab, images: Images) -> None:
+    await _build(lab, images, "app")
+    for pattern, content in (
+        ("*/layers.json", b""),
+        ("*/images.json", b'{"a": 1}'),
+        ("*/*containers.json", b'[{"id'),
+        ("*/*/userdata/buildah.json", b""),
+        ("*/*.lock", b"\xff"),
+    ):
+        paths = list((lab.paths.state / "images").glob(pattern))
+        assert paths
+        for path in paths:
+            path.write_bytes(content)
+        images = await _restart(lab)
+        assert (await _page(images, "app")).read_text() == "app"
+    await images.release(())
+    await _build(lab, images, "next")
+
+
+def _tar(*files: tuple[str, bytes]) -> bytes:
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as archive:
+        for name, content in files:
+            entry = tarfile.TarInfo(name)
+            entry.size = len(content)
+            archive.addfile(entry, io.BytesIO(content))
+    return packed.getvalue()
+
+
+async def test_an_unusual_archive_is_not_taken_for_damage(lab: Lab, images: Images) -> None:
+    layer = _tar(("./page", b"x"), (".wh.gone", b"x"), ("caf\udce9", b"x"))
+    rootfs = {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer).hexdigest()}"]}
+    config = json.dumps({"os": "linux", "architecture": "amd64", "rootfs": rootfs}).encode()
+    manifest = json.dumps([{"Config": "c.json", "RepoTags": ["odd:1"], "Layers": ["l.tar"]}]).encode()
+    archive = lab.directory / "odd.tar"
+    archive.write_bytes(_tar(("l.tar", layer), ("c.json", config), ("manifest.json", manifest)))
+    await images.load(archive)
+    (marker,) = lab.paths.state.glob(f"images/overlay/*/{MARKER}")
+    marker.unlink()
+    assert (await _page(await _restart(lab), "odd:1")).read_text() == "x"
+    assert marker.exists()
