@@ -54,6 +54,8 @@ READS = frozenset(
         "GetRevision",
         "GetReleaseLog",
         "Stats",
+        "Failures",
+        "PastUsage",
         "Users",
         "GetRootCA",
         "UploadBundle",

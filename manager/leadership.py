@@ -186,6 +186,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
             group.create_task(control.updater.run())
             group.create_task(control.image_keeper.run())
             group.create_task(control.bundles.run())
+            group.create_task(control.history.run())
             watcher = Watcher(controller, context.clock, dispatcher.proxies, control.supervisor.last_lines)
             group.create_task(watcher.run())
             group.create_task(Delivery(controller, context.clock, context.sealer.open).run())

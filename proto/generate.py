@@ -55,6 +55,7 @@ FILES = {
         api.users,
         api.streams,
         api.usage,
+        api.history,
         api.domains,
         api.dispatcher,
         api.membership,

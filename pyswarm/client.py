@@ -32,6 +32,7 @@ from pyswarm.api import (
     EventsRequest,
     ExecInputMessage,
     ExecOutputMessage,
+    FailuresRequest,
     FiguresRequest,
     FiguresResponse,
     Filter,
@@ -51,6 +52,7 @@ from pyswarm.api import (
     NodeCommand,
     NodeReply,
     ObjectBox,
+    PastUsageRequest,
     PlanGitRequest,
     PlanReport,
     ReleaseLog,
@@ -75,6 +77,7 @@ from pyswarm.api import (
     UpdateRequest,
     UploadBundleRequest,
     UploadBundleResponse,
+    UsagePeriod,
     VariablesRequest,
 )
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable, UnknownRequest
@@ -625,6 +628,14 @@ class Client:
         """End the session that makes this call."""
         await self._stub.unary("Control.SignOut", Empty())
 
+    async def failures(self, *, service: str = "", task: str = "") -> tuple[Task, ...]:
+        """Return the failed tasks of the last 30 days. See FailuresRequest."""
+        return (await self._stub.unary("Control.Failures", FailuresRequest(service=service, task=task))).tasks
+
+    async def past_usage(self, id: str, since: float = 0.0) -> tuple[UsagePeriod, ...]:
+        """Return the stored resource usage of a service or node."""
+        return (await self._stub.unary("Control.PastUsage", PastUsageRequest(id=id, since=since))).periods
+
     async def stats(self, tasks: Sequence[str] = ()) -> tuple[ContainerStats, ...]:
         return (await self._stub.unary("Control.Stats", StatsRequest(tasks=tuple(tasks)))).stats
 
@@ -638,11 +649,21 @@ class Client:
         snapshot: bool = False,
         brief: bool = False,
         marked: bool = False,
+        since: float = 0.0,
+        until: float = 0.0,
     ) -> AsyncIterator[EventMessage]:
         """Stream changes to objects as they are committed. With `snapshot`, the stream starts with the existing
         objects, followed by a `synced` event. See EventsRequest for the other arguments."""
         pairs = tuple(Filter(key=k, value=v) for k, v in filters)
-        request = EventsRequest(filters=pairs, after=after, snapshot=snapshot, brief=brief, marked=marked)
+        request = EventsRequest(
+            filters=pairs,
+            after=after,
+            snapshot=snapshot,
+            brief=brief,
+            marked=marked,
+            since=since,
+            until=until,
+        )
         return self._stub.stream("Control.Events", request)
 
     async def wait_for_change(self, *filters: tuple[str, str]) -> None:
@@ -726,7 +747,7 @@ async def ending(
                 idle_timeout = 0.0
                 if on_replayed is not None:
                     on_replayed()
-            else:
+            elif event.action != "replaying":
                 yield event
 
 

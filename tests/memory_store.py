@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from bisect import bisect_right
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
 from dataclasses import dataclass, field
 
@@ -53,6 +53,20 @@ class _Candidate:
     expiry: asyncio.TimerHandle | None = None
 
 
+class MemoryBlobs:
+    def __init__(self) -> None:
+        self.values: dict[str, bytes] = {}
+
+    async def list(self) -> Sequence[str]:
+        return sorted(self.values)
+
+    async def read(self, keys: Sequence[str]) -> Mapping[str, bytes]:
+        return {key: self.values[key] for key in keys if key in self.values}
+
+    async def write(self, values: Mapping[str, bytes | None]) -> None:
+        self.values = {key: value for key, value in {**self.values, **values}.items() if value is not None}
+
+
 class MemoryServer:
     """The data that etcd would hold: objects, the log of changes, and the election. It binds to an event loop on first
     use."""
@@ -60,6 +74,7 @@ class MemoryServer:
     def __init__(self) -> None:
         self.revision = 0
         self.padding = 0
+        self.history = MemoryBlobs()
         self.oldest = 1
         """The first revision whose changes are kept."""
         self.down = False
@@ -205,6 +220,7 @@ class MemoryStore:
 
     def __init__(self, server: MemoryServer | None = None) -> None:
         self.server = server if server is not None else MemoryServer()
+        self.history = self.server.history
         self.latency: Callable[[], float] | None = None
         """Returns the delay in seconds for each direction of a request. With None there is no delay, but other tasks
         still get to run."""

@@ -58,6 +58,16 @@ class StoreContract:
 
     # ------------------------------------------------------------------------- objects and versions
 
+    async def test_history_survives_a_crash_and_is_not_an_object(self, backing: Backing) -> None:
+        store = backing.connect()
+        await store.history.write({f"events/{number:04}": b"data" for number in range(2100)})
+        await store.history.write({"events/0000": None})
+        await backing.crash()
+        store = backing.connect()
+        assert await store.history.list() == [f"events/{number:04}" for number in range(1, 2100)]
+        assert await store.history.read(["events/0000", "events/0001"]) == {"events/0001": b"data"}
+        assert (await store.list()).objects == ()
+
     async def test_what_was_put_is_read_back_with_its_version(self, backing: Backing) -> None:
         store = backing.connect()
         obj = Service(

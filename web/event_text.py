@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
+from pyswarm.abridged import abridged
 from pyswarm.api import EventMessage
 from pyswarm.client import unbox
 from pyswarm.objects import (
@@ -57,6 +58,8 @@ class EventFormatter:
     compared with its previous version."""
 
     _known: dict[str, Object] = field(default_factory=dict[str, Object])
+    _abridged: set[str] = field(default_factory=set[str])
+    """The ids of the known objects that came from the stored history."""
 
     def format(self, event: EventMessage) -> dict[str, Any] | None:
         """Return the entry for this event in the web UI's timeline, or None if the event is not worth showing."""
@@ -67,11 +70,18 @@ class EventFormatter:
         obj = unbox(event.object)
         before = self._known.get(obj.id)
         self._known[obj.id] = obj
+        partly_known = obj.id in self._abridged
+        obj = abridged(obj) if partly_known else obj
+        self._abridged.discard(obj.id)
+        if event.abridged and event.action != "remove":
+            self._abridged.add(obj.id)
         if event.action == "remove":
             del self._known[obj.id]
             description: Description | None = None if isinstance(obj, Task) else ("was removed", "idle")
         else:
             description = _describe(obj, before, created=event.action == "create")
+            if partly_known and event.by and not isinstance(obj, Task):
+                description = description or ("was changed", "busy")
         if isinstance(obj, Task) and obj.status.state == TaskState.ASSIGNED and description is not None:
             node = self._known.get(obj.node_id)
             description = (
@@ -83,7 +93,9 @@ class EventFormatter:
 
 
 def _line(event: EventMessage, id: str, description: Description, related: list[str]) -> dict[str, Any]:
+    task = event.object.task
     return {
+        **({"log": True} if task is not None and task.status.state == TaskState.FAILED else {}),
         "time": round(event.time, 3),
         "kind": event.kind,
         "id": id,

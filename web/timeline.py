@@ -11,6 +11,7 @@ from aiohttp import web
 from pyswarm.concurrency import together
 from web.event_text import EventFormatter
 from web.request import Call, Route
+from web.time_range import range_start
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -23,17 +24,17 @@ MAX_BATCH = 500
 async def follow(call: Call) -> web.StreamResponse:
     async with (
         call.socket() as socket,
-        aclosing(together(_lines(call.client), MAX_BATCH, BATCH_DELAY)) as batches,
+        aclosing(together(_lines(call.client, range_start(call)), MAX_BATCH, BATCH_DELAY)) as batches,
     ):
         async for batch in batches:
             await socket.send_json({"events": batch})
     return socket.response
 
 
-async def _lines(client: Client) -> AsyncGenerator[dict[str, Any]]:
+async def _lines(client: Client, since: float) -> AsyncGenerator[dict[str, Any]]:
     formatter = EventFormatter()
-    async for event in client.events(after=1):
-        if (entry := formatter.format(event)) is not None:
+    async for event in client.events(after=1, since=since):
+        if (entry := formatter.format(event)) is not None and event.time >= since:
             yield entry
 
 

@@ -9,7 +9,9 @@ from typing import cast
 from aiohttp import web
 
 from pyswarm.api import FiguresResponse, Use
-from web.request import Call, Route
+from pyswarm.transport.message import own_fields
+from web.request import Call, Route, json_response
+from web.time_range import range_start
 
 
 async def follow(call: Call) -> web.StreamResponse:
@@ -31,6 +33,15 @@ async def follow(call: Call) -> web.StreamResponse:
                 }
             )
     return socket.response
+
+
+async def past(call: Call) -> web.Response:
+    """Return the stored usage of a service or node."""
+    periods = await call.client.past_usage(call.part("id"), range_start(call))
+    rows = [
+        {part.name: round(getattr(period, part.name), 3) for part in own_fields(period)} for period in periods
+    ]
+    return json_response({"periods": rows})
 
 
 def _serialize_usages(uses: Iterable[Use], with_history: Collection[str]) -> dict[str, object]:
@@ -56,5 +67,6 @@ def _serialize_usage(use: Use, with_past: bool) -> dict[str, object]:
 
 ROUTES = (
     Route("GET", "/api/usage", follow),
+    Route("GET", "/api/usage/{id}", past),
     Route("GET", "/api/figures", follow),  # the path in 0.2.0
 )

@@ -11,7 +11,7 @@ from cli.app import connected, current_app, filter_option
 from cli.lazy import GoCommand
 from cli.output.table import executed, parsed
 from cli.parsing import values
-from pyswarm.api import EventMessage
+from pyswarm.api import HISTORY_SECONDS, EventMessage
 from pyswarm.clock import rfc3339, rfc3339_nanos
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.docker.time_parsing import moment
@@ -88,7 +88,7 @@ def line(event: EventMessage) -> str:
 @click.command(cls=GoCommand)
 @filter_option
 @click.option("--format", default="", metavar="FORMAT", help="Output format: json or a Go template.")
-@click.option("--since", default="", help="Show events since this time, as far back as they are retained.")
+@click.option("--since", default="", help="Show events since this time, up to 30 days ago.")
 @click.option("--until", default="", help="Stream events until this time.")
 @connected
 async def events(client: Client, filters: tuple[str, ...], format: str, since: str, until: str) -> None:
@@ -99,7 +99,11 @@ async def events(client: Client, filters: tuple[str, ...], format: str, since: s
     template = parsed("{{json .}}" if format == "json" else format) if format else None
     now = app.now()
     first, last = moment(since, now), moment(until, now)
-    stream = client.events(values.filters(filters), after=1 if first else 0, marked=True)
+    if not first and (since or 0 < last < now):
+        first = now - HISTORY_SECONDS
+    stream = client.events(
+        values.filters(filters), after=1 if first else 0, marked=True, since=first, until=last
+    )
     async with aclosing(ending(stream, last, app.now, past=bool(first), marked=True)) as bounded:
         async for event in bounded:
             if first <= event.time <= (last or event.time):

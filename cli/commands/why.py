@@ -14,15 +14,18 @@ from cli.lazy import GoCommand
 from cli.output.wrap import paragraph
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound, PyswarmError
-from pyswarm.objects import GitSource, Node, Service, StackRevision, Task, Volume
+from pyswarm.objects import GitSource, Node, Service, StackRevision, Task, TaskState, Volume
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import diagnosis
 from pyswarm.status.diagnosis import Answer, Cluster
 from pyswarm.status.domains import has_domains
+from pyswarm.status.failures import describe, past_failure, past_failures
 from pyswarm.status.up_to_date import Known
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
+
+SHOWN_FAILURES = 5
 
 
 @click.command(cls=GoCommand)
@@ -44,6 +47,8 @@ def why(names: tuple[str, ...]) -> int:
         answers = answers if names else diagnosis.everything(cluster)
         for answer in answers:
             await _show(client, answer)
+        for name in names:
+            await _show_failures(client, name, cluster)
         return answers
 
     return int(not all(answer.well for answer in app.run(diagnose_all)))
@@ -94,6 +99,11 @@ async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Ans
         domain for domain in cluster.domains if name.rstrip("/") in (domain.host, domain.address, domain.url)
     ]:
         return [diagnosis.domain(each, cluster) for each in found]
+    if await past_failures(client, service=name) if name else ():
+        return [Answer(about=name, well=False, said=("It no longer exists.",))]
+    if (task := await past_failure(client, name)) is not None:
+        said = (f"Failed at {describe(task, cluster.host(task.node_id))}",)
+        return [Answer(about=task.name, well=False, said=said, log_of=task.id)]
     names = [each.spec.name for each in (*cluster.known.services.values(), *cluster.volumes)]
     names += map(cluster.host, cluster.known.nodes)
     names += (domain.host for domain in cluster.domains)
@@ -113,3 +123,28 @@ async def _show(client: Client, answer: Answer) -> None:
         click.echo("\n".join(f"    {line}" for line in lines[-5:]))
     for text in answer.todo:
         click.echo(paragraph(text, "  > ", "    "))
+
+
+async def _show_failures(client: Client, name: str, cluster: Cluster) -> None:
+    """List the past failures of a service, or of each service of a stack: the latest few and the first."""
+    services = [
+        service.spec.name
+        for service in cluster.known.services.values()
+        if name in (service.id, service.id[:12], service.spec.labels.get(STACK_LABEL))
+    ]
+    for service in filter(None, sorted(services) or [name]):
+        tasks = await past_failures(client, service=service)
+        if tasks:
+            click.echo(f"Failures of {service} in the last 30 days:")
+        for task in tasks[:SHOWN_FAILURES]:
+            _show_failure(task, cluster)
+        if skipped := tasks[SHOWN_FAILURES:-1]:
+            click.echo(f"  At least {len(skipped)} more: pyswarm events --since 720h -f service={service}")
+        if len(tasks) > SHOWN_FAILURES:
+            _show_failure(tasks[-1], cluster)
+
+
+def _show_failure(task: Task, cluster: Cluster) -> None:
+    click.echo(paragraph(describe(task, cluster.host(task.node_id)), "  ", "    "))
+    if task.status.state == TaskState.FAILED:
+        click.echo(f"    > pyswarm logs {task.id}")

@@ -240,7 +240,7 @@ async def events(scope: Scope, as_json: bool, since: str, until: str, names: tup
     known = {each.id: each for each in scope.tasks} if not since else {}
     first, last = plain.moment(since, scope.app.now()), plain.moment(until, scope.app.now())
     stream = scope.client.events(
-        [("type", "task"), ("type", "service")], after=1 if first else 0, marked=True
+        [("type", "task"), ("type", "service")], after=1 if first else 0, marked=True, since=first, until=last
     )
     async with aclosing(ending(stream, last, scope.app.now, past=bool(first), marked=True)) as bounded:
         async for event in bounded:

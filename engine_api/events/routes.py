@@ -113,6 +113,8 @@ async def _cluster_events(call: Call, node: str, replayed: asyncio.Event) -> Asy
             after=1 if since and not memory.disconnected else 0,
             snapshot=not since or memory.disconnected,
             marked=True,
+            since=since,
+            until=until,
         )
         try:
             async with aclosing(

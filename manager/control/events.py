@@ -1,19 +1,22 @@
 """Streams events to clients: the objects that already exist, recent changes, and each new change as it is committed.
 
-Each event names the user who made the change, so a client can keep an audit log from the stream."""
+Each event names the user who made the change. Recent events come from memory, and older ones from the history."""
 
 from __future__ import annotations
 
 import asyncio
+import math
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import islice
 
 from manager.control import query
 from manager.control.auth.rbac import Access, access_of
 from manager.control.auth.redaction import box, redacted
 from manager.controller import Controller
+from manager.history.events import EventHistory
 from manager.state import Changed, View
 from pyswarm.api import (
     EventMessage,
@@ -21,6 +24,7 @@ from pyswarm.api import (
     Filter,
     ListResponse,
 )
+from pyswarm.client import unbox
 from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.objects import (
@@ -36,7 +40,7 @@ from pyswarm.specs import TaskSpec
 from pyswarm.transport.rpc import Peer
 
 EVENT_HISTORY = 2_000
-"""The number of recent commits kept for `events --since` and for clients that reconnect."""
+"""The number of recent commits kept in memory, with their whole objects."""
 EVENT_QUEUE = 2_000
 """The number of commits buffered for a slow subscriber. Beyond that, it is disconnected and must list the objects
 again."""
@@ -63,7 +67,8 @@ _EVENT_KINDS: tuple[Kind, ...] = (
 class Events:
     """Sends each subscriber the changes that it may see."""
 
-    def __init__(self, controller: Controller, clock: Clock) -> None:
+    def __init__(self, controller: Controller, clock: Clock, stored: EventHistory) -> None:
+        self._stored = stored
         self._controller = controller
         self._clock = clock
         self._history: deque[Commit] = deque(maxlen=EVENT_HISTORY)
@@ -75,6 +80,9 @@ class Events:
             return  # a new leader's initial load is not an event
         entry = (revision, self._clock.now(), tuple(changes))
         self._history.append(entry)
+        for changed in changes:
+            if kind_of(changed.obj) in _EVENT_KINDS:
+                self._stored.add(changed, revision, entry[1])
         for queue in tuple(self._subscribers):
             if queue.qsize() < EVENT_QUEUE:
                 queue.put_nowait(entry)
@@ -91,8 +99,11 @@ class Events:
         kinds = event_kinds(wanted - {"user"}, filters) if wanted != {"user"} else []
         queue: asyncio.Queue[Commit | None] = asyncio.Queue()
         replay: list[Commit] = []
+        first_in_memory = 0
 
         def subscribe(view: View) -> list[EventMessage]:
+            nonlocal first_in_memory
+            first_in_memory = self._history[0][0] if self._history else self._controller.state.revision + 1
             self._subscribers.add(queue)
             if request.after:
                 replay[:] = (entry for entry in self._history if entry[0] > request.after)
@@ -116,6 +127,10 @@ class Events:
         try:
             for message in await self._controller.read_latest(subscribe):
                 yield message
+            if request.after and request.since:
+                select = partial(self._select_stored, kinds, filters, include_users, peer)
+                async for message in self._replay_stored(request, first_in_memory, select):
+                    yield message
             while replay:
                 for message in await self._controller.read_latest(passed(*replay[:REPLAY_BATCH])):
                     yield message
@@ -130,6 +145,41 @@ class Events:
             )
         finally:
             self._subscribers.discard(queue)
+
+    async def _replay_stored(
+        self,
+        request: EventsRequest,
+        before: int,
+        select: Callable[[list[EventMessage], View], list[EventMessage]],
+    ) -> AsyncIterator[EventMessage]:
+        last_signal = self._clock.monotonic()
+        async for batch in self._stored.read(request.since, request.until or math.inf, before):
+            for event in await self._controller.read(partial(select, batch)):
+                if event.revision > request.after:
+                    yield event
+            if request.marked and self._clock.monotonic() - last_signal > 1:
+                last_signal = self._clock.monotonic()
+                yield EventMessage(action="replaying")
+
+    def _select_stored(
+        self,
+        kinds: Sequence[Kind],
+        filters: Sequence[Filter],
+        include_users: bool,
+        peer: Peer,
+        events: list[EventMessage],
+        view: View,
+    ) -> list[EventMessage]:
+        access = access_of(view, peer, self._clock.now())
+        return [
+            event
+            for event in events
+            if (
+                include_users and access.everything
+                if event.kind == "user"
+                else _passes(unbox(event.object), kinds, filters, view, access)
+            )
+        ]
 
     def _existing(
         self, view: View, kinds: Sequence[Kind], filters: Sequence[Filter], access: Access, brief: bool
@@ -209,12 +259,21 @@ def matching(
     passed = [
         changed
         for changed in changes
-        if kind_of(changed.obj) in kinds
-        and access.sees(changed.obj)
-        and query.matches(changed.obj, kind_of(changed.obj), filters, view)
-        and not _only_users_changed(changed)
+        if _passes(changed.obj, kinds, filters, view, access) and not _only_users_changed(changed)
     ]
     return [event_of(changed, revision, time, view if brief else None) for changed in passed]
+
+
+def _passes(
+    obj: Object, kinds: Collection[Kind], filters: Sequence[Filter], view: View, access: Access
+) -> bool:
+    return kind_of(obj) in kinds and access.sees(obj) and query.matches(obj, kind_of(obj), filters, view)
+
+
+def events_of_change(changed: Changed, revision: int, time: float) -> list[EventMessage]:
+    """Return all events of one change, as an administrator would see them."""
+    own = [] if _only_users_changed(changed) else [event_of(changed, revision, time)]
+    return own + user_events((revision, time, (changed,)))
 
 
 def _only_users_changed(changed: Changed) -> bool:

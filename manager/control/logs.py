@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.state import Changed, View
-from pyswarm.api import Demand, LogMessage, LogsRequest
+from pyswarm.api import Demand, LogMessage, LogsRequest, StoredFailure
 from pyswarm.concurrency import Background, run_concurrently
 from pyswarm.errors import NoSuchObject, PyswarmError
 from pyswarm.logs.batches import merged
@@ -36,15 +37,37 @@ def everything(view: View) -> Callable[[Object], bool]:
 
 
 async def stream_logs(
-    controller: Controller, broker: LogBroker, request: LogsRequest, visible: Visibility = everything
+    controller: Controller,
+    broker: LogBroker,
+    request: LogsRequest,
+    visible: Visibility = everything,
+    stored: Sequence[StoredFailure] = (),
 ) -> AsyncIterator[LogMessage]:
     """Yield the requested log lines of the tasks that pass `visible`. Raises NotFound if a service or task does not
-    exist."""
+    exist. `stored` has the logs of requested tasks that are no longer on record."""
+    deleted = {failure.task.id for failure in stored}
+    request = replace(request, tasks=tuple(id for id in request.tasks if id not in deleted))
     await controller.read(lambda view: _check(view, request, visible(view)))
     source = Source(controller, broker, request, visible)
-    async with contextlib.aclosing(source.follow() if request.follow else source.once()) as lines:
-        async for line in lines:
-            yield line
+    logs = [_stored_lines(failure, request) for failure in stored]
+    live = not stored or request.services or request.tasks or request.nodes
+    if live and request.follow:
+        parts = [merged(logs), source.follow()]
+    else:
+        parts = [merged([*logs, source.once()] if live else logs)]
+    for part in parts:
+        async with contextlib.aclosing(part) as lines:
+            async for line in lines:
+                yield line
+
+
+async def _stored_lines(failure: StoredFailure, request: LogsRequest) -> AsyncGenerator[LogMessage]:
+    task, until = failure.task, request.until * 1e9 or math.inf
+    lines = [line for line in failure.lines if line.nanos <= until or not request.tail_until]
+    for line in lines[max(0, len(lines) - request.tail) if request.tail >= 0 else 0 :]:
+        wanted = request.stderr if line.stream == "stderr" else request.stdout
+        if line.warning or (wanted and request.since * 1e9 <= line.nanos <= until):
+            yield labelled(replace(line, task_id=task.id), {task.id: task})
 
 
 def _check(view: View, request: LogsRequest, visible: Callable[[Object], bool]) -> None:
@@ -79,7 +102,7 @@ class Source:
     request: LogsRequest
     seen: Visibility = everything
 
-    async def _of_node(self, node_id: str, tasks: Sequence[Task]) -> AsyncGenerator[LogMessage]:
+    async def of_node(self, node_id: str, tasks: Sequence[Task]) -> AsyncGenerator[LogMessage]:
         by_id = {task.id: task for task in tasks}
         request = replace(self.request, services=(), tasks=tuple(by_id), nodes=())
         try:
@@ -105,7 +128,7 @@ class Source:
     async def once(self) -> AsyncGenerator[LogMessage]:
         """Yield the existing lines, merged by time."""
         tasks = await self._selected_tasks()
-        streams = [self._of_node(node_id, node_tasks) for node_id, node_tasks in by_node(tasks).items()]
+        streams = [self.of_node(node_id, node_tasks) for node_id, node_tasks in by_node(tasks).items()]
         async with contextlib.aclosing(merged(streams)) as messages:
             async for message in messages:
                 yield message
@@ -165,7 +188,7 @@ class Source:
     async def _pump(
         self, node_id: str, tasks: Sequence[Task], lines: asyncio.Queue[LogMessage | None]
     ) -> None:
-        async with contextlib.aclosing(self._of_node(node_id, tasks)) as messages:
+        async with contextlib.aclosing(self.of_node(node_id, tasks)) as messages:
             async for message in messages:
                 await lines.put(message)
 

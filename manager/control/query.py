@@ -208,7 +208,7 @@ def _task_service(obj: Object, value: str, view: View) -> bool:
     if not isinstance(obj, Task):
         return False
     service = view.get(Service, obj.service_id)
-    return obj.service_id.startswith(value) or (service is not None and service.spec.name == value)
+    return obj.service_id.startswith(value) or value == (service.spec.name if service else obj.service_name)
 
 
 def _desired_state(obj: Object, value: str, view: View) -> bool:

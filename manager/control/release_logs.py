@@ -8,6 +8,7 @@ from manager.control.auth.rbac import access_of
 from manager.control.stacks import Builder
 from manager.controller import Controller
 from manager.git.follower import GitFollower
+from manager.history.releases import ReleaseHistory
 from manager.releases import logs
 from manager.releases.supervisor import RevisionSupervisor
 from manager.state import View
@@ -26,6 +27,7 @@ class ReleaseLogService:
     clock: Clock
     supervisor: RevisionSupervisor
     follower: GitFollower
+    dropped: ReleaseHistory
 
     async def read(self, request: ReleaseLogRequest, peer: Peer) -> ReleaseLog:
         stack = request.stack
@@ -39,7 +41,13 @@ class ReleaseLogService:
         if pending is not None and not request.number and pending.commit.startswith(request.commit):
             section = LogSection(phase="build", text=pending.log.text)
             return ReleaseLog(commit=pending.commit, sections=(section,), running=True)
-        revision = _select(history, request)
+        try:
+            revision = _select(history, request)
+        except NotFound:
+            if (release := await self.dropped.find(request)) is None:
+                raise
+            number, commit, packed = release
+            return ReleaseLog(number=number, commit=commit, sections=logs.unpack(self.builder, packed))
         sections = logs.unpack(self.builder, revision.log)
         if revision.state == "pre_deploy":
             sections = (*sections, await self.supervisor.command_log(revision))

@@ -28,6 +28,7 @@ from manager.control.certificates import DomainService
 from manager.control.desired import RemovalPending
 from manager.control.events import Events
 from manager.control.git import GitService
+from manager.control.history import HistoryService
 from manager.control.images import Images, marked_as_built
 from manager.control.logs import stream_logs
 from manager.control.notifications import ChannelService
@@ -198,7 +199,9 @@ class Control:
             user_service.sign_out,
         )
         self.renew_session = user_service.renew_session
-        self.events = Events(controller, clock).stream
+        self.history = HistoryService(controller, broker, builder, clock, dispatcher.usage_history)
+        self.failures, self.past_usage = self.history.failures, self.history.past_usage
+        self.events = Events(controller, clock, self.history.events).stream
         self.supervisor = RevisionSupervisor(controller, builder, clock, self.logs, self._inventory)
         workspace = Workspace(
             Path(info.state_dir, "manager", "git"), Path(info.run_dir, "manager", "git"), info.inner_socket
@@ -209,7 +212,7 @@ class Control:
         variable_service = variables.VariableService(controller, builder, clock, self.follower.check_soon)
         self.variables, self.change_variables = variable_service.variables, variable_service.change
         self.get_release_log = ReleaseLogService(
-            controller, builder, clock, self.supervisor, self.follower
+            controller, builder, clock, self.supervisor, self.follower, self.history.releases
         ).read
         self.plan_git = git.plan
         self.git_webhook_key, self.git_webhook = git.webhook_key, git.webhook
@@ -664,7 +667,8 @@ class Control:
         def visible(view: View) -> Callable[[Object], bool]:
             return self._access(view, peer).sees
 
-        async for message in stream_logs(self._controller, self._broker, request, visible):
+        stored = await self.history.stored_logs(request, peer)
+        async for message in stream_logs(self._controller, self._broker, request, visible, stored):
             yield message
 
     async def exec(

@@ -1,7 +1,7 @@
 """The resource usage of services, nodes and machines, now and over the last hour.
 
 A service's or node's usage is the sum over its tasks. A machine's usage is that of the whole host, as its agent reports
-it. Only the leader keeps this data, in memory, so the history starts again after a leader change."""
+it. Only the leader keeps this data, in memory, and `manager.history.usage` stores a coarser form."""
 
 from __future__ import annotations
 

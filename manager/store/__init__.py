@@ -13,7 +13,7 @@ Both the etcd store and the tests' in-memory store keep the following contract, 
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import Protocol
@@ -116,7 +116,24 @@ class Records(Protocol):
         ...
 
 
+class Blobs(Protocol):
+    """Replicated values beside the objects. Listings, watches and backups of the objects leave them out."""
+
+    async def list(self) -> Sequence[str]: ...
+
+    async def read(self, keys: Sequence[str]) -> Mapping[str, bytes]:
+        """Return the values of those keys that exist."""
+        ...
+
+    async def write(self, values: Mapping[str, bytes | None]) -> None:
+        """Write the values atomically. None deletes a key."""
+        ...
+
+
 class Store(Records, Protocol):
+    @property
+    def history(self) -> Blobs: ...
+
     def watch(
         self, after: int, kind: Kind | None = None
     ) -> AbstractAsyncContextManager[AsyncIterator[Batch]]:

@@ -23,6 +23,7 @@ from manager.store import (
     StaleWrite,
     UntilGone,
 )
+from manager.store.etcd_blobs import EtcdBlobs
 from manager.store.etcd_client import COMPACT, RANGE, TXN, EtcdClient
 from manager.store.etcd_election import Election
 from manager.store.etcd_pb import rpc_pb2 as pb
@@ -83,6 +84,7 @@ class EtcdStore:
         self.quarantine: Quarantine | None = None
         """Takes the damaged records that reads find. Without it, such a read fails."""
         self._keys = Keys(prefix)
+        self.history = EtcdBlobs(client, f"{prefix}/history")
         self._writes: dict[str, int] = {}
         """The number of times that each of this process's leader election keys has been written in etcd. Every commit
         is conditional on that count, so writing the key once more makes etcd reject any commit that is still in transit

@@ -11,6 +11,7 @@ from pyswarm.api.control import *
 from pyswarm.api.dispatcher import *
 from pyswarm.api.domains import *
 from pyswarm.api.git import *
+from pyswarm.api.history import *
 from pyswarm.api.membership import *
 from pyswarm.api.methods import *
 from pyswarm.api.notifications import *

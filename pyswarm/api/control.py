@@ -290,11 +290,16 @@ class EventsRequest(Message):
     sent in batches (`EventMessage.found`). Older managers ignore this field."""
     marked: bool = False
     """Send a `replayed` event after the past events. Older managers do not send it."""
+    since: float = 0.0
+    """With `after`: also send the stored history from about this Unix time. With `marked`, `replaying` events show
+    that the search continues. Managers before 0.4.0 ignore this field."""
+    until: float = 0.0
+    """The Unix time after which the stored history is not needed; 0 for none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EventMessage(Message):
-    action: Literal["create", "update", "remove", "exists", "synced", "replayed"]
+    action: Literal["create", "update", "remove", "exists", "synced", "replayed", "replaying"]
     time: float = 0.0
     revision: int = 0
     kind: str = ""
@@ -307,6 +312,8 @@ class EventMessage(Message):
     changes that the managers make themselves."""
     found: ListResponse | None = None
     """With `EventsRequest.brief`: a batch of existing objects, instead of `object`."""
+    abridged: bool = False
+    """Whether the event comes from the stored history, whose objects lack most of their specs."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -60,6 +60,7 @@ from pyswarm.api.git import (
     PlanGitRequest,
     PlanReport,
 )
+from pyswarm.api.history import FailuresRequest, FailuresResponse, PastUsageRequest, PastUsageResponse
 from pyswarm.api.membership import (
     IssueRequest,
     IssueResponse,
@@ -184,6 +185,8 @@ METHODS: tuple[Method, ...] = (
     Method(
         "Control", "Command", NodeCommand, NodeReply, client_stream=True, server_stream=True, roles=_CONTROL
     ),
+    Method("Control", "Failures", FailuresRequest, FailuresResponse, roles=_CONTROL),
+    Method("Control", "PastUsage", PastUsageRequest, PastUsageResponse, roles=_CONTROL),
     Method("Control", "Figures", FiguresRequest, FiguresResponse, server_stream=True, roles=_CONTROL),
     Method("Control", "Stats", StatsRequest, StatsResponse, roles=_CONTROL),
     Method("Control", "Domains", Empty, DomainsResponse, roles=_CONTROL),

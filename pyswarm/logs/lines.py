@@ -12,6 +12,7 @@ from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, NoSuchObject, NotFound
 from pyswarm.objects import Service, Task
 from pyswarm.specs import STACK_LABEL, TaskSpec
+from pyswarm.status.failures import past_failure
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -55,7 +56,12 @@ async def chosen(client: Client, names: Sequence[str]) -> tuple[list[Service], l
         if stack:
             services += [each for each in stack if not _keeps_no_logs(each.spec.task)]
             continue
-        service, task = await find(client, name)
+        try:
+            service, task = await find(client, name)
+        except NotFound:
+            service, task = None, await past_failure(client, name)
+            if task is None:
+                raise
         if _keeps_no_logs(service.spec.task if service else task.spec if task else None):
             raise Conflict(
                 f"{name}: configured logging driver does not support reading: the driver is `none`, which "

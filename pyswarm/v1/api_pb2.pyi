@@ -284,21 +284,25 @@ class RemoveStackRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ...) -> None: ...
 
 class EventsRequest(_message.Message):
-    __slots__ = ("filters", "after", "snapshot", "brief", "marked")
+    __slots__ = ("filters", "after", "snapshot", "brief", "marked", "since", "until")
     FILTERS_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
     BRIEF_FIELD_NUMBER: _ClassVar[int]
     MARKED_FIELD_NUMBER: _ClassVar[int]
+    SINCE_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_FIELD_NUMBER: _ClassVar[int]
     filters: _containers.RepeatedCompositeFieldContainer[Filter]
     after: int
     snapshot: bool
     brief: bool
     marked: bool
-    def __init__(self, filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., after: _Optional[int] = ..., snapshot: _Optional[bool] = ..., brief: _Optional[bool] = ..., marked: _Optional[bool] = ...) -> None: ...
+    since: float
+    until: float
+    def __init__(self, filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., after: _Optional[int] = ..., snapshot: _Optional[bool] = ..., brief: _Optional[bool] = ..., marked: _Optional[bool] = ..., since: _Optional[float] = ..., until: _Optional[float] = ...) -> None: ...
 
 class EventMessage(_message.Message):
-    __slots__ = ("action", "time", "revision", "kind", "id", "name", "object", "by", "found")
+    __slots__ = ("action", "time", "revision", "kind", "id", "name", "object", "by", "found", "abridged")
     ACTION_FIELD_NUMBER: _ClassVar[int]
     TIME_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -308,6 +312,7 @@ class EventMessage(_message.Message):
     OBJECT_FIELD_NUMBER: _ClassVar[int]
     BY_FIELD_NUMBER: _ClassVar[int]
     FOUND_FIELD_NUMBER: _ClassVar[int]
+    ABRIDGED_FIELD_NUMBER: _ClassVar[int]
     action: str
     time: float
     revision: int
@@ -317,7 +322,8 @@ class EventMessage(_message.Message):
     object: ObjectBox
     by: str
     found: ListResponse
-    def __init__(self, action: _Optional[str] = ..., time: _Optional[float] = ..., revision: _Optional[int] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., object: _Optional[_Union[ObjectBox, _Mapping]] = ..., by: _Optional[str] = ..., found: _Optional[_Union[ListResponse, _Mapping]] = ...) -> None: ...
+    abridged: bool
+    def __init__(self, action: _Optional[str] = ..., time: _Optional[float] = ..., revision: _Optional[int] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., object: _Optional[_Union[ObjectBox, _Mapping]] = ..., by: _Optional[str] = ..., found: _Optional[_Union[ListResponse, _Mapping]] = ..., abridged: _Optional[bool] = ...) -> None: ...
 
 class InfoResponse(_message.Message):
     __slots__ = ("cluster", "node_id", "node_addr", "is_leader", "version", "raft_version", "managers", "nodes", "services", "tasks_running", "tasks_paused", "tasks", "manager_addresses", "state_dir", "run_dir", "user")
@@ -1004,6 +1010,68 @@ class FiguresResponse(_message.Message):
     tasks: _containers.RepeatedCompositeFieldContainer[Use]
     machines: _containers.RepeatedCompositeFieldContainer[Use]
     def __init__(self, nodes: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., machines: _Optional[_Iterable[_Union[Use, _Mapping]]] = ...) -> None: ...
+
+class FailuresRequest(_message.Message):
+    __slots__ = ("service", "task")
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    TASK_FIELD_NUMBER: _ClassVar[int]
+    service: str
+    task: str
+    def __init__(self, service: _Optional[str] = ..., task: _Optional[str] = ...) -> None: ...
+
+class FailuresResponse(_message.Message):
+    __slots__ = ("tasks",)
+    TASKS_FIELD_NUMBER: _ClassVar[int]
+    tasks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Task]
+    def __init__(self, tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ...) -> None: ...
+
+class PastUsageRequest(_message.Message):
+    __slots__ = ("id", "since")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    SINCE_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    since: float
+    def __init__(self, id: _Optional[str] = ..., since: _Optional[float] = ...) -> None: ...
+
+class UsagePeriod(_message.Message):
+    __slots__ = ("start", "end", "cpu", "cpu_peak", "memory", "memory_peak", "disk")
+    START_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    CPU_FIELD_NUMBER: _ClassVar[int]
+    CPU_PEAK_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_PEAK_FIELD_NUMBER: _ClassVar[int]
+    DISK_FIELD_NUMBER: _ClassVar[int]
+    start: float
+    end: float
+    cpu: float
+    cpu_peak: float
+    memory: int
+    memory_peak: int
+    disk: int
+    def __init__(self, start: _Optional[float] = ..., end: _Optional[float] = ..., cpu: _Optional[float] = ..., cpu_peak: _Optional[float] = ..., memory: _Optional[int] = ..., memory_peak: _Optional[int] = ..., disk: _Optional[int] = ...) -> None: ...
+
+class PastUsageResponse(_message.Message):
+    __slots__ = ("periods",)
+    PERIODS_FIELD_NUMBER: _ClassVar[int]
+    periods: _containers.RepeatedCompositeFieldContainer[UsagePeriod]
+    def __init__(self, periods: _Optional[_Iterable[_Union[UsagePeriod, _Mapping]]] = ...) -> None: ...
+
+class StoredEvents(_message.Message):
+    __slots__ = ("events", "positions")
+    EVENTS_FIELD_NUMBER: _ClassVar[int]
+    POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    events: _containers.RepeatedCompositeFieldContainer[EventMessage]
+    positions: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, events: _Optional[_Iterable[_Union[EventMessage, _Mapping]]] = ..., positions: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class StoredFailure(_message.Message):
+    __slots__ = ("task", "lines")
+    TASK_FIELD_NUMBER: _ClassVar[int]
+    LINES_FIELD_NUMBER: _ClassVar[int]
+    task: _objects_pb2.Task
+    lines: _containers.RepeatedCompositeFieldContainer[LogMessage]
+    def __init__(self, task: _Optional[_Union[_objects_pb2.Task, _Mapping]] = ..., lines: _Optional[_Iterable[_Union[LogMessage, _Mapping]]] = ...) -> None: ...
 
 class Domain(_message.Message):
     __slots__ = ("host", "path", "service_id", "service", "stack", "tls", "state", "reasons", "tasks", "issuer", "not_before", "not_after", "renew_at", "attempt_failed", "requests", "errors", "latency", "traffic", "probing", "chosen_port")

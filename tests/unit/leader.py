@@ -74,10 +74,13 @@ class Leader:
 
 @asynccontextmanager
 async def leading(
-    *reconcilers: Reconciler, objects: Sequence[Object] = (), publish=lambda revision: None
+    *reconcilers: Reconciler,
+    objects: Sequence[Object] = (),
+    publish=lambda revision: None,
+    store: MemoryStore | None = None,
 ) -> AsyncGenerator[Leader]:
     """Run a leader with `objects` and a cluster record (heartbeats every 0.1 s; a node is down after missing two)."""
-    store, clock, ids = MemoryStore(), SystemClock(), SeededIds(3)
+    store, clock, ids = store or MemoryStore(), SystemClock(), SeededIds(3)
     controller = Controller(store, State(ids), reconcilers, clock, one_member=lambda: True, publish=publish)
     broker = LogBroker(ids)
     dispatcher = Dispatcher(controller, Tracker(), broker, clock, ids, lambda: ("10.0.0.1:2378",), unseal)
@@ -89,7 +92,8 @@ async def leading(
             await controller.loaded.wait()
             tokens = JoinTokens(worker="worker-secret", manager="manager-secret")
             ca = RootCA(cert="CERT", key=b"sealed:key", join_tokens=tokens)
-            await leader.put(Cluster(id="c1", spec=QUICK, root_ca=ca), *objects)
+            if controller.state.view.cluster is None:
+                await leader.put(Cluster(id="c1", spec=QUICK, root_ca=ca), *objects)
             yield leader
     finally:
         leader.task.cancel()

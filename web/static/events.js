@@ -5,6 +5,7 @@ import { cluster, nameOf } from "./cluster.js";
 import { cached, h } from "./dom.js";
 import { linkTo } from "./parts.js";
 import { go } from "./router.js";
+import { rangeSelector } from "./usage_charts.js";
 import { View } from "./view.js";
 
 const MAX_EVENTS = 20_000; // events that are kept
@@ -21,6 +22,7 @@ customElements.define(
     #events = []; // oldest first
     #stream = null;
     #rows = STEP;
+    #hours = 168;
     #connectionError = "";
     #loaded = false;
     #timer = 0;
@@ -37,13 +39,13 @@ customElements.define(
 
     #follow() {
       let first = true; // each connection starts with the full history
-      this.#stream = socket("/api/events", {
+      this.#stream = socket(`/api/events?hours=${this.#hours}`, {
         opened: () => {
           this.#connectionError = "";
           setTimeout(() => ((this.#loaded = true), this.update()), 1000);
         },
         message: ({ events }) => {
-          this.#events = (first ? [] : this.#events).concat(events).slice(-MAX_EVENTS);
+          this.#events = trimmed((first ? [] : this.#events).concat(events));
           first = false;
           this.#loaded = true;
           this.update();
@@ -69,6 +71,15 @@ customElements.define(
       }
       this.#rows = STEP;
       go(`/events?${query}`, { replace: true });
+    }
+
+    #setRange(hours) {
+      this.closed();
+      this.#hours = hours;
+      this.#events = [];
+      this.#loaded = false;
+      this.#follow();
+      this.update();
     }
 
     #filtered() {
@@ -119,13 +130,14 @@ customElements.define(
             h("span", { class: "visually-hidden" }, "Type"),
             h("select", { value: query.get("kind") ?? "", onchange: (event) => this.#setQuery({ kind: event.target.value }) }, h("option", { value: "" }, "All types"), Object.entries(KINDS).map(([value, text]) => h("option", { value }, text))),
           ),
+          rangeSelector(this.#hours, (hours) => this.#setRange(hours)),
           choice("problems", "Problems"),
           choice("users", "By users"),
         ),
         query.get("of") && h("p", {}, "Events of ", h("strong", {}, query.get("of")), " ", h("button", { class: "button quiet", onclick: () => this.#setQuery({ of: "" }) }, "Show all")),
         this.#connectionError && h("p", { class: "muted", role: "status" }, `${this.#connectionError} Retrying …`),
         [...days].map(([day, events]) => h("section", { key: day, class: "day" }, h("h2", {}, day), h("ol", {}, events.map(row)))),
-        !found.length && h("p", { class: "muted" }, !this.#loaded ? "Loading …" : this.#events.length ? "No event matches the filter." : "There have been no events since the current leader was elected."),
+        !found.length && h("p", { class: "muted" }, !this.#loaded ? "Loading …" : this.#events.length ? "No event matches the filter." : "There have been no events in this time."),
         more && h("button", { class: "button", onclick: () => ((this.#rows += STEP), this.update()) }, "Show older events"),
       );
     }
@@ -138,6 +150,12 @@ customElements.define(
   },
 );
 
+/** Drops the oldest events beyond the limit. Problems and users' actions are dropped last. */
+function trimmed(events) {
+  let excess = events.length - MAX_EVENTS;
+  return events.filter((event) => event.by || event.tone === "bad" || excess-- <= 0).slice(-MAX_EVENTS);
+}
+
 const keys = new WeakMap();
 let count = 0;
 
@@ -148,7 +166,7 @@ function row(event) {
       "li",
       { class: event.tone },
       h("time", { datetime: new Date(event.time * 1000).toISOString() }, TIME.format(event.time * 1000)),
-      h("span", { class: "description" }, h("span", { class: "muted" }, `${event.kind} `), link(event), ` ${event.said}`, event.by && h("span", { class: "by" }, ` by ${event.by}`)),
+      h("span", { class: "description" }, h("span", { class: "muted" }, `${event.kind} `), link(event), ` ${event.said}`, event.by && h("span", { class: "by" }, ` by ${event.by}`), event.log && [" ", h("a", { href: `/logs?task=${event.id}` }, "Show log")]),
     ),
   );
 }

@@ -1,10 +1,10 @@
 // The Nodes view, and the dialog for adding a node.
 
 import { act, fetchJson } from "./api.js";
-import { chart } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { follow, usageOfNode } from "./usage.js";
+import { usageCharts } from "./usage_charts.js";
 import { icon } from "./icons.js";
 import { confirm, dialog, form } from "./notices.js";
 import { alive, badge, conditionOf, conditionOfNode, copyable, empty, facts, linkTo, nodeMeters, plural, problemCard, shouldRun, since, size, stateOfNode } from "./parts.js";
@@ -114,14 +114,17 @@ customElements.define(
             h(
               "section",
               { class: "card", "aria-label": "Resource usage" },
-              h("h2", {}, used?.containers ? "Resource usage of its containers" : "Resource usage"),
-              used
-                ? [
-                    chart("CPU cores", used.hour.cpu, used.cpu, cpus / 1e9, (value) => `${+value.toFixed(1)}`),
-                    chart("Memory", used.hour.memory, used.memory, memory, size),
-                    used.disk_size > 0 && chart("Disk", used.hour.disk, used.disk, used.disk_size, size),
-                  ]
-                : h("p", { class: "muted" }, "No data has been reported."),
+              usageCharts(
+                used?.containers ? "Resource usage of its containers" : "Resource usage",
+                node.id,
+                used,
+                [
+                  { name: "cpu", label: "CPU cores", limit: cpus / 1e9, show: (value) => `${+value.toFixed(1)}` },
+                  { name: "memory", label: "Memory", limit: memory, show: size },
+                  ...(!used || used.disk_size > 0 ? [{ name: "disk", label: "Disk", limit: used?.disk_size, show: size }] : []),
+                ],
+                "No data has been reported.",
+              ),
               this.#disk(node),
             ),
             h(

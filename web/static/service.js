@@ -1,11 +1,11 @@
 // The view of one service: its status, configuration and actions.
 
 import { promote, remove, restart, rollBack, scale, start, stop, updateImage } from "./actions.js";
-import { chart } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { domainLink } from "./domain-status.js";
 import { follow, usageOf } from "./usage.js";
+import { usageCharts } from "./usage_charts.js";
 import { icon } from "./icons.js";
 import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, formatDuration, imageOf, linkTo, nodeLink, plural, problemCard, shortName, shouldRun, since, size, stackOf, stateOf, updateOf } from "./parts.js";
 import { portLinks } from "./ports.js";
@@ -143,13 +143,16 @@ customElements.define(
       return h(
         "section",
         { class: "card", key: "uses", "aria-label": "Resource usage" },
-        h("h2", {}, "Resource usage"),
-        used
-          ? [
-              chart("CPU cores", used.hour.cpu, used.cpu, ((limits.nano_cpus ?? 0) / 1e9) * count, (value) => `${+value.toFixed(2)}`),
-              chart("Memory", used.hour.memory, used.memory, (limits.memory ?? 0) * count, size),
-            ]
-          : h("p", { class: "muted" }, count ? "Waiting for the first report …" : "No tasks are running."),
+        usageCharts(
+          "Resource usage",
+          service.id,
+          used,
+          [
+            { name: "cpu", label: "CPU cores", limit: ((limits.nano_cpus ?? 0) / 1e9) * count, show: (value) => `${+value.toFixed(2)}` },
+            { name: "memory", label: "Memory", limit: (limits.memory ?? 0) * count, show: size },
+          ],
+          count ? "Waiting for the first report …" : "No tasks are running.",
+        ),
         facts([
           ["Limits per task", [limits.nano_cpus && cores(limits.nano_cpus), limits.memory && size(limits.memory), limits.pids && `${limits.pids} processes`].filter(Boolean).join(", ")],
           ["Reserved per task", [reservations.nano_cpus && cores(reservations.nano_cpus), reservations.memory && size(reservations.memory)].filter(Boolean).join(", ")],

@@ -55,6 +55,8 @@ REQUIRED_ROLES: Mapping[str, PersonRole] = {
     "Events": "viewer",
     "Logs": "viewer",
     "Stats": "viewer",
+    "Failures": "viewer",
+    "PastUsage": "viewer",
     "Figures": "viewer",
     "Revisions": "viewer",
     "GetRevision": "viewer",  # its files need the operator role

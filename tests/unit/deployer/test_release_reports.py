@@ -181,3 +181,16 @@ def test_the_live_commit_and_the_outcome_of_the_newest(later, expected):
     ]
     status = commit_status(GitSource(id="shop", commit="b", revision=2), revisions)
     assert (status.live, status.live_failed, status.outcome) == expected
+
+
+def test_a_failed_migrations_log_outlives_its_revision(swarm, project):
+    write(project, {"web": migrating("CRASH")})
+    prints(swarm, "no such column")
+    swarm("stack", "deploy", "shop", code=1)
+    prints(swarm)
+    swarm("swarm", "update", "--stack-history-limit", "2")
+    for version in range(3):
+        write(project, {"web": service(version)})
+        swarm("stack", "deploy", "shop")
+    assert (1, "failed") not in states(swarm)
+    assert "no such column" in swarm("stack", "deploy-log", "shop", "1").stdout

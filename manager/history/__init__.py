@@ -1,0 +1,1 @@
+"""The cluster's history: events, failures and resource usage of the last 30 days (ADR 0190)."""

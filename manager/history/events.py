@@ -1,0 +1,116 @@
+"""Stores events in batches, with one record per owner, and reads them back in their original order."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import AsyncIterator, Callable
+from dataclasses import replace
+
+from manager.control.auth.redaction import box
+from manager.history.archive import Archive
+from manager.history.failures import new_failure
+from manager.history.index import Record
+from manager.history.owners import owner_of
+from manager.state import Changed
+from pyswarm.abridged import abridged
+from pyswarm.api import EventMessage, StoredEvents
+from pyswarm.concurrency import within
+from pyswarm.objects import Task
+from pyswarm.transport.wire import from_bytes, to_bytes
+
+BATCH_SECONDS = 2.0
+"""The longest that an event waits for its batch. A user's action or a failure ends the batch at once."""
+PAUSE = 0.1
+"""The shortest time between batches."""
+MAX_PER_BATCH = {"action": 10_000, "failure": 1_000, "change": 2_000, "step": 500}
+"""The most changes of each class in a batch, which bounds the work during a very large rollout."""
+MAX_PER_TASK_OWNER = 200
+
+Describe = Callable[[Changed, int, float], list[EventMessage]]
+"""Returns the events of a change, given its revision and time."""
+
+
+def _class_of(changed: Changed) -> str:
+    if changed.by:
+        return "action"
+    if not isinstance(changed.obj, Task):
+        return "change"
+    return "failure" if new_failure(changed) else "step"
+
+
+class EventHistory:
+    def __init__(self, archive: Archive, describe: Describe) -> None:
+        self._archive, self._describe = archive, describe
+        self._batch: dict[tuple[str, str], list[tuple[int, Changed, int, float]]] = {}
+        """The position, change, revision and time of the waiting changes, by series and owner."""
+        self._counts = Counter[str]()
+        self._waiting, self._urgent = asyncio.Event(), asyncio.Event()
+
+    def add(self, changed: Changed, revision: int, time: float) -> None:
+        category = _class_of(changed)
+        if self._counts[category] >= MAX_PER_BATCH[category]:
+            return
+        owner = f"{changed.by or category}:{owner_of(changed.obj)}"
+        entries = self._batch.setdefault(("actions" if changed.by else "events", owner), [])
+        if isinstance(changed.obj, Task) and len(entries) >= MAX_PER_TASK_OWNER:
+            return
+        entries.append((self._counts.total(), changed, revision, time))
+        self._counts[category] += 1
+        self._waiting.set()
+        if category in ("action", "failure"):
+            self._urgent.set()
+
+    async def run(self) -> None:
+        while True:
+            await self._waiting.wait()
+            await within(BATCH_SECONDS, self._urgent.wait())
+            await self.end_batch()
+            await asyncio.sleep(PAUSE)
+
+    async def end_batch(self) -> None:
+        """Archive the waiting changes. Their records are named after the batch's first revision and time."""
+        batch, self._batch = self._batch, {}
+        self._counts.clear()
+        self._waiting.clear()
+        self._urgent.clear()
+        first_revision, first_time = min((entries[0][2:] for entries in batch.values()), default=(0, 0.0))
+        for (series, owner), entries in batch.items():
+            events = [
+                (position, replace(event, object=box(abridged(changed.obj)), abridged=True))
+                for position, changed, revision, time in entries
+                for event in self._describe(changed, revision, time)
+            ]
+            if events:
+                stored = StoredEvents(
+                    positions=tuple(position for position, _ in events),
+                    events=tuple(event for _, event in events),
+                )
+                name = f"{first_revision}_{int(first_time)}"
+                self._archive.add(series, events[-1][1].time, owner, name, to_bytes(stored))
+            await asyncio.sleep(0)
+
+    async def read(self, since: float, until: float, before: float) -> AsyncIterator[list[EventMessage]]:
+        """Yield the batches that overlap a period, without the events from the revision `before` on."""
+        records = await self._archive.records("actions", since) + await self._archive.records("events", since)
+        records = [record for record in records if _start(record)[0] < before and _start(record)[1] <= until]
+        name = ""
+        batch: list[tuple[int, EventMessage]] = []
+        async for record, data in self._archive.read(sorted(records, key=_start)):
+            if record.name != name and batch:
+                yield _in_order(batch, before)
+                batch = []
+            name, stored = record.name, from_bytes(StoredEvents, data)
+            batch += zip(stored.positions, stored.events, strict=True)
+            await asyncio.sleep(0)
+        if batch:
+            yield _in_order(batch, before)
+
+
+def _start(record: Record) -> tuple[int, int]:
+    revision, _, time = record.name.partition("_")
+    return int(revision), int(time)
+
+
+def _in_order(batch: list[tuple[int, EventMessage]], before: float) -> list[EventMessage]:
+    return [event for _, event in sorted(batch, key=lambda entry: entry[0]) if event.revision < before]

@@ -1,0 +1,41 @@
+"""Finds and describes the failed tasks in the cluster's history."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from pyswarm.clock import rfc3339
+from pyswarm.errors import PyswarmError
+from pyswarm.objects import Task
+from pyswarm.status.tasks import ended_at
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+async def past_failures(client: Client, *, service: str = "", task: str = "") -> Sequence[Task]:
+    """Return failed tasks, newest first; none if the history cannot be read, as on managers before 0.4.0."""
+    try:
+        return await client.failures(service=service, task=task)
+    except PyswarmError:
+        return ()
+
+
+async def past_failure(client: Client, name: str) -> Task | None:
+    """Return the only failed task with this id, id prefix or full name."""
+    id = name.rpartition(".")[2]
+    tasks = await past_failures(client, task=id) if id else ()
+    tasks = [
+        task for task in tasks if name in (id, f"{task.service_name}.{task.slot or task.node_id}.{task.id}")
+    ]
+    return tasks[0] if len(tasks) == 1 else None
+
+
+def describe(task: Task, host: str) -> str:
+    """Return when, where and why a task failed."""
+    status = task.status
+    cause = status.err or status.state.name.lower()
+    if status.exit_code and f"({status.exit_code})" not in cause:
+        cause += f" (exit code {status.exit_code})"
+    return f"{rfc3339(int(ended_at(task)))} on {host}: {cause}"
