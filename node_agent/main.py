@@ -41,6 +41,7 @@ from node_agent.health.usage import MachineUsage
 from node_agent.identity import Identity, reconnect_on_trust_change, with_trust
 from node_agent.images.buildah import Images
 from node_agent.images.direct import DirectImages
+from node_agent.images.room import DOWNLOAD
 from node_agent.interfaces import Paths
 from node_agent.logs.forwarding import Forwarder
 from node_agent.logs.log_files import Logs, limits
@@ -51,7 +52,7 @@ from node_agent.peer_transfer import PeerTransfers
 from node_agent.proxy.service import Proxy
 from node_agent.runtime import cdi
 from node_agent.runtime.oci import Conmon
-from node_agent.sandbox.builds import SandboxedBuilds
+from node_agent.sandbox.builds import SandboxedBuilds, clean_sandboxes
 from node_agent.sandbox.limits import BuildCgroups, Limits
 from node_agent.session import Outbox, Session
 from node_agent.storage.task_storage import Storage
@@ -61,6 +62,7 @@ from node_agent.task.offline_restart import ManagerLink
 from node_agent.threads import LastRead, ThreadPool, in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.freeze import VolumeFreezer
+from node_agent.volumes.store import remove_tree
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock, in_step
 from pyswarm.concurrency import run_isolated
@@ -448,6 +450,10 @@ class Agent:
             stop.set()
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, stop.set)
+        self._images.collector.in_use = self._images_in_use
+        self._images.collector.unmount = self._worker.release_images
+        await asyncio.to_thread(remove_tree, self._paths.state / "scratch")
+        await asyncio.to_thread(clean_sandboxes, self._paths)
         try:
             await self._images.repair()
             async with self._worker:
@@ -521,13 +527,15 @@ class Agent:
                 log.warning("cannot delete unused project files: %s", error)
 
     async def _collect_images(self) -> None:
-        """Periodically remove unused images if the disk is nearly full."""
+        """Remove what the previous agent left unfinished, and then collect images and build cache periodically."""
+        await self._images.collector.remove_leftovers()
         while True:
             await asyncio.sleep(COLLECT_PERIOD)
             try:
-                if gone := await self._images.collect(self._images_in_use()):
-                    log.warning("the disk is nearly full: removed %d unused images", len(gone))
-            except PyswarmError as error:
+                if gone := await self._images.collector.collect():
+                    log.warning("the disk is nearly full: removed %d unused images and caches", len(gone))
+                await self._images.room.make(DOWNLOAD)
+            except (PyswarmError, OSError) as error:
                 log.warning("cannot free disk space: %s", error)
 
     async def _renew_wireguard_key(self, session: Session) -> None:

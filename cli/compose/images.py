@@ -45,8 +45,10 @@ def build_all_services(builds: Sequence[Build]) -> list[Build]:
     return list({each.image: each for each in builds}.values())
 
 
-async def build_images(scope: Scope, builds: Sequence[Build], *, quiet: bool = False) -> None:
-    """Build the images on the project's node."""
+async def build_images(
+    scope: Scope, builds: Sequence[Build], *, quiet: bool = False, for_deploy: bool = False
+) -> None:
+    """Build the images on the project's node. With `for_deploy`, they are removed once they are superseded."""
     from cli.output.deploy import deploy_display
     from compose.builds import in_order
     from deployer import events
@@ -67,7 +69,9 @@ async def build_images(scope: Scope, builds: Sequence[Build], *, quiet: bool = F
 
     if builds:
         async with deploy_display() as show:
-            await images.build_images(scope.client, builds, on_event, node=await scope.node())
+            await images.build_images(
+                scope.client, builds, on_event, node=await scope.node(), for_deploy=for_deploy
+            )
 
 
 async def pull_image(scope: Scope, reference: str, quiet: bool = False) -> None:
@@ -120,7 +124,7 @@ async def prepare(
             raise Invalid(
                 f"services.{each.service}: image {each.image} is missing, and --no-build prevents building it"
             )
-    await build_images(scope, wanted, quiet=quiet_build)
+    await build_images(scope, wanted, quiet=quiet_build, for_deploy=True)
     built = {values.tagged(each.image) for each in specs.builds}
     for image in sorted(set(found) - built):
         effective = _policy(specs, image) if pull in ("policy", "build") else pull

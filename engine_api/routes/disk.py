@@ -15,6 +15,7 @@ from engine_api.containers.view import containers
 from engine_api.http.request import Call, Route, json_response
 from engine_api.routes.images import with_virtual_size
 from pyswarm.api.node_commands import DiskUse, ListImages, ListVolumes, Sizes
+from pyswarm.clock import rfc3339
 from pyswarm.errors import Invalid
 from pyswarm.remote import node_client
 
@@ -59,8 +60,24 @@ async def df(call: Call) -> web.Response:
         listed = await node_client.ask(client, ListVolumes())
         found["Volumes"] = [_volume(each, used["volumes"]["sizes"]) for each in listed]
     if "build-cache" in wanted:
-        found["BuildCache"] = []
+        size = used["build_cache"]["size"] if "build_cache" in used else 0
+        found["BuildCache"] = [_build_cache(size, call.backend.clock.now())] if size else []
     return json_response(found)
+
+
+def _build_cache(size: int, now: float) -> Mapping[str, Any]:
+    """Describe the node's whole build cache as one record."""
+    return {
+        "ID": "pyswarm",
+        "Type": "regular",
+        "Description": "build steps, cache mounts, contexts and sandboxes",
+        "InUse": False,
+        "Shared": False,
+        "Size": size,
+        "CreatedAt": rfc3339(now),
+        "LastUsedAt": None,
+        "UsageCount": 0,
+    }
 
 
 def _volume(volume: Mapping[str, Any], sizes: Mapping[str, int]) -> Mapping[str, Any]:

@@ -22,6 +22,8 @@ log = logging.getLogger(__name__)
 
 FIRST_RETRY, LAST_RETRY = 2.0, 600.0
 """The range of the seconds between attempts at unfinished work."""
+IDLE_PERIOD = 3600.0
+"""Seconds between checks without a change. Images also become obsolete by age."""
 COLLECT_DELAY = 3.0
 """Seconds between a change and the removal of images, so that a deploy starts its tasks first."""
 COPY_TIMEOUT, COLLECT_TIMEOUT = 3600.0, 120.0
@@ -40,7 +42,6 @@ class ImageKeeper:
         self._copying: set[str] = set()
         self._failures = defaultdict[str, Counter[str]](Counter)
         """The number of failed copies, by image and node."""
-        self._has_built_images = False
 
     async def run(self) -> None:
         self._controller.observe(self._observe)
@@ -72,16 +73,13 @@ class ImageKeeper:
             except Exception:  # a bug here must not stop the leader
                 log.exception("the images of releases could not be checked")
             await asyncio.sleep(len(self._inventory.ready_nodes()) / NODES_PER_SECOND)
-            await (due.wait() if finished else within(delay, due.wait()))
+            await within(IDLE_PERIOD if finished else delay, due.wait())
             delay = FIRST_RETRY if due.is_set() else min(2 * delay, LAST_RETRY)
 
     async def _start_copies(self, group: asyncio.TaskGroup) -> bool:
         """Start a copy of each image that is on too few nodes. Returns whether there was nothing to do."""
         survey = await self._inventory.survey(await self._controller.read(plan.recorded_images))
         self._relay.locations = survey.locations
-        if survey.local and not self._has_built_images:
-            self._has_built_images = True
-            self._collect_due.set()
         protected = survey.local & await self._controller.read(plan.protected_images)
         scarce = {image for image in protected if len(survey.locations[image]) < plan.COPIES}
         for image in self._failures.keys() - scarce:
@@ -105,10 +103,8 @@ class ImageKeeper:
 
     async def _collect(self) -> bool:
         """Have the nodes remove obsolete images. Returns whether none is left."""
-        if not self._has_built_images:
-            return True
         await asyncio.sleep(COLLECT_DELAY)
-        request = CollectImages(keep=tuple(sorted(await self._controller.read_latest(plan.needed_images))))
+        request = await self._controller.read_latest(plan.collect_request)
         nodes = filter(self._inventory.tracks_images, self._inventory.ready_nodes())
         return all(await asyncio.gather(*(self._collect_on(id, request) for id in nodes)))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 
 from manager.state import Changed, View
+from pyswarm.api.node_commands import CollectImages
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, Service, StackRevision, alive
 from pyswarm.specs import ServiceSpec
@@ -46,6 +47,13 @@ def protected_images(view: View) -> set[str]:
         revisions = (current(history), rollback_target(history), *good, *filter(in_progress, history))
         images.update(image for revision in revisions if revision for image in revision.images)
     return images
+
+
+def collect_request(view: View) -> CollectImages:
+    """Return the request that tells a node which images to keep."""
+    needed = needed_images(view)
+    expendable = needed.difference(protected_images(view), *map(_service_images, view.services()))
+    return CollectImages(keep=tuple(sorted(needed)), expendable=tuple(sorted(expendable)))
 
 
 def _service_images(service: Service | None) -> set[str]:

@@ -59,7 +59,9 @@ class DockerCommands:
                     async for data in saved:
                         await asyncio.to_thread(file.write, data)
                 file.flush()
-                loaded = await self._images.load(Path(file.name), ())
+                async with self._images.ownership.adding():
+                    loaded = await self._images.load(Path(file.name), ())
+                    await self._images.ownership.give_to_user(loaded)
         except OSError as error:
             raise Invalid(f"cannot save image {request.name} in {self._scratch}: {error.strerror}") from None
         await self._images.tag(loaded[0], request.name)

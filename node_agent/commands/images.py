@@ -6,8 +6,9 @@ import asyncio
 import shutil
 import tempfile
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
-from contextlib import aclosing, asynccontextmanager
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -19,9 +20,12 @@ from node_agent.images.direct import DirectImages
 from node_agent.images.listing import ImageSummary
 from node_agent.images.lookup import Pin
 from node_agent.images.remote_context import download, unpack_context
+from node_agent.images.room import BUILD, DOWNLOAD
+from node_agent.images.space import NoSpace
 from node_agent.images.transfer import CHUNK
 from node_agent.peer_transfer import Target
 from pyswarm.api import node_commands as ask
+from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.context_listing import MAIN
@@ -190,13 +194,24 @@ class ImageCommands:
         return {"deleted": list(deleted), "reclaimed": freed}
 
     async def _collect(self, request: ask.CollectImages, exchange: Exchange) -> ask.Collected:
-        return {"remaining": await self._images.remove_obsolete(request.keep, self._in_use, self._release)}
+        return {"remaining": await self._images.collector.remove_obsolete(request)}
 
     async def _build(self, request: ask.BuildImage, exchange: Exchange) -> ask.Built:
-        image = await self._images.ownership.record_build(request, lambda: self._run_build(request, exchange))
+        try:
+            async with AsyncExitStack() as resources:
+                build = await self._prepare_build(request, exchange, resources)
+                recorded = partial(self._images.ownership.record_build, request, build)
+                image = await self._images.room.run(BUILD, recorded, exchange.progress)
+        except NoSpace:
+            if request.mirror:
+                await self._images.mirrors.remove(request.mirror)
+            raise
         return {"id": image, "digests": self._images.digests_of(image, request.tags)}
 
-    async def _run_build(self, request: ask.BuildImage, exchange: Exchange) -> str:
+    async def _prepare_build(
+        self, request: ask.BuildImage, exchange: Exchange, resources: AsyncExitStack
+    ) -> Callable[[], Awaitable[str]]:
+        """Receive the build context, and return a function that runs the build and can be repeated."""
         kind, _, task = request.network.partition(":")
         if kind == "container":
             if not task.isalnum() or not self._netns(task).exists():
@@ -206,19 +221,28 @@ class ImageCommands:
             request = replace(request, network=f"ns:{self._netns(task)}")
             request = with_host_gateway(request, self._host_address())
         if request.context != "-":
-            return await self._images.build(request, exchange.progress)
-        if request.mirror:
-            async with self._images.mirrors.updated(
-                request.mirror, exchange.send, exchange.messages()
-            ) as files:
-                return await self._images.build(
-                    _with_context_root(request, files.root), exchange.progress, files=files
+            return partial(self._images.build, request, exchange.progress)
+        async with self._images.room.receiving(BUILD):
+            if request.mirror:
+                mirror = self._images.mirrors.updated(request.mirror, exchange.send, exchange.messages())
+                files = await resources.enter_async_context(mirror)
+                return partial(
+                    self._images.build,
+                    _with_context_root(request, files.root),
+                    exchange.progress,
+                    files=files,
                 )
+            archive = (
+                await resources.enter_async_context(self._temporary_directory("upload-")) / "context.tar"
+            )
+            await exchange.save(archive)
+            return partial(self._build_archive, request, archive, exchange)
+
+    async def _build_archive(self, request: ask.BuildImage, archive: Path, exchange: Exchange) -> str:
         async with self._temporary_directory("context-") as work:
-            await exchange.save(work / "context.tar")
             context = work / MAIN
             context.mkdir()
-            await asyncio.to_thread(unpack_context, work / "context.tar", context)
+            await unbroken(asyncio.to_thread(unpack_context, archive, context))
             if (context / PACKED).is_dir():
                 (context / PACKED).rename(work / PACKED)
             return await self._images.build(
@@ -257,11 +281,15 @@ class ImageCommands:
         return {}
 
     async def _load(self, request: ask.LoadImages, exchange: Exchange) -> ask.Loaded:
-        async with self._temporary_directory("load-") as work, self._images.ownership.adding():
-            await exchange.save(work / "images.tar")
-            loaded = await self._images.load(work / "images.tar", request.platforms)
+        async def load(archive: Path) -> ask.Loaded:
+            loaded = await self._images.load(archive, request.platforms)
             await self._images.ownership.give_to_user(loaded)
             return {"loaded": list(loaded)}
+
+        async with self._temporary_directory("load-") as work:
+            async with self._images.room.receiving(DOWNLOAD):
+                await exchange.save(work / "images.tar")
+            return await self._images.room.run(DOWNLOAD, partial(load, work / "images.tar"))
 
     async def _import(self, request: ask.ImportImage, exchange: Exchange) -> ask.Identified:
         async with self._temporary_directory("import-") as work:

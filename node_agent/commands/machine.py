@@ -29,7 +29,8 @@ class MachineCommands:
 
     async def _disk_use(self, request: ask.DiskUse, exchange: Exchange) -> dict[str, ask.Struct]:
         images = await self._images.list()
-        image_usage = self._images.disk_use()
+        image_usage = self._images.images_size()
+        cache_entries, cache_size = await self._images.cache_size()
         volumes = await asyncio.to_thread(self._storage.uses.list)
         sizes = await asyncio.to_thread(lambda: [self._storage.uses.size(v.volume.name) for v in volumes])
         layers = (await asyncio.to_thread(self._storage.layers)).values()
@@ -42,6 +43,12 @@ class MachineCommands:
                 "size": image_usage,
                 "reclaimable": image_usage
                 - self._images.disk_use({image.id for image in images if image.containers}),
+            },
+            "build_cache": {
+                "total": cache_entries,
+                "active": 0,
+                "size": cache_size,
+                "reclaimable": cache_size,
             },
             "volumes": {
                 "total": len(volumes),

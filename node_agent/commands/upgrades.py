@@ -16,10 +16,12 @@ from pathlib import Path
 from typing import Any
 
 from node_agent.self_update import installing, packing, standalone
+from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host import durable
 from pyswarm.host.nodeconfig import NodeConfig
 
+_PACKAGE_LIFETIME = 86_400.0
 MAX_PACKAGE_SIZE = 1 << 30
 """Maximum size of a package in bytes. Current packages are 20 to 50 MiB."""
 START_TIMEOUT = 30.0
@@ -62,6 +64,7 @@ class Upgrades:
         if Path(name).name != name or not name.endswith((".deb", ".whl")):
             raise Invalid(f"invalid package name {name!r}: use a file name that ends in .deb or .whl")
         self._incoming.mkdir(parents=True, exist_ok=True, mode=0o700)
+        await asyncio.to_thread(self._remove_old_packages)
         found, size = hashlib.sha256(), 0
         target = self._incoming / name
         with target.open("wb") as file:
@@ -116,6 +119,12 @@ class Upgrades:
         otherwise to roll back."""
         if installing.read(self._directory).phase == "trying":
             durable.write(self._directory / ("good" if healthy else "bad"), text.encode())
+
+    def _remove_old_packages(self) -> None:
+        """Delete the packages of earlier upgrades."""
+        for package in self._incoming.iterdir():
+            if package.stat().st_mtime < SystemClock().now() - _PACKAGE_LIFETIME:
+                package.unlink(missing_ok=True)
 
     def _installer_is_running(self) -> bool:
         """Return whether an installer is running."""

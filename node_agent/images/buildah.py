@@ -13,7 +13,9 @@ from contextlib import suppress
 
 from node_agent.images.archive import Archives
 from node_agent.images.builder import Builder
+from node_agent.images.cache_directories import CacheDirectories
 from node_agent.images.clean import Cleaner
+from node_agent.images.collector import Collector
 from node_agent.images.copies import Copies
 from node_agent.images.library import Library
 from node_agent.images.listing import Listing
@@ -23,6 +25,7 @@ from node_agent.images.mounts import Holders
 from node_agent.images.pull import Fetch, Pulls
 from node_agent.images.push import Pushes
 from node_agent.images.repair import repair
+from node_agent.images.room import Room
 from node_agent.interfaces import Paths
 from node_agent.storage import mounts
 from pyswarm.clock import Clock, SystemClock
@@ -41,7 +44,13 @@ class Images:
     ) -> None:
         library = self._library = Library(paths, access or RegistryAccess(), clock or SystemClock())
         self.access = library.access
-        self._holders, self._pulls = Holders(library), Pulls(library)
+        self._holders = Holders(library)
+        self.mirrors = Mirrors(paths.state / "build-contexts", library.clock)
+        self.cache_directories = CacheDirectories(library, self.mirrors, paths.state / "sandboxes")
+        cleaner = Cleaner(library, self._holders, self.cache_directories)
+        self.collector = Collector(library, self._holders, cleaner, self.cache_directories)
+        self.room = Room(library, self.collector)
+        self._pulls = Pulls(library, self.room)
         self.ensure, self.pull, self.arrival = self._pulls.ensure, self._pulls.pull, self._pulls.arrival
         self.mount, self.release = self._holders.mount, self._holders.release
         lookups = Lookups(library)
@@ -53,10 +62,8 @@ class Images:
         self.list, self.inspect, self.history = listing.list, listing.inspect, listing.history
         self.tag, self.disk_use, self.manifest_size = library.tag, library.disk_use, library.manifest_size
         self.find = library.store.find
-        self.mirrors = Mirrors(paths.state / "build-contexts", library.clock)
-        cleaner = Cleaner(library, self._holders, self._pulls, self.mirrors)
-        self.remove, self.prune, self.collect = cleaner.remove, cleaner.prune, cleaner.collect
-        self.ownership, self.remove_obsolete = library.ownership, cleaner.remove_obsolete
+        self.remove, self.prune, self.ownership = cleaner.remove, cleaner.prune, library.ownership
+        self.images_size, self.cache_size = cleaner.images_size, cleaner.cache_size
         builder = Builder(library)
         self.build, self.commit, self.take = builder.build, builder.commit, builder.take
         archives = Archives(library)

@@ -223,6 +223,14 @@ class Builder:
         `fill` is called with the name of a buildah working container made from `base`, and writes the files into it.
         `history` is the comment of the new history entry.
         """
+        async with self._library.ownership.adding():
+            image_id = await self._commit_files(base, fill, metadata, history)
+            await self._library.ownership.give_to_user([image_id])
+        return image_id
+
+    async def _commit_files(
+        self, base: str, fill: Callable[[str], Awaitable[None]], metadata: ImageMetadata, history: str
+    ) -> str:
         base, onbuild = await self._without_triggers(base)
         configured = await self._with_config(base, metadata.instructions) if metadata.instructions else ""
         base, added = await self._without_triggers(configured or base)

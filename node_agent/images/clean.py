@@ -1,37 +1,29 @@
-"""Remove images: by name, when they are dangling or unused (`image prune`), and when the disk fills up (garbage
-collection)."""
+"""Remove images on request: by name, or when they are dangling or unused (`image prune`)."""
 
 from __future__ import annotations
 
 import math
-import shutil
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 
+from node_agent.images.cache_directories import CacheDirectories
 from node_agent.images.library import Library
-from node_agent.images.mirrors import Mirrors
 from node_agent.images.mounts import Holders
 from node_agent.images.naming import matching_names
-from node_agent.images.pull import Pulls
 from node_agent.images.store import StoredImage
 from pyswarm.docker.pruning import Chosen
 from pyswarm.errors import Conflict, Fatal, Invalid
 from pyswarm.images.references import familiar, parse
 
-_MIN_AGE = 3600.0
-HIGH_THRESHOLD, LOW_THRESHOLD = 0.85, 0.80
-"""Garbage collection starts when the used fraction of the disk reaches HIGH_THRESHOLD, and stops when it falls below
-LOW_THRESHOLD. These are kubelet's defaults.
-"""
+MIN_AGE = 3600.0
 
 
 class Cleaner:
     """Removes images from a node's image store."""
 
-    def __init__(self, library: Library, holders: Holders, pulls: Pulls, mirrors: Mirrors) -> None:
-        self._mirrors = mirrors
+    def __init__(self, library: Library, holders: Holders, directories: CacheDirectories) -> None:
+        self._directories = directories
         self._library = library
         self._holders = holders
-        self._pulls = pulls
 
     async def remove(self, reference: str, *, force: bool = False, parents: bool = True) -> Sequence[str]:
         """Remove a name (tag) from an image, and delete the image if it has no other name. Returns the lines that
@@ -100,8 +92,8 @@ class Cleaner:
         """Remove unused images and build cache. Returns the removed ids and the bytes freed.
 
         By default this removes unnamed images, and build cache older than an hour. `all_images` extends it to named
-        images and all build cache; `steps` restricts it to build cache. The node's copies of build contexts count as
-        build cache.
+        images and all build cache; `steps` restricts it to build cache. Cache mounts, sandboxes and copies of build
+        contexts count as build cache.
 
         An image is kept if a task on this node uses it or `keep` lists it (by reference or id). The other arguments are
         filters that an image must pass to be removed: it was created before the Unix time `before`, and it has all the
@@ -109,7 +101,7 @@ class Cleaner:
         """
         size = self._library.disk_use()
         used = await self._needed(keep)
-        old = self._library.clock.now() - _MIN_AGE
+        old = self._library.clock.now() - MIN_AGE
         candidates = [
             image
             for image in self._library.store.images()
@@ -119,33 +111,32 @@ class Cleaner:
             and (before is None or image.created < before)
             and self._matches_labels(image, labels, without)
         ]
-        gone = [image.id for image in candidates if await self._try_remove(image, used)]
+        gone = [image.id for image in candidates if await self._prune_image(image, used)]
+        freed = max(0, size - self._library.disk_use())
         if not labels:
-            await self._mirrors.prune(
+            freed += await self._directories.prune(
                 min(math.inf if all_images else old, math.inf if before is None else before)
             )
-        return gone, max(0, size - self._library.disk_use())
+        return gone, freed
 
-    async def remove_obsolete(
-        self, keep: Sequence[str], in_use: Callable[[], Sequence[str]], unmount: Callable[[], Awaitable[None]]
-    ) -> int:
-        """Remove the images that deploys built and `keep` does not name. Returns how many of them must stay for now.
+    async def _prune_image(self, image: StoredImage, keep: Collection[str]) -> bool:
+        """Try to delete an image, unless it is a step that a running build may need."""
+        async with self._library.ownership.removing() as idle:
+            return (idle or not image.cache) and await self.try_remove(image, keep)
 
-        `in_use` returns the images of this node's tasks, and `unmount` unmounts all others."""
-        store, ownership = self._library.store, self._library.ownership
-        kept = self._ids(keep)
-        due = [id for id in ownership.obsolete(kept) if not ownership.in_grace(id)]
-        if due:
-            await unmount()
-        for id in due:
-            async with ownership.removal:
-                used = await self._needed(in_use())
-                if ownership.additions:
-                    break
-                if id in ownership.obsolete(used) and not ownership.in_grace(id):
-                    others = (i.id for i in store.images() if not i.cache or ownership.has_owner(i.id))
-                    await self._try_remove(self._library.get(id), {*kept, *used, *others})
-        return len(ownership.obsolete(kept))
+    async def cache_size(self) -> tuple[int, int]:
+        """Return the build cache's number of entries and its bytes, without the layers that other images have."""
+        sizes = await self._directories.sizes()
+        steps = len(self._library.store.images()) - len(self._final_images())
+        return steps + len(sizes), self._library.disk_use() - self.images_size() + sum(sizes)
+
+    def images_size(self) -> int:
+        """Return the bytes of the images that are not build cache."""
+        return self._library.disk_use(self._final_images())
+
+    def _final_images(self) -> set[str]:
+        has_owner = self._library.ownership.has_owner
+        return {image.id for image in self._library.store.images() if not image.cache or has_owner(image.id)}
 
     def _ids(self, references: Sequence[str]) -> set[str]:
         return {image.id for image in map(self._library.store.find, references) if image is not None}
@@ -160,50 +151,7 @@ class Cleaner:
         labels = self._library.store.config(image).labels
         return Chosen(labels=tuple(wanted), without=tuple(unwanted)).takes(labels, image.created)
 
-    async def collect(
-        self, keep: Sequence[str] = (), full: Callable[[], float] | None = None
-    ) -> Sequence[str]:
-        """Remove unused images if the disk is nearly full, and return their ids. The function `full` returns the used
-        fraction of the disk.
-
-        Old build cache is removed first. Next come pulled images that have been unused for an hour, least recently used
-        first. Images built in the cluster are kept, because there may be no other copy.
-        """
-        full = full or self._disk_usage
-        if full() < HIGH_THRESHOLD:
-            return []
-        await self._mirrors.prune(self._library.clock.now() - _MIN_AGE)
-        used = await self._needed(keep)
-        gone: list[str] = []
-        for image in self._collectable(used):
-            if full() < LOW_THRESHOLD:
-                break
-            if await self._try_remove(image, used):
-                gone.append(image.id)
-        return gone
-
-    def _collectable(self, used: Collection[str]) -> Sequence[StoredImage]:
-        old = self._library.clock.now() - _MIN_AGE
-        last: dict[str, float] = {}
-        for reference, pulled in self._pulls.pull_times().items():
-            image = self._library.store.find(reference)
-            if image is not None:
-                last[image.id] = max(
-                    last.get(image.id, 0.0), pulled, self._holders.released.get(image.id, 0.0)
-                )
-        images = {image.id: image for image in self._library.store.images() if image.id not in used}
-        steps = [image for image in images.values() if image.cache and image.created < old]
-        pulled_ids = sorted(
-            (pulled_at, id) for id, pulled_at in last.items() if id in images and pulled_at < old
-        )
-        return [*steps, *(images[id] for _, id in pulled_ids)]
-
-    def _disk_usage(self) -> float:
-        """Return the used fraction of the store's file system."""
-        found = shutil.disk_usage(self._library.buildah.root if self._library.buildah.root.exists() else "/")
-        return found.used / (found.used + found.free)
-
-    async def _try_remove(self, image: StoredImage, keep: Collection[str]) -> bool:
+    async def try_remove(self, image: StoredImage, keep: Collection[str]) -> bool:
         """Try to delete an image by removing all its names, and return whether that succeeded.
 
         `buildah rmi --force` is never used, because it would also remove the buildah working container that keeps the

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from node_agent.images.auth import Credentials
+from node_agent.images.cache_use import CacheUse
 from node_agent.images.naming import Names
 from node_agent.images.origins import Origins
 from node_agent.images.ownership import Ownership
@@ -14,6 +15,7 @@ from node_agent.images.store import ImageStore, StoredImage
 from node_agent.interfaces import Paths
 from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NoSuchObject
+from pyswarm.host import json_records
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import Reference, insecure, parse
 
@@ -29,6 +31,8 @@ class Library:
         self.store = ImageStore(self.buildah.root, self.buildah.conf / "manifests")
         self.names = Names(self.buildah, self.store, clock, self.buildah.conf / "named.json")
         self.origins = Origins(self.buildah.conf / "origins.json", self.store)
+        self.pulled_file = self.buildah.conf / "pulled.json"
+        self.cache_use = CacheUse(self.buildah.conf / "cache-use.json", self.store, clock)
         self.ownership = Ownership(self.buildah.conf / "owners.json", self.store, clock)
 
     def get(self, reference: str) -> StoredImage:
@@ -37,6 +41,10 @@ class Library:
         if image is None:
             raise NoSuchObject("image", reference)
         return image
+
+    def pull_times(self) -> dict[str, float]:
+        """Return the Unix time of the last pull of each reference."""
+        return json_records.read(self.pulled_file, dict[str, float]) or {}
 
     def registry(self, reference: Reference, credentials: Credentials) -> Registry:
         return Registry(reference.registry_host, credentials, access=self.access)

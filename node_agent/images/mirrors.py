@@ -164,8 +164,16 @@ class Mirrors:
         newest_first = sorted(((root.stat().st_mtime, root.name) for root in idle), reverse=True)
         for number, (used, name) in enumerate(newest_first):
             if used < before or number >= MAX_MIRRORS:
-                async with self._using(name) as mirror:
-                    if mirror.users == 1:
-                        async with mirror.changing:
-                            mirror.listing = None
-                            await unbroken(asyncio.to_thread(shutil.rmtree, mirror.root, ignore_errors=True))
+                await self.remove(name)
+
+    async def remove(self, name: str) -> bool:
+        """Delete a mirror unless it is in use, and return whether it was deleted."""
+        if not _NAME.fullmatch(name):
+            return False
+        async with self._using(name) as mirror:
+            if mirror.users > 1:
+                return False
+            async with mirror.changing:
+                mirror.listing = None
+                await unbroken(asyncio.to_thread(shutil.rmtree, mirror.root, ignore_errors=True))
+        return True

@@ -91,6 +91,7 @@ class Holders:
         for image_id in sorted(set(self._mounted) - keep):
             del self._mounted[image_id]
             self.released[image_id] = self._library.clock.now()
+        self.released = {id: time for id, time in self.released.items() if self._library.store.has(id)}
         if gone:
             await self._library.buildah.run("rm", *gone)
 

@@ -12,6 +12,8 @@ from dataclasses import asdict, dataclass, replace
 from functools import cached_property
 from pathlib import Path
 
+from node_agent.images.busy import Busy
+from node_agent.images.cache_use import CACHE_LIFETIME
 from node_agent.images.store import ImageStore
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import Clock
@@ -29,6 +31,7 @@ class _Record:
     held_until: float = 0.0
     cache_for: str = ""
     """The repository whose newest build this is. The next build starts from its steps."""
+    built_at: float = 0.0
 
 
 class Ownership:
@@ -37,20 +40,23 @@ class Ownership:
         self._store = store
         self._clock = clock
         self._writing = asyncio.Lock()
-        self.removal = asyncio.Lock()
-        """Held while an obsolete image is removed."""
-        self.additions = 0
-        """The number of running builds, loads and transfers. Each may rely on any layer in the store."""
+        self._removal = asyncio.Lock()
+        self.additions = Busy()
+        """The running builds, pulls, loads and transfers. Each may rely on any layer in the store."""
 
     @asynccontextmanager
     async def adding(self) -> AsyncGenerator[None]:
-        """Keep obsolete images in the store for the duration of the block."""
-        async with self.removal:
-            self.additions += 1
-        try:
+        """Prevent garbage collection for the duration of the block."""
+        async with self._removal:
+            pass
+        with self.additions:
             yield
-        finally:
-            self.additions -= 1
+
+    @asynccontextmanager
+    async def removing(self) -> AsyncGenerator[bool]:
+        """Keep additions from starting, and yield whether none is running. Only then may the block remove anything."""
+        async with self._removal:
+            yield self.additions.idle.is_set()
 
     async def record_build(self, request: BuildImage, build: Callable[[], Awaitable[str]]) -> str:
         """Run a build, record the owner of its image, and return the image's id."""
@@ -66,7 +72,8 @@ class Ownership:
                     for id, record in self._records.items()
                     if record.cache_for == repository
                 }
-                newest = _Record(held_until=self._clock.now() + BUILD_GRACE, cache_for=repository)
+                now = self._clock.now()
+                newest = _Record(held_until=now + BUILD_GRACE, cache_for=repository, built_at=now)
                 await self._update({**older, image_id: newest})
             return image_id
 
@@ -87,18 +94,24 @@ class Ownership:
     def has_owner(self, image_id: str) -> bool:
         return image_id in self._records
 
+    def is_from_user(self, image_id: str) -> bool:
+        return image_id in self._records and self._records[image_id].by_user
+
     def is_from_deploy(self, image_id: str) -> bool:
         return image_id in self._records and not self._records[image_id].by_user
 
     def in_grace(self, image_id: str) -> bool:
         return image_id in self._records and self._records[image_id].held_until > self._clock.now()
 
-    def obsolete(self, needed: Collection[str]) -> list[str]:
-        """Return the ids of the deploys' images that are neither `needed` nor a repository's newest build."""
+    def obsolete(self, needed: Collection[str], cache_lifetime: float = CACHE_LIFETIME) -> list[str]:
+        """Return the ids of the deploys' images that are not `needed`. A repository's newest build is included only
+        after `cache_lifetime` seconds."""
+        expired = self._clock.now() - cache_lifetime
         return [
             id
             for id, record in self._records.items()
-            if not (record.by_user or record.cache_for or id in needed) and self._store.has(id)
+            if not (record.by_user or (record.cache_for and record.built_at > expired) or id in needed)
+            and self._store.has(id)
         ]
 
     @cached_property

@@ -17,6 +17,7 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import closing, contextmanager, nullcontext, suppress
 from pathlib import Path
 
+from node_agent.images.busy import Busy
 from node_agent.images.syncing import StoreSync, copy_indexes
 from node_agent.interfaces import Paths
 from pyswarm.concurrency import both, within
@@ -45,6 +46,9 @@ class Buildah:
         self.runroot = paths.run / "images"
         self.conf = paths.state / "images-conf"
         self.tmp = paths.state / "images-tmp"
+        self.commands = Busy()
+        self.scratch_directories: set[Path] = set()
+        """The directories in `tmp` that are in use."""
         self._access = access
         self._sync = StoreSync(self.root)
         self._environment: dict[str, str] | None = None
@@ -76,7 +80,11 @@ class Buildah:
         """Yield a temporary directory next to the node's image store."""
         self.prepare()
         with tempfile.TemporaryDirectory(dir=self.tmp, prefix=f"{purpose}-") as path:
-            yield Path(path)
+            self.scratch_directories.add(Path(path))
+            try:
+                yield Path(path)
+            finally:
+                self.scratch_directories.remove(Path(path))
 
     def trusting(self, insecure_registries: Sequence[str], directory: Path) -> dict[str, str]:
         """Return the environment variables that let one buildah command contact `insecure_registries` without verified
@@ -128,7 +136,7 @@ class Buildah:
         buildah's progress bars, which show the number of bytes copied.
         """
         environment = environment or self.prepare()
-        with closing(_Terminal()) if bars else nullcontext() as terminal:
+        with self.commands, closing(_Terminal()) if bars else nullcontext() as terminal:
             async with spawn(
                 *self._argv(command, arguments),
                 stderr=terminal.end if terminal is not None else asyncio.subprocess.PIPE,

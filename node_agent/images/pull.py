@@ -20,12 +20,14 @@ from node_agent.images.manifests import members_of, proven
 from node_agent.images.platforms import node_architecture
 from node_agent.images.program import Progress
 from node_agent.images.repair import was_removed
+from node_agent.images.room import DOWNLOAD, Room
+from node_agent.images.space import NoSpace
 from node_agent.images.store import StoredImage
 from node_agent.images.transfer import FROM_DEPLOY, Download, Piece
 from node_agent.interfaces import ImageConfig
 from pyswarm.concurrency import SingleFlight, unbroken
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
-from pyswarm.host import durable, json_records
+from pyswarm.host import durable
 from pyswarm.images.references import parse
 
 _EVERY = re.compile(r"every_(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?\Z")
@@ -63,9 +65,9 @@ and the digests of the layers that need not be sent. Raises NotFound if no node 
 class Pulls:
     """Brings images into the store. Concurrent requests for one image share a download."""
 
-    def __init__(self, library: Library) -> None:
+    def __init__(self, library: Library, room: Room) -> None:
+        self._room = room
         self._library = library
-        self._pulled_file = library.buildah.conf / "pulled.json"
         self._writing = asyncio.Lock()
         self.fetch: Fetch | None = None
         """Fetches images from other nodes; None while there is no connection to a manager."""
@@ -93,8 +95,11 @@ class Pulls:
     async def _obtain(self, reference: str, policy: str, auth: str) -> ImageConfig:
         image = self._find(reference)
         if image is None and _from_nodes_first(reference, policy):
-            with suppress(PyswarmError):
+            try:
                 await self._fetch_once(reference)
+            except PyswarmError as error:
+                if isinstance(error, NoSpace):
+                    raise
             image = self._find(reference)
         if self._wants_pull(reference, policy, image):
             await self._pull_or_fetch(reference, auth)
@@ -102,7 +107,9 @@ class Pulls:
         if image is None:
             raise Invalid(absent(reference, policy))
         config = self._library.store.config(image)
-        self._configs[reference] = (self._library.store.stamp(), config)
+        stamp = self._library.store.stamp()
+        self._configs = {name: entry for name, entry in self._configs.items() if entry[0] == stamp}
+        self._configs[reference] = (stamp, config)
         return config
 
     def _find(self, reference: str) -> StoredImage | None:
@@ -131,7 +138,7 @@ class Pulls:
             return True
         if policy in _LAZY:
             return False
-        return self._library.clock.now() - self.pull_times().get(reference, 0.0) >= max_age(policy)
+        return self._library.clock.now() - self._library.pull_times().get(reference, 0.0) >= max_age(policy)
 
     async def _pull_or_fetch(self, reference: str, auth: str) -> None:
         """Pull an image from its registry. If that fails and the reference includes a digest, copy the image from
@@ -152,8 +159,8 @@ class Pulls:
                 ) from error
 
     async def _fetch_once(self, reference: str) -> None:
-        async with self._library.ownership.adding():
-            await self._pulls.do(f"fetch {reference}", lambda: self._fetch(reference))
+        fetch = partial(self._room.run, DOWNLOAD, partial(self._fetch, reference))
+        await self._pulls.do(f"fetch {reference}", fetch)
 
     async def pull(
         self,
@@ -192,17 +199,19 @@ class Pulls:
         wanted = parse(reference)
         flags = [f"--platform={platform}"] if platform else []
         with auth_file(self._library.auth_dir, wanted.domain, credentials) as path:
+            pull = partial(
+                self._library.buildah.run,
+                "pull",
+                "--policy=always",
+                f"--authfile={path}",
+                *self._library.tls(wanted.domain),
+                *flags,
+                f"docker://{wanted.pull_name}",
+                progress=progress,
+                bars=bars,
+            )
             try:
-                await self._library.buildah.run(
-                    "pull",
-                    "--policy=always",
-                    f"--authfile={path}",
-                    *self._library.tls(wanted.domain),
-                    *flags,
-                    f"docker://{wanted.pull_name}",
-                    progress=progress,
-                    bars=bars,
-                )
+                await self._room.run(DOWNLOAD, pull)
             except Invalid as error:
                 raise Invalid(f"cannot pull image {reference}: {error}") from error
         await self._library.names.settle(wanted.pull_name)
@@ -265,14 +274,16 @@ class Pulls:
         if f"fetch {reference}" in self._pulls.keys:
             await self._fetch_once(reference)
 
-    def pull_times(self) -> dict[str, float]:
-        """Return the Unix time of the last pull of each reference."""
-        return json_records.read(self._pulled_file, dict[str, float]) or {}
-
     async def _note_pull(self, reference: str) -> None:
         async with self._writing:
-            times = {**await asyncio.to_thread(self.pull_times), reference: self._library.clock.now()}
-            await unbroken(asyncio.to_thread(durable.write, self._pulled_file, json.dumps(times).encode()))
+            store, earlier = self._library.store, await asyncio.to_thread(self._library.pull_times)
+            times = {name: time for name, time in earlier.items() if store.find(name)}
+            times[reference] = self._library.clock.now()
+            if (image := store.find(reference)) and image.digest:  # finds the image after its tag has moved
+                times[f"{parse(reference).repository}@{image.digest}"] = times[reference]
+            await unbroken(
+                asyncio.to_thread(durable.write, self._library.pulled_file, json.dumps(times).encode())
+            )
 
 
 def _check_platform(digest: str, manifests: Mapping[str, bytes]) -> None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import re
 import shutil
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -32,6 +33,8 @@ Build = Callable[[BuildImage, Translation], Awaitable[str]]
 _CACHE_RACE = "checking if cached image exists"
 """Part of buildah's error when it comes across an image that a concurrent build has only half written."""
 _ATTEMPTS = 3
+_IMAGE_ID = re.compile(r"[0-9a-f]{64}")
+"""How a translation names its base images, and the images that hold the files selected for a COPY."""
 
 
 class StageBuilder:
@@ -67,6 +70,8 @@ class StageBuilder:
         image_id = await self._stage(translation, len(translation.stages) - 1, final=True)
         for tag in self._request.tags:
             await self._library.names.give(image_id, parse(tag).made_name)
+        used = (image_id, *self._built.values(), *_IMAGE_ID.findall(translation.text))
+        await self._library.cache_use.record(self._request, used)
         return image_id
 
     async def image_of(self, translation: Translation, name: str) -> str:

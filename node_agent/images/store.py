@@ -265,9 +265,13 @@ class ImageStore:
 
     def layers_of(self, image: StoredImage) -> Sequence[Layer]:
         """Return an image's layers, lowest first."""
+        return self.layers_up_to(image.layer)
+
+    def layers_up_to(self, layer_id: str) -> Sequence[Layer]:
+        """Return a layer and those below it, lowest first."""
         records = self._layers.get()
         return [
-            Layer.from_record(self._root, records[id]) for id in reversed(list(_lower(image.layer, records)))
+            Layer.from_record(self._root, records[id]) for id in reversed(list(_lower(layer_id, records)))
         ]
 
     def layer_digests(self) -> Sequence[str]:

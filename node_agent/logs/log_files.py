@@ -6,11 +6,16 @@ so on. Lines do not pass through the agent, so none are lost while it is down.
 
 Rotation renames the file and then tells conmon, through the FIFO `ctl` in its bundle, to open a new one. Until it does,
 conmon keeps writing to the renamed file. A reader knows that a file is complete when the name `log` refers to a
-different inode."""
+different inode.
+
+In a flood, or while the agent is down, conmon enforces a hard limit by replacing `log` with an empty file. conmon 2.1.6
+counts towards that limit across rotations, so it also does this to slow logs now and then. The agent therefore keeps a
+hard link to the current file, and turns a replaced file into `log.1`."""
 
 from __future__ import annotations
 
 import asyncio
+import itertools
 import os
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import suppress
@@ -30,6 +35,9 @@ from pyswarm.specs import Driver
 DEFAULT_MAX_SIZE = 20 << 20
 DEFAULT_MAX_FILES = 5
 """The defaults of Docker's `local` log driver. Without limits, logs fill disks."""
+_MIN_HARD_LIMIT = 1 << 20
+_HELD = "held-log"
+"""The hard link to the current file."""
 _CHUNK = 1 << 18
 _BLOCK_SIZE = 1 << 12
 _HEAD = 64
@@ -46,6 +54,11 @@ class Limits:
 
     max_size: int = DEFAULT_MAX_SIZE
     max_files: int = DEFAULT_MAX_FILES
+
+    @property
+    def hard_limit(self) -> int:
+        """The bytes that neither one file nor all rotated files together can exceed; 0 for unlimited."""
+        return self.max_size and max(self.max_size * max(self.max_files, 2), _MIN_HARD_LIMIT)
 
 
 def limits(driver: Driver | None) -> Limits:
@@ -188,10 +201,10 @@ class _Files:
         make one file turn up under two names; the duplicate is dropped.
         """
         found: dict[tuple[int, int], int] = {}
-        number = 0
-        while True:
-            descriptor = _open(self.path if not number else _numbered(self.path, number))
-            if descriptor is None and number:
+        current = (self.path, self.path.with_name(_HELD))
+        for path in itertools.chain(current, (_numbered(self.path, number) for number in itertools.count(1))):
+            descriptor = _open(path)
+            if descriptor is None and path not in current:
                 break
             if descriptor is not None:
                 status = os.fstat(descriptor)
@@ -199,7 +212,6 @@ class _Files:
                     os.close(descriptor)
                 else:
                     found[status.st_dev, status.st_ino] = descriptor
-            number += 1
         self.descriptors = list(reversed(found.values()))
 
     def close(self) -> None:
@@ -383,14 +395,14 @@ class Logs:
         path = self._paths.log(task_id)
         control = self._paths.task_run(task_id) / "bundle" / "ctl"
         try:
-            if not limit.max_size or path.stat().st_size < limit.max_size:
+            if not limit.max_size or _hold(path, limit) < limit.max_size:
                 return False
         except FileNotFoundError:
             if _numbered(path, 1).exists():
                 _reopen(control)
             return False
         if not self._is_complete(task_id):
-            _shift(path, limit.max_files)
+            _shift(path, path, limit)
             return _reopen(control)
         return False
 
@@ -487,17 +499,29 @@ def _open(path: Path) -> int | None:
         return None
 
 
-def _shift(path: Path, max_files: int) -> None:
-    """Rename `log` to `log.1` and so on, and delete the files beyond `max_files` (counting the current one)."""
-    number = 1
-    while _numbered(path, number).exists():
-        number += 1
-    for older in range(number - 1, 0, -1):
-        if older + 1 >= max(max_files, 2):
-            _numbered(path, older).unlink()
+def _hold(path: Path, limit: Limits) -> int:
+    """Keep a hard link to the log's current file, and return its size. A file that conmon replaced is rotated."""
+    status, held = path.stat(), path.with_name(_HELD)
+    if status.st_nlink == 1 and status.st_size:
+        with suppress(OSError):  # a full disk must not prevent rotation
+            if held.exists():
+                _shift(path, held, limit)
+            held.hardlink_to(path)
+    return status.st_size
+
+
+def _shift(path: Path, newest: Path, limit: Limits) -> None:
+    """Rename `newest` to `log.1` and so on, and delete the oldest files beyond the limits."""
+    files = [newest]
+    while _numbered(path, len(files)).exists():
+        files.append(_numbered(path, len(files)))
+    totals = list(itertools.accumulate(file.stat().st_size for file in files))
+    for index in reversed(range(len(files))):
+        if index and (index + 1 >= limit.max_files or totals[index] > limit.hard_limit):
+            files[index].unlink()
         else:
-            _numbered(path, older).rename(_numbered(path, older + 1))
-    path.rename(_numbered(path, 1))
+            files[index].rename(_numbered(path, index + 1))
+    path.with_name(_HELD).unlink(missing_ok=True)
 
 
 def _reopen(control: Path) -> bool:

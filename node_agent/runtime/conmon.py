@@ -11,6 +11,7 @@ import json
 import os
 import re
 import subprocess
+import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -43,6 +44,8 @@ class Start:
     keeps_stdin: bool
     """Whether the process's input stays open when a client disconnects."""
     systemd: bool
+    log_limit: int = 0
+    """The bytes after which conmon replaces the log file with an empty one; 0 for unlimited."""
 
     @property
     def pidfile(self) -> Path:
@@ -66,6 +69,8 @@ class Start:
         if separates_warnings(self.runtime):
             # Otherwise the runtime's warnings go to the container's stderr. It still prints errors there.
             argv.append(f"--runtime-arg=--log={self.bundle / 'runc.log'}")
+        if self.log_limit:
+            argv.append(f"--log-size-max={min(self.log_limit, sys.maxsize)}")
         if self.terminal:
             argv.append("--terminal")
         if self.stdin:

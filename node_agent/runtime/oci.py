@@ -22,6 +22,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from node_agent.interfaces import ExecEvent, ExecInput, ExecRequest, Exit, Launch, Paths
+from node_agent.logs import log_files
 from node_agent.runtime import (
     attach,
     cdi,
@@ -188,6 +189,7 @@ class Conmon:
             name=launch.task.name,
             bundle=directory,
             log=None if _logless(launch) else logfile,
+            log_limit=_log_limit(launch),
             exits=self._exits,
             sockets=self._sockets,
             terminal=spec.tty,
@@ -612,6 +614,13 @@ async def _eventually(condition: Callable[[], bool]) -> bool:
         await asyncio.sleep(pause)
         pause *= 2
     return True
+
+
+def _log_limit(launch: Launch) -> int:
+    try:
+        return log_files.limits(launch.task.spec.log_driver).hard_limit
+    except Invalid:  # such a task runs, but its log is not rotated
+        return log_files.Limits().hard_limit
 
 
 def _logless(launch: Launch) -> bool:

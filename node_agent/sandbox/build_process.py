@@ -46,6 +46,7 @@ def _unpacked(request: BuildInSandbox) -> BuildInSandbox:
 
 async def _build(request: BuildInSandbox, access: RegistryAccess) -> None:
     images = Images(Paths(state=STORE, run=Path("/run/pyswarm")), access=access)
+    await images.collector.remove_leftovers()
     if (WORK / BASES).exists():
         await images.load(WORK / BASES)
     # Inside the sandbox, "host" is the sandbox's own network namespace, which is already the requested
@@ -53,6 +54,7 @@ async def _build(request: BuildInSandbox, access: RegistryAccess) -> None:
     request = replace(request, network="host")
     sent = request.context == "-"
     image_id = await images.build(_unpacked(request) if sent else request, _print_progress, own_context=sent)
+    await images.collector.remove_superseded_stages(results=True)
     await images.save([image_id], STORE / RESULT)
 
 

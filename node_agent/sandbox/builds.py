@@ -8,23 +8,25 @@ import json
 import os
 import shutil
 import sys
-from collections import defaultdict, deque
+from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from dataclasses import asdict, replace
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.images.build import with_host_gateway
 from node_agent.images.buildah import Images
+from node_agent.images.room import BUILD
 from node_agent.interfaces import NetworkPort, Paths
 from node_agent.sandbox import bases, jail, result
 from node_agent.sandbox.build_process import BASES, CONTEXT, RESULT
-from node_agent.sandbox.limits import BuildCgroups, Limits, until_exceeded
+from node_agent.sandbox.limits import BuildCgroups, Limits
 from node_agent.volumes.store import remove_tree
 from pyswarm.api.node_commands import BuildInSandbox, Built
 from pyswarm.clock import Clock, RandomIds
-from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.concurrency import run_concurrently, unbroken, until_first
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
@@ -72,41 +74,49 @@ class SandboxedBuilds:
         self._cgroups = cgroups
         self._limits = limits
         self._clock = clock
-        self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
 
     def handlers(self) -> Handlers:
         return on(BuildInSandbox, self._build)
 
     async def _build(self, request: BuildInSandbox, exchange: Exchange) -> Built:
-        image = await self._images.ownership.record_build(
-            request, lambda: self._build_and_load(request, exchange)
-        )
-        return {"id": image, "digests": self._images.digests_of(image, request.tags)}
-
-    async def _build_and_load(self, request: BuildInSandbox, exchange: Exchange) -> str:
         if not request.owner.isalnum():
             raise Invalid(f"the build's owner {request.owner!r} is not a valid user id")
         await self._delete_old()
-        directory = self._directory / request.owner
-        async with self._locks[request.owner]:
+        directory, images = self._directory / request.owner, self._images
+        build = partial(
+            images.ownership.record_build, request, partial(self._attempt, request, directory, exchange)
+        )
+
+        async def receive_and_build() -> str:
+            if request.context == "-":
+                async with images.room.receiving(BUILD):
+                    await exchange.save(directory / CONTEXT)
+            return await images.room.run(BUILD, build, exchange.progress, partial(_delete_cache, directory))
+
+        async with images.cache_directories.lock(directory):
             try:
                 await asyncio.to_thread(_prepare, directory)
-                copied = await self._supervise(self._run(request, directory, exchange), directory)
-                inner_id = await asyncio.to_thread(
-                    result.copy_image, directory / "store" / RESULT, directory / RESULT
-                )
-                (image,) = await self._images.load(directory / RESULT)
-                await asyncio.to_thread(
-                    bases.note_copied, directory / _BUILT, {image.removeprefix("sha256:"): inner_id}
-                )
-                for tag in request.tags:
-                    await self._images.tag(image, tag)
-                await asyncio.to_thread(
-                    bases.note_copied, directory / _COPIED, copied | bases.local(self._images, request.tags)
-                )
+                image = await self._supervise(receive_and_build(), directory)
             finally:
-                await asyncio.to_thread(_clean, directory)
-        return image.removeprefix("sha256:")
+                await asyncio.to_thread(remove_tree, directory / CONTEXT)
+        return {"id": image, "digests": images.digests_of(image, request.tags)}
+
+    async def _attempt(self, request: BuildInSandbox, directory: Path, exchange: Exchange) -> str:
+        """Run the build, load its image into the node's store, and return the image's id."""
+        try:
+            await unbroken(asyncio.to_thread(_prepare, directory))
+            copied = await self._run(request, directory, exchange)
+            inner_id = await unbroken(asyncio.to_thread(_take_result, directory))
+            (image,) = await self._images.load(directory / RESULT)
+            image_id = image.removeprefix("sha256:")
+            await asyncio.to_thread(bases.note_copied, directory / _BUILT, {image_id: inner_id})
+            for tag in request.tags:
+                await self._images.tag(image, tag)
+            copied |= bases.local(self._images, request.tags)
+            await asyncio.to_thread(bases.note_copied, directory / _COPIED, copied)
+            return image_id
+        finally:
+            await unbroken(asyncio.to_thread(_clean, directory))
 
     async def _copy_bases(self, request: BuildInSandbox, directory: Path) -> dict[str, str]:
         """Export base images from the node's image store into an archive, which the build sandbox loads later. The
@@ -127,7 +137,7 @@ class SandboxedBuilds:
     async def _delete_old(self) -> None:
         """Delete the idle sandboxes that are older than `LIFETIME`."""
         for mark in self._directory.glob("*/root"):
-            lock = self._locks[mark.parent.name]
+            lock = self._images.cache_directories.lock(mark.parent)
             if not lock.locked() and mark.exists() and self._clock.now() - mark.stat().st_mtime > LIFETIME:
                 async with lock:
                     await asyncio.to_thread(remove_tree, mark.parent)
@@ -149,21 +159,23 @@ class SandboxedBuilds:
             shutil.rmtree(self._paths.task_run(task.id), ignore_errors=True)
 
     async def _supervise(self, work: Awaitable[_T], directory: Path) -> _T:
-        """Run a build until it ends, or runs out of time or disk space. Raises Invalid."""
-        watching = until_exceeded(self._limits, directory, self._clock)
-        async with run_concurrently(work, watching) as (build, exceeded):
-            await until_first(build, exceeded)
+        """Run a build until it ends or runs out of time. Raises Invalid."""
+        async with run_concurrently(work) as (build,):
+            await until_first(build, timeout=self._limits.seconds)
         if build.cancelled():
             await asyncio.to_thread(remove_tree, directory)
-            raise Invalid(f"the build was stopped and its cache deleted, because {exceeded.result()}")
+            raise Invalid(
+                "the build was stopped and its cache deleted, because it took longer than "
+                f"{self._limits.seconds / 60:g} minutes"
+            )
         return build.result()
 
     async def _run(self, request: BuildInSandbox, directory: Path, exchange: Exchange) -> dict[str, str]:
-        """Receive the build context and run the build. Returns the ids, by name, of the node's images that the
+        """Run the build. Returns the ids, by name, of the node's images that the
         build used as base images. No process of the sandbox is left afterwards. Raises Invalid.
         """
         if request.context == "-":
-            await exchange.save(directory / "work" / CONTEXT)
+            await asyncio.to_thread(os.link, directory / CONTEXT, directory / "work" / CONTEXT)
             os.chown(directory / "work" / CONTEXT, jail.FIRST_ID, jail.FIRST_ID)
         copied = await self._copy_bases(request, directory) if request.local_bases else {}
         request = with_host_gateway(request, self._network.host_address())
@@ -238,3 +250,23 @@ def _clean(directory: Path) -> None:
     for path in (directory / RESULT, directory / "store" / RESULT):
         with contextlib.suppress(OSError):
             path.unlink()
+
+
+def clean_sandboxes(paths: Paths) -> None:
+    """Delete the files of the builds that the previous agent did not finish. Blocking."""
+    for directory in paths.state.glob("sandboxes/*"):
+        _clean(directory)
+        remove_tree(directory / CONTEXT)
+
+
+def _take_result(directory: Path) -> str:
+    """Move the image's archive out of the sandbox's reach, and return the id that the image has in the sandbox."""
+    remove_tree(directory / "work")
+    inner_id = result.copy_image(directory / "store" / RESULT, directory / RESULT)
+    remove_tree(directory / "store" / RESULT)
+    return inner_id
+
+
+async def _delete_cache(directory: Path) -> None:
+    for name in (_COPIED, _BUILT, "store"):
+        await unbroken(asyncio.to_thread(remove_tree, directory / name))

@@ -1,23 +1,19 @@
-"""Limits the memory, processes, disk space and time of a sandboxed build, so that it cannot take its node down."""
+"""Limits the memory, processes and time of a sandboxed build, so that it cannot take its node down."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import shutil
 from collections.abc import AsyncGenerator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from node_agent.runtime import cgroups, kernel_log
 from node_agent.runtime.cgroups import CgroupLayout
-from pyswarm.clock import Clock
-from pyswarm.docker import human
 
 _CONTROLLERS = ("memory", "pids", "cpu")
 _JOIN = 'while [ "$1" != -- ]; do echo $$ > "$1/cgroup.procs" || exit; shift; done; shift; exec "$@"'
 """A shell script: joins the cgroup directories before `--`, then runs the command after it."""
-_POLL_PERIOD = 0.5
 _REMOVAL_ATTEMPTS = 100
 
 
@@ -30,12 +26,6 @@ class Limits:
     processes: int = 4096
     """Including threads."""
     seconds: float = 3600.0
-    disk_reserve: int = 1024**3
-    """A build is stopped when fewer than this many bytes are free on the disk.
-
-    The value is higher than the free space at which a node stops accepting new tasks, so that the build is stopped
-    first.
-    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,14 +100,3 @@ def _write(path: Path, text: str) -> None:
     """Write to an existing file."""
     with path.open("r+") as file:
         file.write(text)
-
-
-async def until_exceeded(limits: Limits, directory: Path, clock: Clock) -> str:
-    """Wait until a build reaches its time limit or the disk that holds `directory` is nearly full. Returns a message
-    that says which happened."""
-    end = clock.monotonic() + limits.seconds
-    while clock.monotonic() < end:
-        if shutil.disk_usage(directory).free < limits.disk_reserve:
-            return f"the node's disk has less than {human.binary_size(limits.disk_reserve)} free"
-        await asyncio.sleep(_POLL_PERIOD)
-    return f"it took longer than {limits.seconds / 60:g} minutes"

@@ -347,14 +347,15 @@ async def test_a_full_disk_evicts_images_that_can_be_pulled_again(
         await images.pull(name)
     clock = AdvancedClock()
     successor = Images(lab.paths, clock=clock)
-    assert await successor.collect((), lambda: 0.99) == []  # all were pulled a moment ago
+    assert await successor.collector.collect(lambda: 0.99) == []  # all were pulled a moment ago
     clock.hours = 2
-    assert await successor.collect((), lambda: 0.84) == []
+    assert await successor.collector.collect(lambda: 0.84) == []
     await successor.prune()  # removes cached build steps
     mounted = await successor.ensure(names[0], "never", "")
     await successor.mount(mounted)
     fills = iter((0.9, 0.9, 0.79))
-    gone = await successor.collect([names[1]], lambda: next(fills))
+    successor.collector.in_use = lambda: [names[1]]
+    gone = await successor.collector.collect(lambda: next(fills))
     left = {name for image in await images.list() for name in image.names}
     assert len(gone) == 1 and left == {"demo:1", names[0], names[1], names[3]}
 

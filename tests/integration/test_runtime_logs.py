@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -141,3 +142,24 @@ async def test_logging_can_be_disabled(runtime: Conmon, make: Make) -> None:
     assert (await ended(runtime, task_id)).code == 0
     assert await printed(make.paths, task_id) == ""
     assert not Path(make.paths.log(task_id)).exists()
+
+
+async def test_a_flood_is_bounded_without_the_agent_and_spares_earlier_lines(
+    runtime: Conmon, make: Make
+) -> None:
+    os.mkfifo(make.rootfs / "tmp/go")
+    launch = make("/bin/sh", "-c", "echo first; read x < /tmp/go; yes $(seq 300) | head -n 5000; echo last")
+    spec = replace(
+        launch.task.spec, log_driver=Driver(name="local", options={"max-size": "1m", "max-file": "2"})
+    )
+    task_id = await run(runtime, replace(launch, task=replace(launch.task, spec=spec)))
+    await containers.wait_for_output(runtime, make.paths, task_id, "first")
+    logs, limits = Logs(make.paths), Limits(1 << 20, 2)
+    logs.rotate(task_id, limits)
+    (make.rootfs / "tmp/go").write_text("\n")
+    await ended(runtime, task_id)
+    assert make.paths.log(task_id).stat().st_size <= 2 << 20
+    text = await printed(make.paths, task_id)
+    assert text.startswith("first\n") and text.endswith("\nlast\n")
+    logs.rotate(task_id, limits)
+    assert await printed(make.paths, task_id) == text

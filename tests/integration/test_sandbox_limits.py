@@ -24,10 +24,12 @@ from pyswarm.api.node_commands import BuildInSandbox
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
+from tests.integration import test_image_collection
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import BUSYBOX, Lab
 
 pytestmark = pytest.mark.root
+small_disk = test_image_collection.small_disk
 
 MEMORY = 400 * 1024**2
 
@@ -120,16 +122,13 @@ async def test_a_build_cannot_start_too_many_processes(lab: Lab, images: Images)
     assert "can't fork" in await failure_of(lab, images, script, Limits(memory=MEMORY, processes=300))
 
 
-@pytest.mark.parametrize(
-    ("limits", "reason"),
-    [
-        (Limits(memory=MEMORY, seconds=1.5), "it took longer than"),
-        (Limits(memory=MEMORY, disk_reserve=1024**5), "the node's disk has less than"),
-    ],
-    ids=["time", "disk"],
-)
-async def test_a_build_is_stopped_and_its_cache_deleted(
-    lab: Lab, images: Images, limits: Limits, reason: str
-) -> None:
-    assert reason in await failure_of(lab, images, "/busybox sleep 1000", limits)
+async def test_a_slow_build_is_stopped_and_its_cache_deleted(lab: Lab, images: Images) -> None:
+    limits = Limits(memory=MEMORY, seconds=1.5)
+    assert "it took longer than" in await failure_of(lab, images, "/busybox sleep 1000", limits)
     assert not [*(lab.paths.state / "sandboxes").iterdir()]
+
+
+async def test_a_build_cannot_fill_the_disk(lab: Lab, small_disk: None, images: Images) -> None:
+    script = "while true; do /busybox head -c 1000000 /dev/zero >>/big; done"
+    assert "not enough space" in await failure_of(lab, images, script, Limits(memory=MEMORY))
+    assert (await images.cache_size())[1] < 100_000

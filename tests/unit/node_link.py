@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import aclosing
+from contextlib import aclosing, nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -43,3 +43,12 @@ class NoOwnership:
 
     async def record_build(self, request, build):
         return await build()
+
+
+class EndlessRoom:
+    """Runs the builds of a fake image store, which takes no space."""
+
+    receiving = nullcontext
+
+    async def run(self, activity, work, progress):
+        return await work()

@@ -123,6 +123,8 @@ class CollectImages(NodeRequest[Collected]):
 
     verb = "image.collect"
     keep: tuple[str, ...] = ()
+    expendable: tuple[str, ...] = ()
+    """The images in `keep` that only old revisions need. The node may remove them when it runs out of space."""
 
 
 class Resolved(TypedDict):

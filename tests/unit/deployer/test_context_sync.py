@@ -23,7 +23,7 @@ from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.images.context_listing import Entry, hash_file, part_of, sources_digest
-from tests.unit.node_link import NodeLink, NoOwnership
+from tests.unit.node_link import EndlessRoom, NodeLink, NoOwnership
 
 
 class Node:
@@ -47,7 +47,7 @@ class Node:
             assert await files.digest(request.context, ["."]) == sources_digest(self.seen[-1], "", ["."])
         return "id"
 
-    ownership = NoOwnership()
+    ownership, room = NoOwnership(), EndlessRoom()
 
     def digests_of(self, image, names):
         return {}

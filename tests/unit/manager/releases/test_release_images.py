@@ -50,6 +50,7 @@ def test_copies_are_made_and_replaced(swarm, project, monkeypatch):
             stores[node_id].add(request.reference)
             return {}
         if isinstance(request, CollectImages):
+            assert request.expendable == (pinned(2),)
             stores[node_id] &= set(request.keep)
             return {"remaining": 0}
         return dict.fromkeys(("present", "local"), stores[node_id] & set(request.references))

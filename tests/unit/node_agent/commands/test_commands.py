@@ -17,7 +17,7 @@ from node_agent.images.lookup import Pin
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import NotFound
-from tests.unit.node_link import NoOwnership
+from tests.unit.node_link import EndlessRoom, NoOwnership
 
 
 class Images:
@@ -32,7 +32,7 @@ class Images:
         self.built.append((request, files))
         return "id"
 
-    ownership = NoOwnership()
+    ownership, room = NoOwnership(), EndlessRoom()
 
     def digests_of(self, image, names):
         return {}

@@ -1,0 +1,147 @@
+"""Images and build cache stay within their bounds, on a real file system of 128 MiB."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import shutil
+import subprocess
+from collections.abc import AsyncGenerator, Generator
+
+import pytest
+
+from deployer.builds.submit import build_on
+from node_agent.images import cache_use
+from node_agent.images.buildah import Images
+from node_agent.images.collector import Loss
+from node_agent.images.space import GIB, MIB, Space
+from node_agent.storage import mounts
+from pyswarm.api.node_commands import BuildImage, CollectImages
+from pyswarm.errors import Invalid
+from tests.integration.image_lab import Lab, LocalRegistry, lab, registry
+from tests.integration.test_images import AdvancedClock
+from tests.unit.node_link import NodeLink
+
+__all__ = ["lab", "registry"]
+pytestmark = pytest.mark.root
+
+SHELL = 'FROM scratch\nCOPY busybox /\nSHELL ["/busybox", "sh", "-c"]\n'
+DATA = "FROM scratch\nCOPY data /\n"
+
+
+class Node:
+    def __init__(self, lab: Lab) -> None:
+        self.lab, self.clock, self.output = lab, AdvancedClock(), list[str]()
+        self.images = Images(lab.paths, clock=self.clock)
+
+    @property
+    def free(self) -> int:
+        return shutil.disk_usage(self.lab.paths.state).free
+
+    async def build(self, text: str, size: int = 1, *, tag: str = "app", for_deploy: bool = True) -> str:
+        """Build with `size` MiB of new data in the context."""
+        (self.lab.context / "data").write_bytes(os.urandom(size * MIB))
+        request = BuildImage(
+            context=str(self.lab.context), dockerfile_inline=text, tags=(tag,), for_deploy=for_deploy
+        )
+        client = NodeLink(self.images, self.lab.paths.state / "scratch").client
+        return f"sha256:{(await build_on(client, request, '', self.output.append))['id']}"
+
+    async def keep(self, *images: str, old: tuple[str, ...] = ()) -> None:
+        await self.images.collector.remove_obsolete(CollectImages(keep=(*images, *old), expendable=old))
+
+
+@pytest.fixture
+def small_disk(lab: Lab) -> Generator[None]:
+    lab.paths.state.mkdir()
+    subprocess.run(["mkfs.ext4", "-q", "-m0", "-N4096", lab.directory / "disk", "128M"], check=True)
+    subprocess.run(["mount", "-o", "loop", lab.directory / "disk", lab.paths.state], check=True)
+    yield
+    mounts.unmount(lab.paths.state)
+
+
+@pytest.fixture
+async def node(lab: Lab, small_disk: None) -> AsyncGenerator[Node]:
+    node = Node(lab)
+    yield node
+    await node.images.stop(remove=True)
+
+
+async def test_a_build_takes_the_space_of_old_releases_only(node: Node) -> None:
+    manual = await node.build(DATA, for_deploy=False)
+    first, second, current = [await node.build(DATA, size) for size in (16, 16, 1)]
+    await node.keep(current, old=(manual, first, second))
+    async with node.images.ownership.adding():
+        await node.images.collector.free(Space(GIB, 0), Loss.OLD_RELEASE)
+    assert node.images.find(first)
+    node.images = Images(node.lab.paths)
+    await node.build(DATA, 17)
+    assert not node.images.find(first)
+    await node.images.collector.free(Space(GIB, 0), Loss.RECENT_CACHE)
+    assert node.images.find(manual) and node.images.find(current) and not node.images.find(second)
+
+
+@pytest.mark.parametrize(
+    ("script", "unit"),
+    [("/busybox head -c 1000000 /dev/zero >>/big", "MiB"), ("true >/$((n+=1))", "inodes")],
+    ids=["bytes", "inodes"],
+)
+async def test_a_build_that_would_fill_the_disk_fails_and_cleans_up(
+    node: Node, script: str, unit: str
+) -> None:
+    free = node.free
+    with pytest.raises(Invalid, match=f"not enough space .*{unit} were free"):
+        await node.build(f"{SHELL}RUN while true; do {script}; done 2>/dev/null")
+    assert node.free > free - MIB
+
+
+async def test_stages_cache_mounts_and_a_removed_stacks_build_expire(node: Node) -> None:
+    text = f"{DATA}COPY Dockerfile /\nFROM scratch\nCOPY --from=0 /Dockerfile /"
+    sizes = []
+    for _ in range(cache_use.KEPT_BUILDS + 1):
+        await node.keep(await node.build(text))
+        sizes.append(node.images.disk_use() // MIB)
+    assert sizes == [1, 2, 3, 3]
+    await node.build(f"{SHELL}RUN --mount=type=cache,target=/c /busybox head -c 22000000 /dev/zero >/c/file")
+    await node.keep()
+    await node.images.collector.collect()
+    assert (await node.images.cache_size())[1] > 20 * MIB and node.images.find("app")
+    async with node.images.ownership.adding():
+        assert (await node.images.prune(all_images=True, steps=True))[1] < 20 * MIB
+    assert (await node.images.prune(all_images=True, steps=True))[1] > 20 * MIB
+    node.clock.hours = 31 * 24
+    await node.keep()
+    await node.images.collector.collect()
+    assert (node.images.disk_use(), await node.images.cache_size()) == (0, (0, 0))
+
+
+async def test_superseded_pulls_are_removed(node: Node, registry: LocalRegistry) -> None:
+    name, ids = f"{registry.address}/app", []
+    for _ in range(3):
+        await node.build(DATA, tag=name)
+        ids.append(f"{name}@{await node.images.push(name)}")
+    await node.images.stop(remove=True)
+    node.images = Images(node.lab.paths, clock=node.clock)
+    for reference in ids:
+        await node.images.ensure(reference, "", "")
+    node.clock.hours = 2
+    await node.keep(ids[0])
+    assert [bool(node.images.find(reference)) for reference in ids] == [True, False, True]
+
+
+async def test_the_next_agent_removes_leftovers(node: Node) -> None:
+    root = await node.images.mount(await node.images.ensure(await node.build(DATA), "never", ""))
+    await node.images.cache_directories.prune(float("inf"))
+    free, buildah = node.free, node.images._library.buildah
+    unfinished = (await node.build(DATA, 4, tag="other")).removeprefix("sha256:")
+    await node.images.cache_directories.prune(float("inf"))
+    index = buildah.root / "overlay-images" / "images.json"  # a pull writes it after the layers
+    index.write_text(
+        json.dumps([image for image in json.loads(index.read_text()) if image["id"] != unfinished])
+    )
+    await buildah.run("from", "--name", "step", "scratch")
+    await buildah.run("copy", "step", str(node.lab.context / "data"))
+    await asyncio.to_thread(shutil.copytree, node.lab.context, buildah.tmp / "buildah123")
+    await Images(node.lab.paths).collector.remove_leftovers()
+    assert node.free > free - MIB and (root / "data").exists()
