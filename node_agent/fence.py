@@ -11,6 +11,7 @@ timer when they mark the node down. The node starts its own timer earlier, at it
 
 from __future__ import annotations
 
+from pyswarm.host import durable
 import asyncio
 import json
 import os
@@ -131,9 +132,7 @@ class Fence:
             )
 
     def _write(self, name: str, text: str) -> None:
-        temporary = self._directory / f"{name}.new"
-        temporary.write_text(text)
-        temporary.replace(self._directory / name)
+        durable.write(self._directory / name, text.encode())  # on a tmpfs, so it never waits
 
 
 def failover_times(tasks: Iterable[Task], volumes: Iterable[Volume]) -> Iterable[tuple[str, float]]:

@@ -5,6 +5,7 @@ They are saved in a file, because the proxy keeps using them while the agent res
 
 from __future__ import annotations
 
+from pyswarm.host import durable
 import json
 from collections.abc import Collection, Mapping
 from contextlib import suppress
@@ -32,7 +33,6 @@ class ProxyPorts:
         if not ports:
             self._path.unlink(missing_ok=True)
         elif ports != self.ports:
-            temporary = self._path.with_suffix(".new")
-            temporary.write_text(json.dumps([(*endpoint, private) for endpoint, private in ports.items()]))
-            temporary.replace(self._path)
+            rows = [(*endpoint, private) for endpoint, private in ports.items()]
+            durable.write(self._path, json.dumps(rows).encode())  # on a tmpfs, so it never waits
         self.ports = ports
