@@ -50,6 +50,11 @@ class App:
     clock: Clock = field(default_factory=_clock)
     endpoint: Endpoint | None = None
     """The remote address used by the latest connection, or None if it went to this machine's manager."""
+    works_locally: bool = False
+    frees_space: bool = False
+    """Set by the decorators of the same names."""
+    node_only: bool = False
+    """Whether the command is connected to this machine's agent in place of a manager."""
 
     @property
     def socket(self) -> Path:
@@ -95,7 +100,7 @@ class App:
         With `synchronous`, a local connection makes blocking calls and needs no event loop (see `Client.local`).
         """
         if self.is_local:
-            async with self._local(synchronous) as client:
+            async with self._this_machine(synchronous) as client:
                 yield client
             return
         from pyswarm.contexts import context_store
@@ -106,19 +111,47 @@ class App:
         async with self.endpoint.connection(show_warning, synchronous=synchronous) as client:
             yield client
 
-    def _local(self, synchronous: bool) -> Client:
-        """Connect to the manager on this machine.
+    @contextlib.asynccontextmanager
+    async def _this_machine(self, synchronous: bool) -> AsyncGenerator[Client]:
+        """Connect to this machine's manager or, if it does not answer and the command allows it, to its agent."""
+        self._start_daemons()
+        async with contextlib.AsyncExitStack() as stack:
+            agent = (
+                await self._use_agent(stack, synchronous) if self.works_locally or self.frees_space else None
+            )
+            yield await stack.enter_async_context(agent or self._local(synchronous))
 
-        If this runs as root, first start the node's daemons if they are stopped and no init system manages them. If the
-        manager should be running and is not, the raised error quotes the manager's log.
-        """
-        from pyswarm.client import Client
+    async def _use_agent(self, stack: contextlib.AsyncExitStack, synchronous: bool) -> Client | None:
+        """Borrow the disk reserve if necessary. Returns a client of the agent if it has to answer the command."""
+        from cli import local_agent
 
+        config = local_agent.node_config(self.state_dir, self.run_dir)
+        if config is None:
+            return None
+        if self.frees_space:
+            await stack.enter_async_context(local_agent.room_for_manager(config, show_warning))
+        self.node_only = self.works_locally and not await local_agent.manager_answers(config)
+        if not self.node_only:
+            return None
+        show_warning(local_agent.notice(config))
+        if self.frees_space:
+            show_warning(
+                "without a manager, images and volumes are removed only by name: `image rm`, `volume rm`"
+            )
+        return local_agent.connect(config, synchronous=synchronous)
+
+    def _start_daemons(self) -> None:
+        """As root, start the node's daemons if they are stopped and no init system manages them."""
         if os.geteuid() == 0 and not self.socket.exists() and (self.state_dir / "node.json").exists():
             from cli.machine import initializing
 
             if initializing.bring_back(self.state_dir):
                 warn("the pyswarm daemons were not running on this node and have been started")
+
+    def _local(self, synchronous: bool) -> Client:
+        """Connect to the manager on this machine. If it should be running and is not, the error quotes its log."""
+        from pyswarm.client import Client
+
         try:
             return Client.local(self.socket, at_once=synchronous)
         except Unavailable:
@@ -145,12 +178,14 @@ class App:
         """Explain why no manager answers on this machine: the node is a worker, was removed, or its manager is not
         running. Returns "" if the machine is not a node or this user cannot read its state. Raises OSError if the disk
         is not writable."""
-        from pyswarm.host import nodeconfig
+        from pyswarm.host import full_disk, nodeconfig
 
         try:
             config = nodeconfig.load(self.state_dir)
         except (PyswarmError, OSError):
             return ""
+        if config.role == "manager" and (disk := full_disk.problem(config.state)):
+            return f"this node's manager is not running, because {disk}"
         _check_disk(config.state)
         problem = nodeconfig.registration_problem(config)
         if problem.lasting:
@@ -191,6 +226,10 @@ class App:
             try:
                 return await work(client)
             except Unreachable as error:
+                from pyswarm.host import full_disk
+
+                if self.is_local and (disk := full_disk.problem(self.state_dir)):
+                    raise Unavailable(disk) from None
                 raise _connection_error(error, client.target) from None
 
 
@@ -221,6 +260,28 @@ def read_only(
 ) -> Callable[P, None]:
     """Decorate a read-only async command like `connected`, but with a faster start (see `App.run_sync`)."""
     return _callback(command, App.run_sync)
+
+
+def works_locally(command: Callable[P, None]) -> Callable[P, None]:
+    """Mark a command that this machine's agent answers for root if no manager does."""
+
+    @functools.wraps(command)
+    def callback(*args: P.args, **kwargs: P.kwargs) -> None:
+        current_app().works_locally = True
+        command(*args, **kwargs)
+
+    return callback
+
+
+def frees_space(command: Callable[P, None]) -> Callable[P, None]:
+    """Mark a command for which this machine's manager gets the disk reserve if its disk is full."""
+
+    @functools.wraps(command)
+    def callback(*args: P.args, **kwargs: P.kwargs) -> None:
+        current_app().frees_space = True
+        command(*args, **kwargs)
+
+    return callback
 
 
 def _callback(
@@ -308,7 +369,7 @@ def _manager_error(config: NodeConfig) -> str:
 
 
 def _check_disk(state: Path) -> None:
-    """Raise OSError if the disk is full or read-only, which keeps the daemons from starting. Only a write attempt
+    """Raise OSError if the disk is read-only, which keeps the daemons from starting. Only a write attempt
     reveals a read-only disk."""
     import tempfile
 
@@ -316,5 +377,5 @@ def _check_disk(state: Path) -> None:
         with tempfile.TemporaryFile(dir=state):
             return
     except OSError as error:
-        if error.errno in (errno.EROFS, errno.ENOSPC):
+        if error.errno == errno.EROFS:
             raise OSError(error.errno, error.strerror, str(state)) from None

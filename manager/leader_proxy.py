@@ -168,12 +168,17 @@ class LeaderProxy:
         if self._handler is not None:
             return self._handler
         if self._address is None:
-            raise self._with_etcd_failure(Unavailable(NO_LEADER))
+            raise Unavailable(self._explain_no_leader())
         if peer.forwarded:
             raise Unavailable("the managers are changing their leader: try again")
         if self._stub is None or not forwardable(method):
             raise turn_to(self._address)
         return None
+
+    def _explain_no_leader(self) -> str:
+        """Name this manager's own failure if it has one, because a new cluster would not cure that."""
+        failure = self._etcd_failure()
+        return f"the managers have no leader (this manager: {failure})" if failure else NO_LEADER
 
     def _with_etcd_failure(self, error: Unavailable) -> Unavailable:
         """If this manager's etcd has failed recently, return `error` with that failure appended, as its probable cause.
@@ -200,7 +205,7 @@ class LeaderProxy:
                         raise
                     elif not _is_read_only(method, request) or not await within(ELECTION_WAIT, moved.wait()):
                         raise Unavailable(
-                            f"the last leader, manager {address}, is unreachable ({error}): {NO_LEADER}"
+                            f"the last leader, manager {address}, is unreachable ({error}): {self._explain_no_leader()}"
                         ) from None
 
         return call

@@ -50,7 +50,7 @@ from pyswarm.api import RotateRequest
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_isolated, within
 from pyswarm.errors import Fatal, Unavailable
-from pyswarm.host import nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.host import full_disk, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import keep_threads_at_fork, raise_file_limit, restart_after_thread_exhaustion
 from pyswarm.host.nodeconfig import DAMAGED_RECORDS, SOCKET_GROUP, NodeConfig
 from pyswarm.host.spans import watch_stalls, write_on_signal
@@ -98,8 +98,8 @@ class Manager:
         self._revision = SharedRevision()
         self._revoked: frozenset[str] = frozenset()
         self._proxies = {
-            "Control": LeaderProxy("Control", self._connect, self._info(), lambda: self._etcd.recent_failure),
-            "Dispatcher": LeaderProxy("Dispatcher", None),
+            "Control": LeaderProxy("Control", self._connect, self._info(), self._etcd_failure),
+            "Dispatcher": LeaderProxy("Dispatcher", None, etcd_failure=self._etcd_failure),
             "CA": LeaderProxy("CA", self._connect),
             "Raft": LeaderProxy("Raft", self._connect),
         }
@@ -120,6 +120,9 @@ class Manager:
         If the file exists at startup, this manager forms a new Raft group with itself as the only member.
         """
         return self._config.state / nodeconfig.FORCE_NEW_CLUSTER
+
+    def _etcd_failure(self) -> str:
+        return full_disk.problem(self._config.state) or self._etcd.recent_failure
 
     def _connect(self, address: str) -> Stub:
         return Stub(channel(f"ipv4:{address}", tls=node_tls(self._config)), forwards=True)

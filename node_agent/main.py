@@ -43,6 +43,8 @@ from node_agent.images.buildah import Images
 from node_agent.images.direct import DirectImages
 from node_agent.images.room import DOWNLOAD
 from node_agent.interfaces import Paths
+from node_agent.local.control import LocalControl
+from node_agent.local.reserve import Reserve
 from node_agent.logs.forwarding import Forwarder
 from node_agent.logs.log_files import Logs, limits
 from node_agent.network.manager import NetworkManager
@@ -205,6 +207,8 @@ class Agent:
             proxy=self._proxy,
             disk_stalled=self._stalls.excuses,
         )
+        self._node = node
+        self._reserve = Reserve(self._paths, self._worker, lambda: self._config.role)
         self._fence = Fence(
             self._paths.run,
             self._worker.tasks,
@@ -234,7 +238,7 @@ class Agent:
     def _session(self) -> Session:
         container_files = ContainerFiles(self._paths, self._worker, self._images, self._storage)
         containers = Containers(container_files, self._worker, self._runtime, self._images)
-        commands = Commands(
+        handlers = (
             ImageCommands(
                 self._images,
                 self._paths.state / "scratch",
@@ -272,9 +276,20 @@ class Agent:
                 self._worker.set_stop_options,
             ).handlers(),
         )
+        commands = Commands(*map(self._reserve.lend_to, handlers))
+        streams = StreamHandlers(self._runtime, self._logs, commands, self._worker.added_groups)
+        self._local_control = LocalControl(
+            config=self._config,
+            node=self._node,
+            worker=self._worker,
+            storage=self._storage,
+            reserve=self._reserve,
+            streams=streams,
+            commands=commands,
+        )
         session = Session(
             worker=self._worker,
-            request_handler=StreamHandlers(self._runtime, self._logs, commands, self._worker.added_groups),
+            request_handler=streams,
             outbox=self._outbox,
             managers=self._config.managers,
             refresh=self._stored.refresh,
@@ -468,6 +483,8 @@ class Agent:
                     self._fence.run,
                     self._settings.run,
                     lambda: self._stalls.run(session.update_description),
+                    self._reserve.run,
+                    self._local_control.serve,
                     self._proxy.run,
                     self._identity.run,
                     self._docker_relay.run,
@@ -582,6 +599,8 @@ class Agent:
         """Report this machine's health findings when they appear or go away."""
         while True:
             await asyncio.sleep(in_step(HEALTH_PERIOD))
+            if self._reserve.is_lent:  # the free space is not for new tasks
+                continue
             with contextlib.suppress(OSError):  # out of processes or files: the next check comes soon
                 await self._health.check_if_due(session.clock_offset)
             if self._stored.overdue:
@@ -612,6 +631,7 @@ class Agent:
 
     async def leave(self, *, purge: bool) -> None:
         """Remove every container and its resources. With `purge`, also remove volumes and images."""
+        await asyncio.to_thread(self._reserve.files.remove)
         async with self._worker:
             await self._worker.remove_all()
         self._fence.disarm()

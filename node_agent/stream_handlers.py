@@ -55,7 +55,7 @@ class StreamHandlers:
     ) -> AsyncIterator[AnswerMessage]:
         try:
             if demand.logs is not None:
-                async for message in self._log(demand.logs):
+                async for message in self.log(demand.logs):
                     yield AnswerMessage(log=message)
             elif demand.exec is not None:
                 serve = self._attach if demand.exec.attach else self._exec
@@ -89,7 +89,7 @@ class StreamHandlers:
         async for line in self._logs.read(task_id, wanted):
             yield LogMessage(task_id=line.task_id, nanos=line.nanos, stream=line.stream, data=line.data)
 
-    def _log(self, request: LogsRequest) -> AsyncIterator[LogMessage]:
+    def log(self, request: LogsRequest) -> AsyncIterator[LogMessage]:
         sources = [self._read(task_id, request) for task_id in request.tasks]
         return (
             _interleaved(sources, BATCHES if request.batches else QUEUE)

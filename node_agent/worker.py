@@ -38,7 +38,7 @@ from node_agent.threads import in_thread
 from pyswarm.clock import Clock
 from pyswarm.concurrency import until_first
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
-from pyswarm.objects import Assignments, Node, Task, TaskState, TaskStatusUpdate, Volume, terminal
+from pyswarm.objects import Assignments, Network, Node, Task, TaskState, TaskStatusUpdate, Volume, terminal
 from pyswarm.specs import Hook
 from pyswarm.status.standalone import is_standalone
 
@@ -255,6 +255,38 @@ class Worker:
             _log.warning("stopping task %s: no manager has been reachable for too long (fencing)", task_id)
             supervisor.desired = TaskState.SHUTDOWN
             self._wake(supervisor)
+
+    async def stop_and_wait(self, task_id: str, overrides: StopOverrides) -> None:
+        """Stop a task without the managers, and wait until it is cleaned up. Does nothing for an unknown task."""
+        if (supervisor := self._supervisors.get(task_id)) is None:
+            return
+        supervisor.stop_overrides = overrides
+        supervisor.desired = max(supervisor.desired, TaskState.SHUTDOWN)
+        supervisor.released.set()
+        self._wake(supervisor)
+        if supervisor.runner is not None:
+            await asyncio.wait((supervisor.runner,))
+
+    async def unassigned(self) -> Sequence[str]:
+        """Return the ids of the tasks and standalone containers of which only files are left, as after a reboot."""
+        stored = set(await self._storage.known())
+        layers = {supervisor.task.layer for supervisor in self._supervisors.values()}
+        return sorted(stored - set(self._supervisors) - layers - self._leftovers)
+
+    async def release_lost_tasks(self) -> None:
+        """Delete the writable layers of tasks from before a reboot, which never run again.
+
+        Logs stay, and so do the layers of standalone containers, whose directories hold no status."""
+        for task_id in await self.unassigned():
+            started = await asyncio.to_thread((self._paths.task_state(task_id) / "status").exists)
+            if started and task_id not in self._supervisors:
+                await attempt(
+                    "release its storage", task_id, self._storage.release(task_id, keep_layer=False)
+                )
+
+    def networks(self) -> Sequence[Network]:
+        """Return the networks of this node's tasks."""
+        return [table.network for table in self._dependencies.tables.networks.values()]
 
     def volumes(self) -> Collection[Volume]:
         """Return the volumes of this node's tasks, as sent by the managers."""

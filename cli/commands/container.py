@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.app import connected, format_option
+from cli.app import connected, format_option, works_locally
 from cli.commands.completion import complete
 from cli.compose.state import Container
 from cli.compose.stats import CLEAR, LAYOUT, PAUSE, CpuShares, stats_row
@@ -92,6 +92,7 @@ _containers = click.argument(
 @click.command(cls=GoCommand)
 @_containers
 @click.option("-s", "--signal", default="SIGKILL", show_default=True, help="Signal to send (name or number).")
+@works_locally
 @connected
 async def kill(client: Client, names: tuple[str, ...], signal: str) -> None:
     """Send a signal to the main process of containers. A container that exits is restarted according to its service's
@@ -106,6 +107,7 @@ async def kill(client: Client, names: tuple[str, ...], signal: str) -> None:
 
 @click.command(cls=GoCommand)
 @_containers
+@works_locally
 @connected
 async def pause(client: Client, names: tuple[str, ...]) -> None:
     """Pause all processes within containers. Their service still counts them as running."""
@@ -114,6 +116,7 @@ async def pause(client: Client, names: tuple[str, ...]) -> None:
 
 @click.command(cls=GoCommand)
 @_containers
+@works_locally
 @connected
 async def unpause(client: Client, names: tuple[str, ...]) -> None:
     """Unpause all processes within containers."""
@@ -141,6 +144,7 @@ async def diff(client: Client, name: str) -> None:
 @click.command(cls=GoCommand, context_settings={"ignore_unknown_options": True})
 @click.argument("name", metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
 @click.argument("options", nargs=-1, metavar="[ps OPTIONS]", type=click.UNPROCESSED)
+@works_locally
 @connected
 async def top(client: Client, name: str, options: tuple[str, ...]) -> None:
     """Display the running processes of a container, as reported by ps on its node."""

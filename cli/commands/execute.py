@@ -20,7 +20,7 @@ from typing import IO, TYPE_CHECKING
 
 import click
 
-from cli.app import App, current_app
+from cli.app import App, current_app, works_locally
 from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.output.pipes import write_all
@@ -57,6 +57,7 @@ if TYPE_CHECKING:
 @click.option("-w", "--workdir", default="", help="Working directory inside the container.")
 @click.argument("name", metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
 @click.argument("argv", nargs=-1, required=True, type=click.UNPROCESSED, metavar="COMMAND [ARG]...")
+@works_locally
 @click.pass_context
 def exec_command(
     ctx: click.Context,

@@ -17,12 +17,14 @@ from cli.app import (
     current_app,
     filter_option,
     format_option,
+    frees_space,
     inspect_format_option,
     no_trunc_option,
     prune_filter_option,
     quiet_option,
     read_only,
     show_warning,
+    works_locally,
 )
 from cli.commands.completion import complete, complete_images
 from cli.lazy import Entry, LazyGroup, ignored_option, unsupported_option
@@ -189,6 +191,7 @@ def image_rows(found: Sequence[tuple[str, Mapping[str, Any]]], now: float, full:
 @unsupported_option("--tree", why=ONE_PLATFORM, flag=True)
 @node_option
 @all_nodes_option
+@works_locally
 @read_only
 async def list_images(
     client: Client,
@@ -317,6 +320,7 @@ async def tag(client: Client, source: str, target: str, node: str, all_nodes: bo
 @unsupported_option("--platform", why=ONE_PLATFORM)
 @node_option
 @all_nodes_option
+@works_locally
 @connected
 async def remove(
     client: Client, names: tuple[str, ...], force: bool, no_prune: bool, node: str, all_nodes: bool
@@ -341,6 +345,8 @@ async def remove(
 @click.option("-f", "--force", is_flag=True, help="Do not prompt for confirmation.")
 @node_option
 @all_nodes_option
+@works_locally
+@frees_space
 @connected
 async def prune(
     client: Client,

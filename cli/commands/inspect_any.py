@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.app import connected, inspect_format_option
+from cli.app import connected, inspect_format_option, works_locally
 from cli.commands.completion import complete
 from cli.commands.volume import mountpoint
 from cli.lazy import GoCommand, ignored_option
@@ -31,6 +31,7 @@ KINDS = ("container", "image", "network", "volume", "node", "service", "task", "
 @inspect_format_option
 @ignored_option("-s", "--size")
 @click.option("--type", "kind", type=click.Choice(KINDS), help="Only inspect objects of this type.")
+@works_locally
 @connected
 async def inspect(client: Client, names: tuple[str, ...], format: str, kind: str | None) -> None:
     """Return low-level information on objects of any kind."""
@@ -48,6 +49,7 @@ async def inspect(client: Client, names: tuple[str, ...], format: str, kind: str
 @click.argument("names", nargs=-1, required=True, metavar="CONTAINER...", shell_complete=complete("task"))
 @inspect_format_option
 @ignored_option("-s", "--size")
+@works_locally
 @connected
 async def inspect_container(client: Client, names: tuple[str, ...], format: str) -> None:
     """Display detailed information on one or more containers."""

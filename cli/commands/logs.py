@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.app import connected, current_app
+from cli.app import connected, current_app, works_locally
 from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.output.log_levels import LEVELS, Threshold
@@ -54,6 +54,7 @@ def parse_tail(text: str) -> int:
 )
 @click.option("-t", "--timestamps", is_flag=True, help="Show timestamps.")
 @click.option("--until", default="", help="Show logs before a timestamp or a relative time (42m).")
+@works_locally
 @connected
 async def logs(
     client: Client,

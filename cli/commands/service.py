@@ -13,6 +13,7 @@ from cli.app import (
     current_app,
     filter_option,
     format_option,
+    frees_space,
     inspect_format_option,
     quiet_option,
     read_only,
@@ -188,6 +189,7 @@ def _scale(text: str) -> tuple[str, int]:
     "scales", nargs=-1, required=True, metavar="SERVICE=REPLICAS...", shell_complete=complete("service")
 )
 @_wait_options
+@frees_space
 @connected
 async def scale(client: Client, scales: tuple[str, ...], **options: Any) -> None:
     """Scale one or multiple replicated services."""
@@ -217,6 +219,7 @@ async def _scale_one(client: Client, name: str, count: int) -> str:
 
 @service.command("rm")
 @click.argument("services", nargs=-1, required=True, shell_complete=complete("service"))
+@frees_space
 @connected
 async def remove(client: Client, services: tuple[str, ...]) -> None:
     """Remove one or more services."""

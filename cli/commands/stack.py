@@ -13,6 +13,7 @@ from cli.app import (
     current_app,
     filter_option,
     format_option,
+    frees_space,
     quiet_option,
     read_only,
     task_options,
@@ -136,6 +137,7 @@ async def ps(
 @click.argument("names", nargs=-1, required=True, metavar="STACK...", shell_complete=complete_stacks())
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for stack removal.")
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
+@frees_space
 @connected
 async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: float | None) -> None:
     """Remove one or more stacks, and wait until their tasks have stopped."""

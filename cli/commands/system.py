@@ -8,7 +8,16 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli import pruning
-from cli.app import App, connected, current_app, format_option, prune_filter_option, warn
+from cli.app import (
+    App,
+    connected,
+    current_app,
+    format_option,
+    frees_space,
+    prune_filter_option,
+    warn,
+    works_locally,
+)
 from cli.commands import image, network, task
 from cli.commands.image import DANGLING, UNUSED
 from cli.lazy import Entry, LazyGroup
@@ -57,6 +66,7 @@ def system() -> None:
 @format_option
 @click.option("-v", "--verbose", is_flag=True, help="Show each image, container and volume.")
 @click.option("--node", default="", help="Only show this node (default: the whole cluster).")
+@works_locally
 @connected
 async def df(client: Client, format: str, verbose: bool, node: str) -> None:
     """Show disk usage, summed over all reachable nodes."""
@@ -137,6 +147,8 @@ def _row(title: str, found: Sequence[Mapping[str, Any]]) -> Any:
 @click.option("--volumes", is_flag=True, help="Prune anonymous volumes.")
 @prune_filter_option
 @click.option("-f", "--force", is_flag=True, help="Do not prompt for confirmation.")
+@works_locally
+@frees_space
 @connected
 async def prune(
     client: Client, everything: bool, volumes: bool, filters: tuple[str, ...], force: bool

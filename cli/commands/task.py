@@ -18,6 +18,7 @@ from cli.app import (
     quiet_option,
     read_only,
     task_options,
+    works_locally,
 )
 from cli.commands.completion import complete
 from cli.commands.service import show_tasks
@@ -126,6 +127,7 @@ def container_row(
 @no_trunc_option
 @quiet_option("Only display container IDs.")
 @click.option("-s", "--size", is_flag=True, help="Display total file sizes.")
+@works_locally
 @read_only
 async def ps(
     client: Client,

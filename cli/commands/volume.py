@@ -15,10 +15,12 @@ from cli.app import (
     current_app,
     filter_option,
     format_option,
+    frees_space,
     inspect_format_option,
     prune_filter_option,
     quiet_option,
     warn,
+    works_locally,
 )
 from cli.backups.volumes import backed_up
 from cli.commands.completion import complete
@@ -137,6 +139,7 @@ async def mountpoint(client: Client) -> str:
 @format_option
 @quiet_option("Only display volume names.")
 @unsupported_option("--cluster", why=NO_CSI, flag=True)
+@works_locally
 @connected
 async def list_volumes(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
     """List volumes. Each copy is shown with its node, its size and the service that last wrote to it."""
@@ -387,6 +390,8 @@ async def restore(client: Client, ref: str, snapshot: str, node: str, only: bool
 @volume.command("rm")
 @click.argument("volumes", nargs=-1, required=True, shell_complete=complete("volume"))
 @click.option("-f", "--force", is_flag=True, help="Force the removal of one or more volumes.")
+@works_locally
+@frees_space
 @connected
 async def remove(client: Client, volumes: tuple[str, ...], force: bool) -> None:
     """Remove one or more volumes, and their data on every node."""
@@ -415,6 +420,8 @@ async def remove(client: Client, volumes: tuple[str, ...], force: bool) -> None:
 )
 @prune_filter_option
 @click.option("-f", "--force", is_flag=True, help="Do not prompt for confirmation.")
+@works_locally
+@frees_space
 @connected
 async def prune(client: Client, everything: bool, filters: tuple[str, ...], force: bool) -> None:
     """Remove unused volumes on every node."""

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli import pruning
-from cli.app import connected, current_app, format_option, quiet_option, warn
+from cli.app import connected, current_app, format_option, quiet_option, warn, works_locally
 from cli.output.table import Layout, Row, formatted, row
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
@@ -32,6 +32,7 @@ LAYOUT = Layout(columns=("ID", "Node", "Volume", "Size", "Removed", "Reason"), q
 @click.option("-f", "--force", is_flag=True, help="Do not prompt for confirmation.")
 @format_option
 @quiet_option()
+@works_locally
 @connected
 async def trash(
     client: Client,

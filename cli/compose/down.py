@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import click
 
-from cli.app import warn
+from cli.app import frees_space, warn
 from cli.compose import local as local
 from cli.compose.files import settings
 from cli.compose.images import build_all_services
@@ -40,6 +40,7 @@ from pyswarm.status.data_loss import kept_by_down
     help="Remove the volumes that the file declares (never external ones) and anonymous volumes.",
 )
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
+@frees_space
 @in_project()
 async def down(
     scope: Scope,

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from cli.app import connected, current_app, show_warning, warn
+from cli.app import connected, current_app, show_warning, warn, works_locally
 from cli.commands.completion import complete, complete_images
 from cli.containers.flags import container_options, create_request
 from cli.containers.foreground import check_terminal, run_attached
@@ -24,6 +24,7 @@ from engine_api.containers.store import standalone_service
 from engine_api.containers.view import Container
 from engine_api.containers.watch import BadCommand, MissingCommand
 from engine_api.structs.fields import Json
+from pyswarm.api.local_agent import RemoveContainer, StopContainer
 from pyswarm.api.node_commands import PullImage
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, NotFound, PyswarmError
@@ -190,6 +191,7 @@ async def start(
 @click.option("-s", "--signal", default="", help="Signal to send in place of the container's stop signal.")
 @click.option("-t", "--timeout", "--time", type=int, help="Seconds to wait before SIGKILL; -1 waits forever.")
 @_containers
+@works_locally
 @connected
 async def stop(client: Client, names: Sequence[str], signal: str, timeout: int | None) -> None:
     """Stop standalone containers."""
@@ -197,6 +199,9 @@ async def stop(client: Client, names: Sequence[str], signal: str, timeout: int |
         validation.signal(signal)
 
     async def stop_one(name: str) -> None:
+        if current_app().node_only:
+            await node_client.ask(client, StopContainer(name=name, signal=signal, timeout=timeout))
+            return
         container, _ = await _standalone(client, name, "scale SERVICE=0")
         await lifecycle.stop_container(client, container, None if timeout is None else float(timeout), signal)
 
@@ -207,11 +212,15 @@ async def stop(client: Client, names: Sequence[str], signal: str, timeout: int |
 @click.option("-f", "--force", is_flag=True, help="Kill a running container, and ignore a missing one.")
 @click.option("-v", "--volumes", is_flag=True, help="Remove the container's anonymous volumes too.")
 @_containers
+@works_locally
 @connected
 async def remove(client: Client, names: Sequence[str], force: bool, volumes: bool) -> None:
     """Remove standalone containers."""
 
     async def remove_one(name: str) -> None:
+        if current_app().node_only:
+            await node_client.ask(client, RemoveContainer(name=name, force=force))
+            return
         container, _ = await _standalone(client, name, "rm SERVICE")
         await lifecycle.remove_container(client, container, force=force, volumes=volumes)
 

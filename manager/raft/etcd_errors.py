@@ -9,6 +9,7 @@ import re
 from pathlib import Path
 
 from pyswarm.errors import Fatal, PyswarmError, Unavailable
+from pyswarm.host import full_disk
 
 _MIN_FREE_SPACE = 64 * 1024
 """The free disk space, in bytes, below which the disk counts as full for etcd."""
@@ -41,7 +42,7 @@ _REASONS = (
         r"bind: cannot assign requested address",
         "this machine does not have the IP address that etcd should listen on",
     ),
-    (r"no space left on device", "the disk is full: free some space"),
+    (r"no space left on device", f"the disk is full: {full_disk.REMEDY}"),
     (r"permission denied", "etcd's files cannot be opened: check their permissions"),
     (r"input/output error", "the disk reports errors: check the kernel log (dmesg)"),
     (r"read-only file system", "the file system is read-only"),
@@ -86,8 +87,8 @@ def disk_error(directory: Path) -> str:
     if disk.f_flag & os.ST_RDONLY:
         return f"the file system of {directory} is read-only: check the kernel log (dmesg)"
     if disk.f_bavail * disk.f_frsize < _MIN_FREE_SPACE:
-        return f"the disk of {directory} is full: free some space"
-    return ""
+        return f"the disk of {directory} is full: {full_disk.REMEDY}"
+    return full_disk.problem(directory)
 
 
 def damaged(directory: Path, why: str) -> Fatal:

@@ -27,6 +27,7 @@ from manager.raft.versions import Version, check_data, check_version, parse_vers
 from manager.store.etcd_client import EtcdClient
 from pyswarm.concurrency import unbroken, within
 from pyswarm.errors import Fatal, MissingProgram, Unavailable
+from pyswarm.host import full_disk
 from pyswarm.host.deadline import IdleDeadline, any_busy
 from pyswarm.host.nodeconfig import write_private
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
@@ -118,7 +119,8 @@ class EtcdProcess:
                     return
                 await asyncio.sleep(0.05)
         raise Unavailable(
-            "the managers have no quorum: more than half of them must be up; start the other managers, or "
+            full_disk.problem(self.config.directory)
+            or "the managers have no quorum: more than half of them must be up; start the other managers, or "
             "if they are permanently lost run `pyswarm init --force-new-cluster` on this manager"
         )
 

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from node_agent.health.facts import ConnectionTest, Disk, MachineState
 from node_agent.health.store import SLOW
 from pyswarm.docker import human
+from pyswarm.host import full_disk
 from pyswarm.host.known_faults import faults
 from pyswarm.objects import Finding
 
@@ -133,14 +134,16 @@ def _space(disk: Disk) -> Iterator[Finding]:
             check="disk",
             text=f"the disk of {disk.path} is {'full' if full else 'nearly full'}: {human.binary_size(disk.free)} of "
             f"{human.binary_size(disk.size)} are free",
-            remedy="`pyswarm system df` shows what uses the space, and `pyswarm system prune` frees it",
+            remedy=full_disk.REMEDY
+            if full
+            else "`pyswarm system df` shows what uses the space, and `pyswarm system prune` frees it",
             severe=full,
         )
     elif disk.files and disk.free_files < MIN_FREE_INODES * disk.files:
         yield Finding(
             check="disk",
             text=f"the disk of {disk.path} has only {disk.free_files} free inodes",
-            remedy="run `pyswarm system prune`; `df -i` shows the inode usage",
+            remedy=f"{full_disk.REMEDY}; `df -i` shows the inode usage",
             severe=True,
         )
 

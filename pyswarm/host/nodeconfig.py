@@ -43,6 +43,8 @@ data."""
 STATE_ENTRIES = ("node.json", "node.json.lock", "certs", "etcd", "manager", "agent", "log", "program")
 """All files and directories that pyswarm creates in the state directory. Anything else there is the user's, and is
 never deleted."""
+AGENT_SOCKET = Path("local/agent.sock")
+"""The socket, in the run directory, on which the agent serves root without a manager."""
 SOCKET_GROUP = "pyswarm"
 """Members of this group may use the local socket."""
 

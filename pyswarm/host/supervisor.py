@@ -102,8 +102,12 @@ def restart_count(run: Path, name: str) -> int:
 
 def _spawn(module: str, state: Path, log: Path, **variables: str) -> subprocess.Popen[bytes]:
     """Start a daemon in its own session."""
-    rotate(log)
-    with log.open("ab") as file:
+    try:
+        rotate(log)
+        file = log.open("ab")
+    except OSError:  # the agent must start on a full disk, to clear it
+        file = Path(os.devnull).open("ab")  # noqa: SIM115
+    with file:
         return subprocess.Popen(
             [sys.executable, "-m", module, str(state)],
             stdin=subprocess.DEVNULL,

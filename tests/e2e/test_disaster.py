@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from pyswarm.host import nodeconfig
+from node_agent.local.reserve import SIZES, ReserveFiles
+from pyswarm.host import full_disk, nodeconfig
 from pyswarm.objects import NodeState
 from pyswarm.transport import pki
 from tests.chaos import clocks, disks
@@ -21,7 +22,7 @@ from tests.e2e.lab_cluster import LabCluster, containers_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
-DISK = 256
+DISK = 384
 """The disk's size in MiB. etcd reserves 64 MiB for each of its log files."""
 CLOCK_OFFSETS = {"w1": 120, "w2": -120}
 """The error of each worker's clock, in seconds."""
@@ -95,6 +96,33 @@ def test_a_full_disk(swarm: LabCluster) -> None:
     assert containers_of(swarm.first) == before
 
 
+def reserved(swarm: LabCluster) -> int:
+    return ReserveFiles(swarm.first.state / "agent/reserve").size()
+
+
+@pytest.mark.parametrize(
+    "fill",
+    [
+        pytest.param("cat /dev/zero >> /data/junk", id="bytes"),
+        pytest.param("cd /data; seq 200000 | xargs touch", id="inodes"),
+    ],
+)
+def test_commands_clear_a_disk_that_a_container_keeps_filling(swarm: LabCluster, fill: str) -> None:
+    until(lambda: reserved(swarm) == SIZES["manager"], "the reserve is complete")
+    before = containers_of(swarm.first)
+    options = ("--name", "hog", "--stop-grace-period", "0s", "--mount", "source=junk,target=/data")
+    script = f"while :; do {fill} 2>/dev/null; sleep 0.1; done"
+    swarm.cli("service", "create", "-d", *options, "busybox", "sh", "-c", script)
+    until(lambda: full_disk.is_full(swarm.first.state), "the disk is full")
+    advice = " ".join(swarm.first.exec("pyswarm", "doctor").stdout.split())
+    assert full_disk.REMEDY in advice and "--force-new-cluster" not in advice
+    swarm.first.pyswarm("service", "rm", "hog")
+    swarm.first.pyswarm("volume", "rm", "junk")
+    assert not full_disk.is_full(swarm.first.state)
+    assert swarm.first.pyswarm("exec", "work", "echo", "thawed").strip() == "thawed"
+    assert containers_of(swarm.first) == before
+
+
 def test_a_disk_that_became_read_only(swarm: LabCluster) -> None:
     assert write(swarm, "before-error") == ""
     before = containers_of(swarm.first)
@@ -110,6 +138,35 @@ def test_a_disk_that_became_read_only(swarm: LabCluster) -> None:
     after = accepted(swarm, "after-error")
     assert {"before-error", after, *written} <= configs(swarm)
     swarm.wait_running("work", 1)
+
+
+def test_root_reaches_the_local_containers_without_a_manager(swarm: LabCluster) -> None:
+    machine = swarm.first
+    machine.pyswarm(
+        "run", "-d", "--name", "alone", "-v", "kept:/data", "busybox", "sh", "-c", "echo hi; sleep 999"
+    )
+    machine.pyswarm("tag", "busybox", "spare")
+    config = nodeconfig.load(machine.state)
+    assert (config.run / nodeconfig.AGENT_SOCKET).parent.stat().st_mode & 0o077 == 0
+    hidden = config.socket.rename(config.socket.with_name("hidden"))
+    try:
+        listed = machine.exec("pyswarm", "ps")
+        assert "work.1" in listed.stdout and "alone" in listed.stdout and "this node only" in listed.stderr
+        assert machine.pyswarm("logs", "--raw", "alone").strip() == "hi"
+        assert machine.exec("pyswarm", "exec", "work.1", "sh", "-c", "exit 7").returncode == 7
+        states = machine.pyswarm("inspect", "-f", "{{.State.Status}}", "work.1", "alone")
+        assert states.split() == ["running", "running"]
+        elsewhere = machine.exec("pyswarm", "--host", f"unix://{swarm.directory}/other.sock", "ps")
+        assert (elsewhere.returncode, elsewhere.stdout) == (1, "")
+        machine.pyswarm("stop", "-t", "0", "alone")
+        assert "alone" not in machine.pyswarm("ps")
+        machine.pyswarm("system", "prune", "-af", "--volumes")
+        assert "connected to the managers" in machine.exec("pyswarm", "volume", "rm", "-f", "kept").stderr
+        usage = machine.pyswarm("system", "df", "-v")
+        assert "kept" in usage and "spare" in usage
+    finally:
+        hidden.rename(config.socket)
+    machine.pyswarm("rm", "-f", "alone")
 
 
 @pytest.mark.parametrize("name", sorted(CLOCK_OFFSETS))

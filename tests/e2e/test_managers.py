@@ -456,6 +456,8 @@ def test_the_survivor_of_a_lost_quorum_starts_a_new_cluster(swarm: LabCluster) -
     for machine in lost:
         machine.kill()
     until(lambda: "no leader" in survivor.exec("pyswarm", "node", "ls").stderr, "there is no quorum")
+    listed = survivor.exec("pyswarm", "ps")
+    assert listed.returncode == 0 and "this node only" in listed.stderr
     survivor.pyswarm("init", "--force-new-cluster")
     assert "before-the-loss" in configs(survivor)
     write(survivor, "after-the-loss")

@@ -175,7 +175,7 @@ async def test_the_no_leader_error_includes_this_managers_own_problem(
 ) -> None:
     proxy: Any = LeaderProxy("Control", None, FACTS, lambda: "the disk is full")
     monkeypatch.setattr(module, "ELECTION_WAIT", 0.01)
-    with pytest.raises(Unavailable, match=r"no leader.*\(this manager: the disk is full\)"):
+    with pytest.raises(Unavailable, match=r"no leader \(this manager: the disk is full\)"):
         await proxy.info(Empty(), ADMIN)
 
 

@@ -1,0 +1,32 @@
+"""The commands that an agent accepts only from root, on its own socket."""
+
+from __future__ import annotations
+
+from pyswarm.api.node_commands.request import NodeRequest, Nothing
+from pyswarm.transport.message import dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StopContainer(NodeRequest[Nothing]):
+    """Stop a container, and wait for it. The managers apply its restart policy when they learn of it."""
+
+    verb = "local.stop"
+    name: str
+    signal: str = ""
+    timeout: float | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RemoveContainer(NodeRequest[Nothing]):
+    """Delete a container's writable layer and logs. With `force`, a running container is killed first."""
+
+    verb = "local.rm"
+    name: str
+    force: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BorrowReserve(NodeRequest[Nothing]):
+    """Release the disk reserve until the caller disconnects. The first reply signals that it is released."""
+
+    verb = "local.borrow"

@@ -1,0 +1,40 @@
+"""Detects a disk that is too full for the daemons to work, and says how to clear it."""
+
+from __future__ import annotations
+
+import errno
+import os
+from pathlib import Path
+
+MIN_BYTES = 4 << 20
+MIN_INODES = 16
+REMEDY = (
+    "free some space as root on that node: `pyswarm system df -v` shows what uses it, and `pyswarm system prune`, "
+    "`service rm`, `rm -f`, `image rm` and `volume rm` work on a full disk"
+)
+
+
+def is_full(directory: Path) -> bool:
+    """Return whether this process is out of space or inodes on the directory's disk. False if it cannot tell."""
+    try:
+        disk = os.statvfs(directory)
+        if disk.f_files and disk.f_ffree < MIN_INODES:
+            return True
+        if disk.f_bavail * disk.f_frsize < MIN_BYTES:
+            import tempfile
+
+            # Only an attempt shows whether the blocks that ext4 keeps for root are gone too.
+            with tempfile.TemporaryFile(dir=directory) as file:
+                os.posix_fallocate(file.fileno(), 0, MIN_BYTES)
+    except OSError as error:
+        return error.errno in (errno.ENOSPC, errno.EDQUOT)
+    return False
+
+
+def problem(directory: Path) -> str:
+    """Return the error message for a full disk, or "" if the directory's disk has room."""
+    if not is_full(directory):
+        return ""
+    disk = os.statvfs(directory)
+    detail = " (no inodes are left)" if disk.f_files and disk.f_ffree < MIN_INODES else ""
+    return f"the disk of {directory} is full{detail}: {REMEDY}"
