@@ -17,7 +17,7 @@ import subprocess
 import termios
 import tty
 from collections import deque
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -38,6 +38,8 @@ _MAX_QUEUED = 32
 
 _START_POLL_INTERVAL = 0.01
 """Seconds between checks of whether a detached command has started."""
+_REAP_ROUNDS, _REAP_PAUSE = 50, 0.02
+"""How often, and for how many seconds, the processes of a command that timed out may reap their killed children."""
 
 Processes = Callable[[], Sequence[int]]
 """Returns the process ids in the container's cgroup."""
@@ -266,6 +268,7 @@ class Exec:
                         await self._next()
             return self.code(), bytes(kept)
         except TimeoutError:
+            await self._kill_children_first()
             notice = f"Health check exceeded timeout ({timeout:g}s)".encode()
             return 124, b": ".join(filter(None, (notice, bytes(kept))))
         finally:
@@ -343,6 +346,31 @@ class Exec:
         kill_and_reap(self._process)
         self._ended = True
 
+    async def _kill_children_first(self) -> None:
+        """Kill the command's processes from the leaves up, so that each parent reaps its children.
+
+        Orphans would go to the container's main process, and stay zombies if that reaps nothing."""
+        sessions: set[int] = set()
+        earlier_parents: set[int] = set()
+        for _ in range(_REAP_ROUNDS):
+            if self._ended or not self._command.pidfile.exists():
+                break
+            leaders = self._leaders()
+            sessions |= {*leaders, *map(_session, leaders), self._process.pid} - {0}
+            tree = {pid: children(pid) for pid in self._command.processes() if _session(pid) in sessions}
+            leaves = {pid for pid in tree if not tree[pid]}
+            parents = {pid for pid in tree if leaves.intersection(tree[pid])}
+            # A shell that has started another command exits after reaping it if both are interrupted.
+            _signal(
+                [pid for parent in parents & earlier_parents for pid in (parent, *tree[parent])],
+                signal.SIGINT,
+            )
+            _signal(leaves, signal.SIGKILL)
+            earlier_parents |= parents
+            await asyncio.sleep(_REAP_PAUSE)
+        for session in sessions:
+            kill_session(session, self._command.processes)
+
     def _leaders(self) -> list[int]:
         """Return the pids that may be the command's first process. The list is empty if the command has not started
         yet.
@@ -411,9 +439,13 @@ def kill_session(leader: int, processes: Processes, runtime: int = 0) -> None:
         if not found:
             return
         seen |= found
-        for pid in sorted(found):
-            with suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
+        _signal(sorted(found), signal.SIGKILL)
+
+
+def _signal(pids: Iterable[int], number: int) -> None:
+    for pid in pids:
+        with suppress(ProcessLookupError):
+            os.kill(pid, number)
 
 
 def _session(pid: int) -> int:

@@ -329,3 +329,14 @@ async def test_execs_of_a_killed_agent_are_terminated(runtime: Conmon, make: Mak
         assert not list(bundle.glob("exec-*"))
     finally:
         after.close()
+
+
+@pytest.mark.parametrize(
+    "script", ["sleep 99 | cat || exit 1", "sleep 99 & wait", "while :; do sleep 99; done"]
+)
+async def test_a_probe_that_times_out_leaves_no_zombies(runtime: Conmon, make: Make, script: str) -> None:
+    task_id = await run(runtime, make())
+    (init,) = runtime.processes(task_id)
+    assert (await runtime.probe(task_id, ("/bin/sh", "-c", script), 1))[0] == 124
+    await only_init(runtime, make, task_id, [init])
+    assert execs.children(init) == []
