@@ -184,6 +184,7 @@ def cron(said: model.Schedule | None) -> CronSchedule | None:
         concurrency=cast(Literal["allow", "forbid", "replace"], said.concurrency),
         history=said.history,
         starting_deadline=said.starting_deadline,
+        timeout=said.timeout,
     )
 
 

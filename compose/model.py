@@ -369,6 +369,8 @@ class Schedule(Part, extensions=False):
     """The number of runs to keep."""
     starting_deadline = SPAN
     """How late a missed run may still start. Default: no limit."""
+    timeout = SPAN
+    """How long a run may take before it is stopped and counts as failed. Default: no limit."""
 
 
 class AutoUpdate(Part, extensions=False):

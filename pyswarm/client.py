@@ -556,10 +556,12 @@ class Client:
         if it is wrong, and Conflict if the manager is not locked."""
         await self._stub.unary("Lock.Unlock", UnlockRequest(key=key))
 
-    async def issue_client(self, name: str, csr: str, user: str = "") -> IssueClientResponse:
+    async def issue_client(
+        self, name: str, csr: str, user: str = "", lifetime: float | None = None
+    ) -> IssueClientResponse:
         """Issue a client certificate for a context on another machine, for `user` or else for the caller."""
         return await self._stub.unary(
-            "Control.IssueClient", IssueClientRequest(name=name, csr=csr, user=user)
+            "Control.IssueClient", IssueClientRequest(name=name, csr=csr, user=user, lifetime=lifetime)
         )
 
     # ------------------------------------------------------------------------------ domains

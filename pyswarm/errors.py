@@ -127,6 +127,14 @@ class Removed(PermissionDenied):
         super().__init__(text)
 
 
+class Cloned(PermissionDenied):
+    """Another machine is running with the calling node's identity."""
+
+
+class Contested(Unavailable):
+    """The leader cannot tell yet whether the calling node has rebooted or is a clone."""
+
+
 class UnknownRequest(PyswarmError):
     """The manager or node runs an older version, which lacks the method."""
 
@@ -159,7 +167,7 @@ def reworded(error: PyswarmError, text: str) -> PyswarmError:
 _CLASSES = (Invalid, NotFound, Conflict, Locked, Unavailable, PermissionDenied, Removed, Fatal)
 """The error classes that every release of pyswarm knows. Older releases treat any other class name as a plain
 `PyswarmError`."""
-_KINDS = (NoSuchObject, NoSuchFile, AlreadyExists, InUse)
+_KINDS = (NoSuchObject, NoSuchFile, AlreadyExists, InUse, Cloned, Contested)
 """The error subclasses that were added after those in `_CLASSES`. When such an error is sent to another process, its
 class name goes into a separate field, which older releases ignore."""
 _BY_NAME: Mapping[str, type[PyswarmError]] = {cls.__name__: cls for cls in (*_CLASSES, *_KINDS)} | {

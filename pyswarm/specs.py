@@ -487,6 +487,8 @@ class CronSchedule(Message):
     history: int = 3
     starting_deadline: float | None = None
     """Seconds after its scheduled time within which a missed run may still start; None means unlimited."""
+    timeout: float | None = None
+    """Seconds after which a run is stopped and counts as failed; None means unlimited."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -37,6 +37,10 @@ class SessionRequest(Message):
     """Whether the node's machine is shutting down, so that its tasks must move elsewhere."""
     running_tasks: tuple[str, ...] = ()
     """Ids of the tasks whose containers are running and have not been told to stop."""
+    boot_id: str = ""
+    """See `pyswarm.host.boot`. Agents before 0.4.0 send none."""
+    clone: bool = False
+    """Whether a leader has refused this machine as a clone since it booted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

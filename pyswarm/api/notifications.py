@@ -14,6 +14,8 @@ class AddChannelRequest(Message):
     topics: tuple[Topic, ...] = ()
     stacks: tuple[str, ...] = ()
     """The stacks to send notifications about; () means all. The field `topics` filters by topic in the same way."""
+    heartbeat: float | None = None
+    """See `Channel.heartbeat`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pyswarm.client import Client
+from pyswarm.clock import SystemClock
 from pyswarm.contexts import context_store, known_nodes
 from pyswarm.contexts.known_nodes import KnownNodes
 from pyswarm.contexts.ssh import address as ssh_address
@@ -39,6 +40,7 @@ class Endpoint:
         self._over_ssh = self._host.startswith(ssh_address.SCHEME)
         has_certificate = context and (context_store.has_certificate(context) or not self._over_ssh)
         self._tls = context_store.tls_of(context) if has_certificate else None
+        self._certificate_of = context
         self._tunnel: Tunnel | None = None
         self._tried_first: Address | None = None
 
@@ -52,12 +54,33 @@ class Endpoint:
         self, warn: Callable[[str], None], *, synchronous: bool = False
     ) -> AsyncGenerator[Client]:
         """Yield a client, then update the context's list of managers."""
+        if not synchronous:  # a synchronous connection uses no certificate
+            self._check_expiry(warn)
         with contextlib.closing(self):
             async with await self.connect(synchronous=synchronous) as client:
                 yield client
                 if self.login != self._tried_first:
                     warn(f"{self._tried_first} is unavailable; used {self.login}")
                 await self.learn(client)
+
+    def _check_expiry(self, warn: Callable[[str], None]) -> None:
+        """Raise Unavailable if the certificate has expired, because the managers would hang up without saying why."""
+        if self._tls is None:
+            return
+        from pyswarm.status import context_expiry
+
+        context, now = (
+            context_expiry.of_certificate(self._certificate_of, self._tls.cert),
+            SystemClock().now(),
+        )
+        if context is None or not context_expiry.is_near(context, now):
+            return
+        text = f"context {context.name!r} {context_expiry.state(context, now)}"
+        if now >= context.expires_at:
+            raise Unavailable(
+                f"{text}: have an administrator run `pyswarm context export`, and import the new file"
+            )
+        warn(f"{text}. {context_expiry.remedy(context.name)}")
 
     async def connect(self, *, synchronous: bool = False) -> Client:
         """Return a client, which is valid until `close`. For `synchronous`, see `Client.local`."""

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import IO
 
 from pyswarm.concurrency import both, within
+from pyswarm.host import oom_score
 
 Stream = IO[bytes] | int | None
 """A file, a descriptor, `PIPE`, `DEVNULL`, or None for the stream of this process."""
@@ -60,6 +61,8 @@ async def spawn(
             await _kill(await starting, group=group)
         raise
     async with ending(process, group=group):
+        if not set(oom_score.KILLED_FIRST) <= set(command):
+            oom_score.unprotect(process.pid)
         yield process
 
 

@@ -85,6 +85,15 @@ class SignedIn(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class IssuedContext(Message):
+    """The name and validity of an exported context's certificate."""
+
+    name: str
+    issued_at: float = 0.0
+    expires_at: float = 0.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class User(Message):
     """A registered user of the cluster.
 
@@ -101,6 +110,8 @@ class User(Message):
     the web UI."""
     sessions: tuple[SignedIn, ...] = ()
     created_at: float = 0.0
+    contexts: tuple[IssuedContext, ...] = ()
+    """The latest export under each name, oldest first."""
 
 
 SCHEMA_VERSION = 1
@@ -124,3 +135,5 @@ class Cluster(Message):
     """The registered users, sorted by name."""
     ui_link: UiLink | None = None
     """Set while the web UI has a domain."""
+    contexts: tuple[IssuedContext, ...] = ()
+    """The exported contexts that name no user."""

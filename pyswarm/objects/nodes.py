@@ -10,6 +10,9 @@ from pyswarm.objects.meta import Meta, Reason
 from pyswarm.specs import NodeSpec, Platform, Resources, StrMap
 from pyswarm.transport.message import Message, dataclass
 
+CLONE_CHECK = "clone"
+"""The check of the only finding that the leader adds: a second machine uses the node's identity."""
+
 
 class NodeState(IntEnum):
     UNKNOWN = 0
@@ -102,6 +105,8 @@ class NodeStatus(Message):
     stopped, and the containers may still be running."""
     reason: Reason | None = None
     """Why the node is not ready; `message` is its text."""
+    boot_id: str = ""
+    """The boot id of the machine that last registered as this node."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -154,3 +159,7 @@ class Node(Message):
         """Return whether the node's tasks must move elsewhere, because the node is being drained or its machine is
         shutting down."""
         return self.spec.availability == "drain" or self.status.state == NodeState.DISCONNECTED
+
+    @property
+    def clone_finding(self) -> Finding | None:
+        return next((finding for finding in self.description.findings if finding.check == CLONE_CHECK), None)

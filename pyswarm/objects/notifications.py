@@ -45,6 +45,10 @@ class Channel(Message):
     """Why the last delivery attempt failed."""
     dropped: int = 0
     """The number of messages that were dropped without being delivered."""
+    heartbeat: float = 0.0
+    """If set, the channel gets no messages. Instead, its URL is requested at this interval, in seconds."""
+    attempted_at: float = 0.0
+    """When the last heartbeat began."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -75,6 +75,10 @@ class JobStatus(Message):
     failure: Reason | None = None
     """Why a cron job's last finished run failed, and since when its runs have been failing. It is stored here because
     the tasks of old runs are deleted."""
+    missed: Reason | None = None
+    """Why a cron job has missed runs."""
+    timed_out: int = 0
+    """The last iteration that was stopped at the schedule's `timeout`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

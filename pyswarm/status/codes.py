@@ -62,6 +62,7 @@ class Code(StrEnum):
     PREFLIGHT_FAILED = auto()
     EXITED = auto()
     OOM_KILLED = auto()
+    NODE_OUT_OF_MEMORY = auto()
     UNHEALTHY = auto()
     HOOK_FAILED = auto()
     NOT_LISTENING = auto()
@@ -89,6 +90,11 @@ class Code(StrEnum):
     # Why a service or job has failed.
     NOT_RESTARTED = auto()
     LAST_RUN_FAILED = auto()
+    RUN_TIMED_OUT = auto()
+    RUN_BLOCKED = auto()
+    RUN_TOO_LATE = auto()
+    RUN_WITHOUT_NODE = auto()
+    RUNS_SKIPPED = auto()
 
     # Why a stack's revision has failed.
     SERVICE_FAILED = auto()

@@ -125,7 +125,7 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     last = failed[0] if failed else None
     volumes = _volumes_of(found, tasks, cluster)
     data = tuple(text for each in volumes for text in _failover(each, cluster))
-    notice = (f"Its last update failed and was undone: {state.notice}.",) if state.notice else ()
+    notice = (_notice(state.notice),) if state.notice else ()
     if progress.restart_loop is not None:
         notice = (*notice, _sentence(progress.restart_loop))
     if state.healthy:
@@ -164,6 +164,11 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
         of_data=data,
         health=state,
     )
+
+
+def _notice(notice: Reason) -> str:
+    undone = notice.code == Code.UPDATE_ROLLED_BACK
+    return f"Its last update failed and was undone: {notice}." if undone else _sentence(notice)
 
 
 def _healthy(found: Service, progress: Progress, cluster: Cluster) -> str:

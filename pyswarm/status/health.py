@@ -98,14 +98,24 @@ def _down_since(tasks: Iterable[Task], known: Known) -> float:
 
 
 def _of_scheduled_job(service: Service, tasks: Sequence[Task]) -> Health:
-    """Return the health of a cron job. It is unhealthy if a run cannot be scheduled, or if the last finished run has
-    failed."""
+    """Return the health of a cron job. It is unhealthy if a run cannot be scheduled or was missed, or if the last
+    finished run has failed."""
     if unplaced := next((task for task in tasks if fits_nowhere(task)), None):
         return Health(
             "unhealthy", tuple(filter(None, (task_error(unplaced.status),))), unplaced.meta.created_at
         )
     failure = last_run_failure(service, tasks)
-    return Health("unhealthy", (failure,), failure.since) if failure is not None else Health("healthy")
+    missed = missed_runs(service)
+    notice = missed if missed is not None and missed.code == Code.RUNS_SKIPPED else None
+    if reasons := tuple(filter(None, (None if notice else missed, failure))):
+        return Health("unhealthy", reasons, min(why.since for why in reasons), notice)
+    return Health("healthy", notice=notice)
+
+
+def missed_runs(service: Service) -> Reason | None:
+    """Return why a cron job has missed runs, or None if it has not."""
+    scheduled = service.spec.cron is not None and not (service.spec.stopped or service.pending_delete)
+    return service.job_status.missed if scheduled and service.job_status is not None else None
 
 
 def last_run_failure(service: Service, tasks: Sequence[Task]) -> Reason | None:
@@ -117,6 +127,8 @@ def last_run_failure(service: Service, tasks: Sequence[Task]) -> Reason | None:
     if not finished:
         return recorded
     last_run = max(task.job_iteration or 0 for task in finished)
+    if service.job_status is not None and service.job_status.timed_out >= max(last_run, 1):
+        return recorded
     slots = by_slot(task for task in finished if (task.job_iteration or 0) == last_run)
     failed = [last for slot in slots if (last := max(slot, key=ended_at)).status.state != TaskState.COMPLETE]
     if not failed:

@@ -121,6 +121,7 @@ TEXT: dict[str, Template] = {
     Code.PREFLIGHT_FAILED: "on {node}: {cause}",
     Code.EXITED: "task: non-zero exit ({exit_code})",  # Docker
     Code.OOM_KILLED: "task: non-zero exit ({exit_code}): OOM killed",  # Docker
+    Code.NODE_OUT_OF_MEMORY: "task: non-zero exit ({exit_code}): OOM killed: the node ran out of memory",
     Code.UNHEALTHY: _with("task: unhealthy container (probe exited {exit_code})", "output", ": {output}"),
     Code.NOT_LISTENING: "nothing listens on port {port}",
     Code.LISTENS_ON_OTHER_ADDRESS: "listens on {addresses} only",
@@ -148,6 +149,11 @@ TEXT: dict[str, Template] = {
     # Services and jobs.
     Code.NOT_RESTARTED: "{task}: {cause}",
     Code.LAST_RUN_FAILED: "the last run failed: {cause}",
+    Code.RUN_TIMED_OUT: "it was stopped at its timeout of {seconds} s",
+    Code.RUN_BLOCKED: "it has missed its runs since {due}, because the previous run has not finished",
+    Code.RUN_TOO_LATE: "it has missed its runs since {due}, because none could start within `starting_deadline`",
+    Code.RUN_WITHOUT_NODE: "it missed its run at {due}, because no available node met its placement constraints",
+    Code.RUNS_SKIPPED: "it missed its runs from {due} while the cluster had no leader; only the latest was caught up",
     # Revisions of stacks.
     Code.SERVICE_FAILED: "service {service}: {cause}",
     Code.NOT_CONVERGED: _not_converged,
@@ -372,6 +378,11 @@ ADVICE: Mapping[str, Template] = {
     Code.CERTIFICATE_EXPIRING: _expiry_advice,
     Code.CERTIFICATE_EXPIRED: _expiry_advice,
     Code.OOM_KILLED: _MORE_MEMORY,
+    Code.NODE_OUT_OF_MEMORY: "Reserve the memory that the service needs (`deploy.resources.reservations.memory`), "
+    "limit the node's other services, or add memory.",
+    Code.RUN_TIMED_OUT: "Check `pyswarm logs {name}`, or raise `x-pyswarm.schedule.timeout`.",
+    Code.RUN_BLOCKED: "Check `pyswarm logs {name}`. Set `x-pyswarm.schedule.timeout` to stop runs that hang.",
+    Code.RUN_TOO_LATE: "To run it now, use `pyswarm service update --force {name}`.",
     Code.COMMAND_NOT_FOUND: _NOT_IN_IMAGE,
     Code.COMMAND_NOT_EXECUTABLE: "The command is not executable. Set its execute bit (`chmod +x`) in the image or "
     "the mounted directory.",

@@ -738,16 +738,18 @@ class BuildsResponse(_message.Message):
     def __init__(self, builds: _Optional[_Iterable[_Union[RunningBuild, _Mapping]]] = ...) -> None: ...
 
 class AddChannelRequest(_message.Message):
-    __slots__ = ("name", "url", "topics", "stacks")
+    __slots__ = ("name", "url", "topics", "stacks", "heartbeat")
     NAME_FIELD_NUMBER: _ClassVar[int]
     URL_FIELD_NUMBER: _ClassVar[int]
     TOPICS_FIELD_NUMBER: _ClassVar[int]
     STACKS_FIELD_NUMBER: _ClassVar[int]
+    HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
     name: str
     url: str
     topics: _containers.RepeatedScalarFieldContainer[str]
     stacks: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, name: _Optional[str] = ..., url: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., stacks: _Optional[_Iterable[str]] = ...) -> None: ...
+    heartbeat: float
+    def __init__(self, name: _Optional[str] = ..., url: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., stacks: _Optional[_Iterable[str]] = ..., heartbeat: _Optional[float] = ...) -> None: ...
 
 class ChannelRequest(_message.Message):
     __slots__ = ("name",)
@@ -762,14 +764,16 @@ class ChannelsResponse(_message.Message):
     def __init__(self, channels: _Optional[_Iterable[_Union[_objects_pb2.Channel, _Mapping]]] = ...) -> None: ...
 
 class IssueClientRequest(_message.Message):
-    __slots__ = ("name", "csr", "user")
+    __slots__ = ("name", "csr", "user", "lifetime")
     NAME_FIELD_NUMBER: _ClassVar[int]
     CSR_FIELD_NUMBER: _ClassVar[int]
     USER_FIELD_NUMBER: _ClassVar[int]
+    LIFETIME_FIELD_NUMBER: _ClassVar[int]
     name: str
     csr: str
     user: str
-    def __init__(self, name: _Optional[str] = ..., csr: _Optional[str] = ..., user: _Optional[str] = ...) -> None: ...
+    lifetime: float
+    def __init__(self, name: _Optional[str] = ..., csr: _Optional[str] = ..., user: _Optional[str] = ..., lifetime: _Optional[float] = ...) -> None: ...
 
 class IssueClientResponse(_message.Message):
     __slots__ = ("cert", "ca", "managers")
@@ -1136,7 +1140,7 @@ class RenewCertificateRequest(_message.Message):
     def __init__(self, host: _Optional[str] = ...) -> None: ...
 
 class SessionRequest(_message.Message):
-    __slots__ = ("description", "session_id", "data_path_addr", "addr", "join_addr", "api_addr", "going_down", "running_tasks")
+    __slots__ = ("description", "session_id", "data_path_addr", "addr", "join_addr", "api_addr", "going_down", "running_tasks", "boot_id", "clone")
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_PATH_ADDR_FIELD_NUMBER: _ClassVar[int]
@@ -1145,6 +1149,8 @@ class SessionRequest(_message.Message):
     API_ADDR_FIELD_NUMBER: _ClassVar[int]
     GOING_DOWN_FIELD_NUMBER: _ClassVar[int]
     RUNNING_TASKS_FIELD_NUMBER: _ClassVar[int]
+    BOOT_ID_FIELD_NUMBER: _ClassVar[int]
+    CLONE_FIELD_NUMBER: _ClassVar[int]
     description: _objects_pb2.NodeDescription
     session_id: str
     data_path_addr: str
@@ -1153,7 +1159,9 @@ class SessionRequest(_message.Message):
     api_addr: str
     going_down: bool
     running_tasks: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., session_id: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., addr: _Optional[str] = ..., join_addr: _Optional[str] = ..., api_addr: _Optional[str] = ..., going_down: _Optional[bool] = ..., running_tasks: _Optional[_Iterable[str]] = ...) -> None: ...
+    boot_id: str
+    clone: bool
+    def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., session_id: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., addr: _Optional[str] = ..., join_addr: _Optional[str] = ..., api_addr: _Optional[str] = ..., going_down: _Optional[bool] = ..., running_tasks: _Optional[_Iterable[str]] = ..., boot_id: _Optional[str] = ..., clone: _Optional[bool] = ...) -> None: ...
 
 class SessionMessage(_message.Message):
     __slots__ = ("session_id", "node", "managers", "heartbeat_period", "data_path_port", "takes_descriptions", "root_ca")

@@ -582,18 +582,20 @@ class Dependency(_message.Message):
     def __init__(self, service: _Optional[str] = ..., condition: _Optional[str] = ..., restart: _Optional[bool] = ..., required: _Optional[bool] = ...) -> None: ...
 
 class CronSchedule(_message.Message):
-    __slots__ = ("schedule", "time_zone", "concurrency", "history", "starting_deadline")
+    __slots__ = ("schedule", "time_zone", "concurrency", "history", "starting_deadline", "timeout")
     SCHEDULE_FIELD_NUMBER: _ClassVar[int]
     TIME_ZONE_FIELD_NUMBER: _ClassVar[int]
     CONCURRENCY_FIELD_NUMBER: _ClassVar[int]
     HISTORY_FIELD_NUMBER: _ClassVar[int]
     STARTING_DEADLINE_FIELD_NUMBER: _ClassVar[int]
+    TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     schedule: str
     time_zone: str
     concurrency: str
     history: int
     starting_deadline: float
-    def __init__(self, schedule: _Optional[str] = ..., time_zone: _Optional[str] = ..., concurrency: _Optional[str] = ..., history: _Optional[int] = ..., starting_deadline: _Optional[float] = ...) -> None: ...
+    timeout: float
+    def __init__(self, schedule: _Optional[str] = ..., time_zone: _Optional[str] = ..., concurrency: _Optional[str] = ..., history: _Optional[int] = ..., starting_deadline: _Optional[float] = ..., timeout: _Optional[float] = ...) -> None: ...
 
 class Autoscale(_message.Message):
     __slots__ = ("min", "max", "cpu", "memory", "metric", "target", "cooldown")
@@ -1111,7 +1113,7 @@ class NodeDescription(_message.Message):
     def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[Platform, _Mapping]] = ..., resources: _Optional[_Union[Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., plugins: _Optional[_Iterable[str]] = ..., root_ca: _Optional[str] = ..., store_roots: _Optional[str] = ..., certificate_issuer: _Optional[str] = ..., kernel: _Optional[str] = ..., os_name: _Optional[str] = ..., cgroup: _Optional[str] = ..., wireguard_key: _Optional[str] = ..., devices: _Optional[_Iterable[str]] = ..., subnets: _Optional[_Iterable[str]] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ..., volumes: _Optional[_Iterable[str]] = ..., volume_filesystem: _Optional[str] = ..., volume_reflinks: _Optional[bool] = ..., docker_socket: _Optional[bool] = ..., inherited_volumes: _Optional[_Mapping[str, str]] = ..., preflight: _Optional[bool] = ..., project_files: _Optional[bool] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
-    __slots__ = ("state", "message", "addr", "since", "restarting_since", "answers", "reason")
+    __slots__ = ("state", "message", "addr", "since", "restarting_since", "answers", "reason", "boot_id")
     STATE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     ADDR_FIELD_NUMBER: _ClassVar[int]
@@ -1119,6 +1121,7 @@ class NodeStatus(_message.Message):
     RESTARTING_SINCE_FIELD_NUMBER: _ClassVar[int]
     ANSWERS_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    BOOT_ID_FIELD_NUMBER: _ClassVar[int]
     state: NodeState
     message: str
     addr: str
@@ -1126,7 +1129,8 @@ class NodeStatus(_message.Message):
     restarting_since: float
     answers: bool
     reason: Reason
-    def __init__(self, state: _Optional[_Union[NodeState, str]] = ..., message: _Optional[str] = ..., addr: _Optional[str] = ..., since: _Optional[float] = ..., restarting_since: _Optional[float] = ..., answers: _Optional[bool] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
+    boot_id: str
+    def __init__(self, state: _Optional[_Union[NodeState, str]] = ..., message: _Optional[str] = ..., addr: _Optional[str] = ..., since: _Optional[float] = ..., restarting_since: _Optional[float] = ..., answers: _Optional[bool] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., boot_id: _Optional[str] = ...) -> None: ...
 
 class ManagerStatus(_message.Message):
     __slots__ = ("addr", "api", "leader", "reachability", "raft_id", "etcd_version")
@@ -1223,16 +1227,20 @@ class UpdateStatus(_message.Message):
     def __init__(self, state: _Optional[str] = ..., started_at: _Optional[float] = ..., completed_at: _Optional[float] = ..., message: _Optional[str] = ..., progressed_at: _Optional[float] = ..., next_at: _Optional[float] = ..., total: _Optional[int] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., stop_first: _Optional[_Union[Reason, _Mapping]] = ..., rollback_reason: _Optional[_Union[Reason, _Mapping]] = ..., canary_untested: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
 
 class JobStatus(_message.Message):
-    __slots__ = ("iteration", "last_execution", "scheduled_since", "failure")
+    __slots__ = ("iteration", "last_execution", "scheduled_since", "failure", "missed", "timed_out")
     ITERATION_FIELD_NUMBER: _ClassVar[int]
     LAST_EXECUTION_FIELD_NUMBER: _ClassVar[int]
     SCHEDULED_SINCE_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
+    MISSED_FIELD_NUMBER: _ClassVar[int]
+    TIMED_OUT_FIELD_NUMBER: _ClassVar[int]
     iteration: int
     last_execution: float
     scheduled_since: float
     failure: Reason
-    def __init__(self, iteration: _Optional[int] = ..., last_execution: _Optional[float] = ..., scheduled_since: _Optional[float] = ..., failure: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
+    missed: Reason
+    timed_out: int
+    def __init__(self, iteration: _Optional[int] = ..., last_execution: _Optional[float] = ..., scheduled_since: _Optional[float] = ..., failure: _Optional[_Union[Reason, _Mapping]] = ..., missed: _Optional[_Union[Reason, _Mapping]] = ..., timed_out: _Optional[int] = ...) -> None: ...
 
 class AutoscaleStatus(_message.Message):
     __slots__ = ("at", "replicas", "desired")
@@ -2008,7 +2016,7 @@ class Notice(_message.Message):
     def __init__(self, id: _Optional[str] = ..., at: _Optional[float] = ..., topic: _Optional[str] = ..., stack: _Optional[str] = ..., level: _Optional[str] = ..., title: _Optional[str] = ..., body: _Optional[str] = ...) -> None: ...
 
 class Channel(_message.Message):
-    __slots__ = ("id", "meta", "added_at", "url", "service", "topics", "stacks", "outbox", "delivered_at", "error", "dropped")
+    __slots__ = ("id", "meta", "added_at", "url", "service", "topics", "stacks", "outbox", "delivered_at", "error", "dropped", "heartbeat", "attempted_at")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     ADDED_AT_FIELD_NUMBER: _ClassVar[int]
@@ -2020,6 +2028,8 @@ class Channel(_message.Message):
     DELIVERED_AT_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     DROPPED_FIELD_NUMBER: _ClassVar[int]
+    HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
+    ATTEMPTED_AT_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     added_at: float
@@ -2031,7 +2041,9 @@ class Channel(_message.Message):
     delivered_at: float
     error: str
     dropped: int
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., added_at: _Optional[float] = ..., url: _Optional[bytes] = ..., service: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., stacks: _Optional[_Iterable[str]] = ..., outbox: _Optional[_Iterable[_Union[Notice, _Mapping]]] = ..., delivered_at: _Optional[float] = ..., error: _Optional[str] = ..., dropped: _Optional[int] = ...) -> None: ...
+    heartbeat: float
+    attempted_at: float
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., added_at: _Optional[float] = ..., url: _Optional[bytes] = ..., service: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., stacks: _Optional[_Iterable[str]] = ..., outbox: _Optional[_Iterable[_Union[Notice, _Mapping]]] = ..., delivered_at: _Optional[float] = ..., error: _Optional[str] = ..., dropped: _Optional[int] = ..., heartbeat: _Optional[float] = ..., attempted_at: _Optional[float] = ...) -> None: ...
 
 class Incident(_message.Message):
     __slots__ = ("id", "meta", "notice", "channels")
@@ -2103,24 +2115,36 @@ class SignedIn(_message.Message):
     limit: float
     def __init__(self, digest: _Optional[bytes] = ..., ends: _Optional[float] = ..., limit: _Optional[float] = ...) -> None: ...
 
+class IssuedContext(_message.Message):
+    __slots__ = ("name", "issued_at", "expires_at")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    ISSUED_AT_FIELD_NUMBER: _ClassVar[int]
+    EXPIRES_AT_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    issued_at: float
+    expires_at: float
+    def __init__(self, name: _Optional[str] = ..., issued_at: _Optional[float] = ..., expires_at: _Optional[float] = ...) -> None: ...
+
 class User(_message.Message):
-    __slots__ = ("id", "name", "grants", "password", "sessions", "created_at")
+    __slots__ = ("id", "name", "grants", "password", "sessions", "created_at", "contexts")
     ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     GRANTS_FIELD_NUMBER: _ClassVar[int]
     PASSWORD_FIELD_NUMBER: _ClassVar[int]
     SESSIONS_FIELD_NUMBER: _ClassVar[int]
     CREATED_AT_FIELD_NUMBER: _ClassVar[int]
+    CONTEXTS_FIELD_NUMBER: _ClassVar[int]
     id: str
     name: str
     grants: _containers.RepeatedCompositeFieldContainer[Grant]
     password: bytes
     sessions: _containers.RepeatedCompositeFieldContainer[SignedIn]
     created_at: float
-    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., grants: _Optional[_Iterable[_Union[Grant, _Mapping]]] = ..., password: _Optional[bytes] = ..., sessions: _Optional[_Iterable[_Union[SignedIn, _Mapping]]] = ..., created_at: _Optional[float] = ...) -> None: ...
+    contexts: _containers.RepeatedCompositeFieldContainer[IssuedContext]
+    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., grants: _Optional[_Iterable[_Union[Grant, _Mapping]]] = ..., password: _Optional[bytes] = ..., sessions: _Optional[_Iterable[_Union[SignedIn, _Mapping]]] = ..., created_at: _Optional[float] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("id", "meta", "spec", "root_ca", "schema_version", "unlock_key", "users", "ui_link")
+    __slots__ = ("id", "meta", "spec", "root_ca", "schema_version", "unlock_key", "users", "ui_link", "contexts")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -2129,6 +2153,7 @@ class Cluster(_message.Message):
     UNLOCK_KEY_FIELD_NUMBER: _ClassVar[int]
     USERS_FIELD_NUMBER: _ClassVar[int]
     UI_LINK_FIELD_NUMBER: _ClassVar[int]
+    CONTEXTS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: ClusterSpec
@@ -2137,7 +2162,8 @@ class Cluster(_message.Message):
     unlock_key: bytes
     users: _containers.RepeatedCompositeFieldContainer[User]
     ui_link: UiLink
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ..., ui_link: _Optional[_Union[UiLink, _Mapping]] = ...) -> None: ...
+    contexts: _containers.RepeatedCompositeFieldContainer[IssuedContext]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ..., ui_link: _Optional[_Union[UiLink, _Mapping]] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ...) -> None: ...
 
 class CertificateSource(_message.Message):
     __slots__ = ("kind", "directory", "secrets")

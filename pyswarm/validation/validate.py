@@ -593,6 +593,8 @@ def _schedule(cron: CronSchedule | None) -> Problems:
         parse_schedule(cron.schedule, cron.time_zone)
     except Invalid as error:
         yield FieldProblem(("schedule",), str(error), names_field=True)
+    if cron.timeout is not None and not cron.timeout > 0:
+        yield FieldProblem(("schedule",), "timeout must be positive: omit it for no limit")
     if cron.history < 0:
         yield FieldProblem(("schedule",), "history cannot be negative")
 

@@ -99,6 +99,7 @@ REQUIRED_SIBLINGS: dict[str, dict[str, Any]] = {
         for each in ("time_zone", "concurrency", "history")
     },
     "x-pyswarm.domains.*.key": {"certificate": "users"},
+    "x-pyswarm.schedule.timeout": {"cron": "0 4 * * *"},
     "x-pyswarm.schedule.starting_deadline": {"cron": "0 4 * * *"},
     "x-pyswarm.volumes_move_after": {"volumes_per_slot": True},
 }
