@@ -158,6 +158,8 @@ class Exit:
     """128 + the signal number if a signal killed the container."""
     oom_killed: bool = False
     finished_at: float = 0.0
+    node_out_of_memory: bool = False
+    """Whether an OOM kill was caused by the node's memory, not by the container's limit."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

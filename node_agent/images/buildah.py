@@ -66,6 +66,7 @@ class Images:
         self.images_size, self.cache_size = cleaner.images_size, cleaner.cache_size
         builder = Builder(library)
         self.build, self.commit, self.take = builder.build, builder.commit, builder.take
+        self.limit_builds = builder.limit_memory
         archives = Archives(library)
         self.save, self.load = archives.save, archives.load
         copies = Copies(library)

@@ -17,6 +17,7 @@ from node_agent.images import dockerfile
 from node_agent.images.auth import auths_file
 from node_agent.images.build import build_flags, default_ulimits
 from node_agent.images.build_inputs import BuildInputs
+from node_agent.images.build_memory import explaining_oom_kills
 from node_agent.images.context_files import ContextFiles
 from node_agent.images.dockerfile import mount_targets
 from node_agent.images.library import Library
@@ -88,6 +89,11 @@ class Builder:
         self._private = library.auth_dir
         self._insecure = library.access.insecure
         self._steps = StepCache(library.buildah.conf / "steps.json", library.store)
+        self._default_limits: dict[str, str] = {}
+
+    def limit_memory(self, limit: int) -> None:
+        """Set the bytes that a step may use unless its build has its own limit; 0 means unlimited."""
+        self._default_limits = {"memory": str(limit)} if limit else {}
 
     async def build(
         self,
@@ -154,7 +160,12 @@ class Builder:
                 "--format=docker",
                 f"--iidfile={id_file}",
                 *([f"--authfile={logins}"] if request.auths else ()),
-                *build_flags(replace(request, args=translation.arguments), default_ulimits()),
+                *build_flags(
+                    replace(
+                        request, args=translation.arguments, limits={**self._default_limits, **request.limits}
+                    ),
+                    default_ulimits(),
+                ),
                 *_secrets(request, private),
                 *_files(translation, work),
                 f"--ignorefile={_ignore_file(request if ignore else None, work)}",
@@ -162,13 +173,14 @@ class Builder:
             ]
             output = _Output(translation, progress, mark_errors=request.mark_errors)
             try:
-                await self._buildah.run(
-                    "build",
-                    *argv,
-                    progress=output.stdout,
-                    error_output=output.stderr,
-                    environment=environment,
-                )
+                async with explaining_oom_kills():
+                    await self._buildah.run(
+                        "build",
+                        *argv,
+                        progress=output.stdout,
+                        error_output=output.stderr,
+                        environment=environment,
+                    )
             except Invalid as error:
                 hint = ": this node's buildah lacks the flag" if " only supports the --" in str(error) else ""
                 raise Invalid(translation.restore_error(str(error)) + hint) from error

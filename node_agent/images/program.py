@@ -22,6 +22,7 @@ from node_agent.images.syncing import StoreSync, copy_indexes
 from node_agent.interfaces import Paths
 from pyswarm.concurrency import both, within
 from pyswarm.errors import Fatal, Invalid, MissingProgram, PyswarmError
+from pyswarm.host import oom_score
 from pyswarm.host.subprocesses import spawn
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import insecure as is_insecure
@@ -104,7 +105,9 @@ class Buildah:
         flags = [f"--root={self.root}", f"--runroot={self.runroot}", "--storage-driver=overlay"]
         policy = self._policy() if command in ("pull", "push", "build", "from") else ()
         runtime = self._runtime() if "--isolation=oci" in arguments else ()
-        return [program, *flags, command, *policy, *runtime, *arguments]
+        inherited = oom_score.read(os.getpid()) == oom_score.BUILD  # as in a sandbox
+        prefix = oom_score.KILLED_FIRST if command == "build" and not inherited else ()
+        return [*prefix, program, *flags, command, *policy, *runtime, *arguments]
 
     def _runtime(self) -> Sequence[str]:
         """Return the buildah flag that selects runc as the container runtime. The default runtime is avoided because it

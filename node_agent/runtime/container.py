@@ -232,11 +232,27 @@ class Container:
         gone = not Path(self.layout.directory(cgroup, "memory")).exists()
         return failed and gone and kernel_log.oom_killed(cgroup, self.pid)
 
+    def _node_ran_out(self) -> bool:
+        """Return whether the container's last OOM kill happened below its own limit."""
+        cgroup = self.record.cgroup
+        for kill in reversed(kernel_log.oom_kills()):
+            if kill.exhausted and (kill.pid == self.pid or Path(kill.cgroup).is_relative_to(cgroup)):
+                return kill.came_from_above(cgroup)
+        usage = cgroups.usage(self.layout, cgroup)
+        return usage is not None and not usage.memory_limit
+
     def _set_exit(self, code: int, finished: float) -> None:
         oom = self.oom_killed(failed=code != 0)
         _forget_descriptor(self.init)
         self.init = None
-        self.ended.set_result(Exit(code=code, oom_killed=oom, finished_at=finished))
+        self.ended.set_result(
+            Exit(
+                code=code,
+                oom_killed=oom,
+                finished_at=finished,
+                node_out_of_memory=oom and self._node_ran_out(),
+            )
+        )
 
 
 def write(path: Path, text: str) -> None:

@@ -1,5 +1,4 @@
-"""Finds OOM kills (processes killed for running out of memory) in the kernel's log, for containers whose cgroup no
-longer exists.
+"""Finds OOM kills (processes killed for running out of memory) in the kernel's log.
 
 systemd removes a container's scope as soon as it is empty, often before conmon or the agent has read `memory.events`.
 The kernel's log still names the victim and its cgroup (mm/oom_kill.c).
@@ -10,6 +9,41 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+
+_CONTEXT = re.compile(r"oom-kill:.*,(?:oom_memcg=(.*)|global_oom),task_memcg=(.*?),task=")
+_VICTIM = re.compile(r"(Memory cgroup o|O)ut of memory.*: Killed process (\d+) .*oom_score_adj:(-?\d+)")
+
+
+@dataclass(frozen=True, slots=True)
+class OomKill:
+    """One killed process. Its cgroups are "" if the kernel's rate limit has dropped the line that names them."""
+
+    pid: int
+    score: int
+    cgroup: str
+    exhausted: str
+    """The cgroup that reached its limit; "/" for the machine."""
+
+    def came_from_above(self, cgroup: str) -> bool:
+        """Return whether memory ran out above `cgroup`, rather than at that cgroup's own limit."""
+        return self.exhausted == "/" or PurePosixPath(self.exhausted) in PurePosixPath(cgroup).parents
+
+
+def oom_kills(records: Iterable[bytes] | None = None) -> list[OomKill]:
+    """Return the OOM kills in the kernel's log, or in `records`, oldest first."""
+    kills: list[OomKill] = []
+    exhausted = cgroup = ""
+    for line in map(os.fsdecode, _records() if records is None else records):
+        if context := _CONTEXT.search(line):
+            exhausted, cgroup = context.groups("/")
+        elif victim := _VICTIM.search(line):
+            kills.append(
+                OomKill(int(victim[2]), int(victim[3]), cgroup, "/" if victim[1] == "O" else exhausted)
+            )
+            exhausted = cgroup = ""
+    return kills
 
 
 def oom_killed(cgroup: str, pid: int = 0) -> bool:

@@ -40,8 +40,10 @@ from node_agent.runtime import (
 from node_agent.runtime.cgroups import CgroupLayout
 from node_agent.runtime.container import UNKNOWN_EXIT, Container, Record, write
 from node_agent.runtime.execs import Command, Exec
+from node_agent.runtime.memory import node_memory
 from node_agent.runtime.oci_spec.config import Bundle, build, device_paths
 from node_agent.runtime.oci_spec.context import Json
+from node_agent.runtime.oci_spec.oom_scale import OomScale
 from node_agent.runtime.oci_spec.resources import disk_paths, limits
 from node_agent.runtime.processes import alive, read_text, start_time
 from node_agent.runtime.programs import OciRuntimes
@@ -94,6 +96,10 @@ class Conmon:
         self.uses_systemd = driver == "systemd"
         self._runtimes = OciRuntimes(paths.run / "runc", runtime, runtimes or {}, systemd=self.uses_systemd)
         self._host = host.read()
+        cgroup = cgroups.container_path(paths.cgroup_parent, "any", systemd=self.uses_systemd)
+        self.oom_scale = OomScale(
+            memory=node_memory(self.layout, cgroup), minimum=self._host.oom_score_adj_min
+        )
         self.uses_crun = (
             prefer_crun and runtime == "runc" and crun.works(self._host.init, systemd=self.uses_systemd)
         )
@@ -146,7 +152,7 @@ class Conmon:
             launch,
             cgroup=self.layout,
             systemd=self.uses_systemd,
-            host=replace(self._host, recursive_read_only=deep),
+            host=replace(self._host, recursive_read_only=deep, oom_scale=self.oom_scale),
             devices=host.devices(device_paths(launch)),
         )
         if is_crun:

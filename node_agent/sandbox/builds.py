@@ -17,6 +17,7 @@ from typing import TypeVar
 
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.images.build import with_host_gateway
+from node_agent.images.build_memory import NODE_RAN_OUT
 from node_agent.images.buildah import Images
 from node_agent.images.room import BUILD
 from node_agent.interfaces import NetworkPort, Paths
@@ -196,7 +197,9 @@ class SandboxedBuilds:
             )
             if not (error := await _execute(command, job, exchange.progress)):
                 return copied
-            if self._cgroups.ran_out_of_memory(build_id):
+            if self._cgroups.node_ran_out_of_memory(build_id):
+                error += f"\n{NODE_RAN_OUT}"
+            elif self._cgroups.ran_out_of_memory(build_id):
                 error += (
                     f"\nThe build ran out of memory: in a sandbox, it may use half of the node's "
                     f"({human.binary_size(self._limits.memory)})"

@@ -56,6 +56,14 @@ class BuildCgroups:
         path = self._path(build_id)
         return kernel_log.oom_killed(path) if self.systemd else cgroups.oom_kills(self.layout, path) > 0
 
+    def node_ran_out_of_memory(self, build_id: str) -> bool:
+        """Return whether the kernel killed one of the build's processes below the build's own limit."""
+        path = self._path(build_id)
+        return any(
+            Path(kill.cgroup).is_relative_to(path) and kill.came_from_above(path)
+            for kill in kernel_log.oom_kills()
+        )
+
     def _path(self, build_id: str) -> str:
         return cgroups.container_path(self.parent, build_id, systemd=self.systemd)
 

@@ -118,6 +118,8 @@ def exit_error(exit_: Exit) -> Reason | None:
     """Return why an exit is a failure; None for exit code 0."""
     if exit_.code == 0:
         return None
+    if exit_.node_out_of_memory:
+        return reason(Code.NODE_OUT_OF_MEMORY, exit_code=exit_.code)
     return reason(Code.OOM_KILLED if exit_.oom_killed else Code.EXITED, exit_code=exit_.code)
 
 

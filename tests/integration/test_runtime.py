@@ -16,8 +16,11 @@ import pytest
 from node_agent.interfaces import BindMount, Paths
 from node_agent.runtime import cdi, cgroups
 from node_agent.runtime.oci import Conmon
+from node_agent.runtime.oom_ranking import OomRanking
 from node_agent.runtime.processes import start_time
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.host import oom_score
+from pyswarm.objects import TaskState, TaskStatus
 from pyswarm.specs import DeviceMapping, ResourceRequirements, Resources
 from tests.integration import containers
 from tests.integration.containers import (
@@ -127,7 +130,7 @@ async def test_an_oom_kill_is_reported_as_such(runtime: Conmon, make: Make) -> N
     eat = 'x=$(/bin/tr "\\0" x < /dev/zero | /bin/head -c 200000000); echo "${#x}"'
     task_id = await run(runtime, make("/bin/sh", "-c", f"exec /bin/sh -c '{eat}'", resources=limit))
     end = await ended(runtime, task_id)
-    assert end.oom_killed
+    assert end.oom_killed and not end.node_out_of_memory
     assert end.code == 137
     other = await run(runtime, make("/bin/sh", "-c", "kill -9 $$; exit 137", resources=limit))
     end = await ended(runtime, other)
@@ -368,3 +371,15 @@ async def test_forty_at_once(runtime: Conmon, make: Make) -> None:
     assert [end.code for end in ends] == list(range(40))
     await asyncio.gather(*(runtime.delete(launch.task.id) for launch in launches))
     assert await runtime.known() == ()
+
+
+async def test_a_reservation_ranks_a_task_below_those_that_already_run(runtime: Conmon, make: Make) -> None:
+    most = ResourceRequirements(reservations=Resources(memory=runtime.oom_scale.memory * 3 // 4))
+    tasks = {}
+    for launch in (make(), make(resources=most), make(resources=most, oom_score_adj=900)):
+        (pid,) = runtime.processes(await run(runtime, launch))
+        tasks[launch.task.id] = replace(launch.task, status=TaskStatus(state=TaskState.RUNNING, pid=pid))
+    OomRanking(runtime, lambda: tasks).update()
+    unreserved, reserved, explicit = (oom_score.read(task.status.pid) for task in tasks.values())
+    assert (unreserved - reserved, explicit) == (750, 900)
+    assert oom_score.read(runtime.processes(await run(runtime, make()))[0]) == unreserved

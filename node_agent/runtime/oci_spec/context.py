@@ -8,6 +8,7 @@ from typing import Any
 
 from node_agent.interfaces import Launch
 from node_agent.runtime.cgroups import CgroupLayout
+from node_agent.runtime.oci_spec.oom_scale import OomScale
 from pyswarm.specs import ContainerSpec, ResourceRequirements
 from pyswarm.validation import capabilities
 
@@ -38,6 +39,7 @@ class Host:
     """The agent's hard limits by RLIMIT name, if it cannot raise them (no CAP_SYS_RESOURCE)."""
     oom_score_adj_min: int = -1000
     """The lowest oom_score_adj that the agent can set."""
+    oom_scale: OomScale = field(default_factory=OomScale)
     apparmor: bool = False
     apparmor_profile: str = ""
     """The name of the default AppArmor profile for containers."""

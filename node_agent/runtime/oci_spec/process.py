@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from node_agent.interfaces import Launch
 from node_agent.runtime.oci_spec.context import Context, Json
 from node_agent.runtime.oci_spec.mounts import INIT_TARGET
+from node_agent.runtime.oci_spec.oom_scale import reservation_of
 from pyswarm.errors import Invalid
 from pyswarm.specs import Ulimit
 from pyswarm.validation.validate import ULIMITS
@@ -99,12 +100,13 @@ def _oom_score_adj(context: Context) -> int:
     wanted, minimum = context.spec.oom_score_adj, context.host.oom_score_adj_min
     if not -1000 <= wanted <= 1000:
         raise Invalid(f"oom_score_adj: {wanted} is out of range: write a number from -1000 to 1000")
+    if wanted == 0:
+        return max(minimum, context.host.oom_scale.score(reservation_of(context.resources)))
     if wanted >= minimum:
         return wanted
-    if wanted != 0:
-        context.warnings.append(
-            f"oom_score_adj: {wanted} is lower than the agent may set without CAP_SYS_RESOURCE: using {minimum}"
-        )
+    context.warnings.append(
+        f"oom_score_adj: {wanted} is lower than the agent may set without CAP_SYS_RESOURCE: using {minimum}"
+    )
     return minimum
 
 

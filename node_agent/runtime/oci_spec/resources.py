@@ -10,6 +10,7 @@ from node_agent.interfaces import ImageConfig, Launch
 from node_agent.runtime.cgroups import CgroupLayout
 from node_agent.runtime.oci_spec.context import Context, DeviceNode, Host, Json
 from node_agent.runtime.oci_spec.devices import device_rules
+from node_agent.runtime.oci_spec.oom_scale import reservation_of
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
 from pyswarm.specs import BlkioDevice
@@ -79,7 +80,7 @@ def _memory(context: Context) -> Json:
     limit = wanted.limits.memory
     if limit:
         memory["limit"] = limit
-    reservation = wanted.memory_low or wanted.reservations.memory
+    reservation = reservation_of(wanted)
     if reservation:
         memory["reservation"] = reservation
     _swap(context, memory, limit)

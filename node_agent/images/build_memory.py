@@ -1,0 +1,31 @@
+"""Explains a build that failed for lack of memory."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+
+from node_agent.runtime import kernel_log
+from pyswarm.errors import Fatal, Invalid
+from pyswarm.host import oom_score
+
+NODE_RAN_OUT = "The node ran out of memory, and builds are killed before services: add memory or swap"
+_AT_LIMIT = (
+    "The build ran out of memory: a step may use three quarters of the node's, unless `pyswarm image build --memory` "
+    "sets another limit"
+)
+
+
+@asynccontextmanager
+async def explaining_oom_kills() -> AsyncGenerator[None]:
+    """Add the cause to the block's error if the kernel has killed a build's process meanwhile."""
+    earlier = set(await asyncio.to_thread(kernel_log.oom_kills))
+    try:
+        yield
+    except (Invalid, Fatal) as error:
+        for kill in await asyncio.to_thread(kernel_log.oom_kills):
+            if kill.score == oom_score.BUILD and kill not in earlier:
+                cause = NODE_RAN_OUT if kill.came_from_above(kill.cgroup) else _AT_LIMIT
+                raise Invalid(f"{error}\n{cause}") from error
+        raise
