@@ -121,11 +121,16 @@ def restart_daemons(config: NodeConfig) -> None:
     """Terminate the agent and the manager process after the node's IP address has changed. Both are restarted
     immediately, so that all their components use the new address."""
     log.warning("this node's address has changed to %s: restarting its daemons", config.data_path_addr)
+    restart_manager(config)
+    logging.shutdown()
+    os._exit(os.EX_TEMPFAIL)
+
+
+def restart_manager(config: NodeConfig) -> None:
+    """Terminate this node's manager process, if it has one. Its supervisor starts it again."""
     if manager := supervisor.holder(config.run / "manager.lock"):
         with suppress(ProcessLookupError):
             os.kill(manager, signal.SIGTERM)
-    logging.shutdown()
-    os._exit(os.EX_TEMPFAIL)
 
 
 def _family(address: str) -> int:

@@ -52,8 +52,9 @@ from node_agent.network.plan.managers import manager_ports
 from node_agent.node_settings import NodeSettings
 from node_agent.peer_transfer import PeerTransfers
 from node_agent.proxy.service import Proxy
-from node_agent.runtime import cdi
+from node_agent.runtime import cdi, memory
 from node_agent.runtime.oci import Conmon
+from node_agent.runtime.oom_ranking import OomRanking
 from node_agent.sandbox.builds import SandboxedBuilds, clean_sandboxes
 from node_agent.sandbox.limits import BuildCgroups, Limits
 from node_agent.session import Outbox, Session
@@ -69,8 +70,8 @@ from node_agent.worker import Worker
 from pyswarm.clock import SystemClock, in_step
 from pyswarm.concurrency import run_isolated
 from pyswarm.docker import human
-from pyswarm.errors import Fatal, Invalid, PyswarmError, Removed
-from pyswarm.host import daemons, nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.errors import Cloned, Contested, Fatal, Invalid, PyswarmError, Removed
+from pyswarm.host import boot, daemons, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import (
     keep_threads_at_fork,
     lacking,
@@ -101,6 +102,7 @@ MACHINE_PERIOD = 60.0
 SUBNETS_PERIOD = 10.0
 HEALTH_PERIOD = 10.0
 ADDRESS_PERIOD = 2.0
+CLONE_STOP_GRACE = 10.0
 WIREGUARD_KEY_LIFETIME = 12 * 3600.0
 """Seconds after which the WireGuard key is replaced. Swarm's keys for encrypted networks have the same lifetime."""
 RESOURCE_RETRY_DELAY = 1.0
@@ -179,6 +181,7 @@ class Agent:
             no_proxy=config.no_proxy,
         )
         self._images = Images(self._paths, access=access, clock=self._clock)
+        self._images.limit_builds(memory.build_limit(self._runtime.layout, self._runtime.oom_scale.memory))
         self._direct = PeerTransfers(config.certs, self._data_path, self._clock)
         self._direct_images = DirectImages(self._direct)
         self._storage = Storage(self._paths, node, self._clock)
@@ -193,7 +196,9 @@ class Agent:
         self._logs = Logs(self._paths, clock=self._clock)
         self._forwarder = Forwarder(self._paths, self._logs, node)
         self._current_session: Session | None = None
-        self._managers = ManagerLink(self._heartbeat, lambda task_id: self._fence.forbids(task_id))
+        self._managers = ManagerLink(
+            self._heartbeat, lambda task_id: self._fence.forbids(task_id) or boot.is_clone(config.run)
+        )
         self._worker = Worker(
             paths=self._paths,
             node=node,
@@ -209,6 +214,7 @@ class Agent:
         )
         self._node = node
         self._reserve = Reserve(self._paths, self._worker, lambda: self._config.role)
+        self._oom_ranking = OomRanking(self._runtime, self._worker.tasks)
         self._fence = Fence(
             self._paths.run,
             self._worker.tasks,
@@ -231,6 +237,7 @@ class Agent:
     def _report(self, update: TaskStatusUpdate) -> None:
         self._outbox.put(update)
         self._fence.task_changed()
+        self._oom_ranking.task_changed()
 
     def _new_freezer(self) -> VolumeFreezer:
         return VolumeFreezer(self._paths.run / "still", self._storage.uses.users_of, self._worker)
@@ -254,7 +261,7 @@ class Agent:
                 self._images,
                 self._network,
                 BuildCgroups(self._runtime.layout, self._paths.cgroup_parent, self._runtime.uses_systemd),
-                Limits(memory=self._description.resources.memory // 2),
+                Limits(memory=self._runtime.oom_scale.memory // 2),
                 self._clock,
             ).handlers(),
             VolumeCommands(self._storage, self._worker.removal, self._worker.tasks).handlers(),
@@ -308,6 +315,8 @@ class Agent:
             manager_addresses=self._manager_addresses,
             refused=self._record_registration_error,
             on_contact=self._on_manager_contact,
+            boot_id=boot.ensure_boot_id(self._config.run),
+            is_clone=partial(boot.is_clone, self._config.run),
         )
         self._identity = Identity(
             config=lambda: self._config,
@@ -359,7 +368,7 @@ class Agent:
     async def _follow_address(self) -> None:
         found: Mapping[str, Any] = {}
         confirmations = 0
-        while True:
+        while not boot.is_clone(self._config.run):
             await asyncio.sleep(in_step(ADDRESS_PERIOD))
             previous, found = found, {}
             if not address_change.is_local_address(self._config.data_path_addr):
@@ -418,12 +427,24 @@ class Agent:
         else:
             self._config.session_file.unlink(missing_ok=True)
 
+    def _stand_down(self) -> None:
+        """Stop the containers and the manager of a machine that was refused as a clone."""
+        if not boot.is_clone(self._config.run):
+            boot.mark_clone(self._config.run)
+            address_change.restart_manager(self._config)  # it then finds the mark
+        for task_id in self._worker.tasks():
+            self._worker.stop_task(task_id, CLONE_STOP_GRACE, "another machine runs as this node")
+
     def _record_registration_error(self, reason: PyswarmError) -> None:
         """Record why no manager accepted this node's registration.
 
         If the node's certificate has expired, the managers close the connection without saying why. So this method
         checks the certificate itself, and records its expiry instead of `reason`.
         """
+        if isinstance(reason, Cloned):
+            self._stand_down()
+        elif isinstance(reason, Contested) or boot.is_clone(self._config.run):
+            return
         expired_for = self._clock.now() - pki.identity(self._certificate).not_after
         if expired_for >= 0:
             ended = f"this node's certificate expired {human.duration(expired_for).lower()} ago"
@@ -435,7 +456,7 @@ class Agent:
                 )
             found = RegistrationProblem(f"{ended}, so the managers reject it: {fix}", lasting=True)
         else:
-            found = RegistrationProblem(str(reason), lasting=isinstance(reason, Removed))
+            found = RegistrationProblem(str(reason), lasting=isinstance(reason, (Removed, Cloned)))
         record_registration_problem(self._config, found)
 
     def _images_in_use(self) -> list[str]:
@@ -485,6 +506,7 @@ class Agent:
                     lambda: self._stalls.run(session.update_description),
                     self._reserve.run,
                     self._local_control.serve,
+                    self._oom_ranking.run,
                     self._proxy.run,
                     self._identity.run,
                     self._docker_relay.run,

@@ -36,7 +36,7 @@ from pyswarm.api import (
 )
 from pyswarm.clock import Clock, in_step
 from pyswarm.concurrency import Background, run_isolated
-from pyswarm.errors import PyswarmError, Removed, Unavailable
+from pyswarm.errors import Cloned, Contested, PyswarmError, Removed, Unavailable
 from pyswarm.host.telemetry import leaves
 from pyswarm.objects import (
     Assignments,
@@ -167,6 +167,8 @@ class Session:
         machine_stats: Callable[[], MachineStats | None] = lambda: None,
         refresh: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0),
         proxy_reports: Callable[[], AsyncIterator[ProxyReport]] | None = None,
+        boot_id: str = "",
+        is_clone: Callable[[], bool] = lambda: False,
     ) -> None:
         """Set up the agent's session with the managers. The callbacks include:
 
@@ -190,6 +192,8 @@ class Session:
         self._proxy_reports = proxy_reports
         self._clock = clock
         self._addr = addr
+        self._boot_id = boot_id
+        self._is_clone = is_clone
         self._data_path_addr = data_path_addr
         self._remember_managers = remember_managers
         self._registered = registered
@@ -255,6 +259,9 @@ class Session:
                 if self._reconnect_reason or self._shutdown_announced:
                     backoff, started = BACKOFF_MIN, self._clock.monotonic()
                     break
+                if reasons and isinstance(reasons[-1], (Cloned, Contested)):
+                    del reasons[:-1]
+                    break  # the leader has answered, and a clone must not turn to its own copy of a manager
             if reasons and not self._reconnect_reason and not self._shutdown_announced:
                 self._refused(next((each for each in reasons if isinstance(each, Removed)), reasons[0]))
             if self._clock.monotonic() - started > BACKOFF_MAX:
@@ -290,6 +297,8 @@ class Session:
                 join_addr=join_addr,
                 api_addr=api_addr,
                 going_down=self._shutting_down,
+                boot_id=self._boot_id,
+                clone=self._is_clone(),
                 running_tasks=tuple(self._worker.running_tasks()),
             )
             stream = cast("AsyncGenerator[SessionMessage, None]", stub.stream("Dispatcher.Session", request))

@@ -246,13 +246,15 @@ class Worker:
         """
         self.started(task_id).stop_overrides = overrides
 
-    def stop_task(self, task_id: str, grace: float) -> None:
+    def stop_task(
+        self, task_id: str, grace: float, why: str = "no manager has been reachable for too long (fencing)"
+    ) -> None:
         """Stop a task that the managers will reschedule elsewhere, with a grace period of at most `grace` seconds."""
         supervisor = self._supervisors[task_id]
         configured = supervisor.grace
         supervisor.stop_overrides = StopOverrides(grace=min(grace, configured) if configured >= 0 else grace)
         if supervisor.desired < TaskState.SHUTDOWN:
-            _log.warning("stopping task %s: no manager has been reachable for too long (fencing)", task_id)
+            _log.warning("stopping task %s: %s", task_id, why)
             supervisor.desired = TaskState.SHUTDOWN
             self._wake(supervisor)
 

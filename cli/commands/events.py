@@ -31,6 +31,7 @@ def event_attributes(event: EventMessage) -> dict[str, str]:
         found |= {"state": node.status.state.name.lower(), "availability": node.spec.availability}
         found |= {
             "role": node.spec.role,
+            "clone": node.clone_finding.text if node.clone_finding else "",
             "findings": " ".join(finding.check for finding in node.description.findings),
         }
     if service is not None:

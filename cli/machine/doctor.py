@@ -145,7 +145,7 @@ async def _check_node(app: App, client: Client, node: Node, nodes: Sequence[Node
         )
     except PyswarmError as error:
         return (Finding(check="node", text=str(error)),)
-    return _read(response)
+    return (*_read(response), *filter(None, (node.clone_finding,)))
 
 
 def _read(response: Iterable[Mapping[str, Any]]) -> Sequence[Finding]:

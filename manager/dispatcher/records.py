@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from manager.dispatcher import registration
+from manager.dispatcher.clones import with_clone_finding
 from manager.orchestrator.survivors import keep_survivors
 from manager.planner import Transaction
 from pyswarm.api import SessionRequest
@@ -35,8 +36,10 @@ def register(tx: Transaction, request: SessionRequest, peer: Peer) -> Node:
     why = reason(Code.SHUTTING_DOWN) if request.going_down else None
     changed = replace(
         node,
-        description=request.description,
-        status=with_node_reason(NodeStatus(state=state, addr=request.addr, since=since), why),
+        description=with_clone_finding(request.description, node.clone_finding),
+        status=with_node_reason(
+            NodeStatus(state=state, addr=request.addr, since=since, boot_id=request.boot_id), why
+        ),
         data_path_addr=request.data_path_addr,
         manager_status=_manager_status(node, request),
     )
@@ -50,7 +53,10 @@ def register(tx: Transaction, request: SessionRequest, peer: Peer) -> Node:
 def update_description(tx: Transaction, description: NodeDescription, peer: Peer) -> None:
     """Store the description that a registered node has sent, and leave its status as it is."""
     node = tx.view.get(Node, peer.node_id)
-    if node is not None and node.description != description:
+    if node is None:
+        return
+    description = with_clone_finding(description, node.clone_finding)
+    if node.description != description:
         tx.put(replace(node, description=description))
 
 

@@ -56,6 +56,8 @@ def check(request: SessionRequest) -> None:
         for text in (each.check, each.text, each.remedy)
     ):
         problems.append("description.findings: must be printable text")
+    if len(request.boot_id) > MAX_NAME:
+        problems.append(f"boot_id: must have at most {MAX_NAME} characters")
     if description.wireguard_key and not _WIREGUARD_KEY.fullmatch(description.wireguard_key):
         problems.append("description.wireguard_key: not a key of 32 bytes in base64")
     if not all(map(_is_subnet, description.subnets)):

@@ -22,6 +22,7 @@ from manager.controller import Controller
 from manager.dispatcher import registration
 from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.broker import LogBroker
+from manager.dispatcher.clones import CloneGuard
 from manager.dispatcher.docker_socket import DockerSocket
 from manager.dispatcher.draining import ConnectionDraining
 from manager.dispatcher.images import ImageRelay
@@ -102,7 +103,7 @@ get its complete assignments."""
 
 @dataclass(slots=True, eq=False)
 class Session:
-    """One agent's registration. A newer registration of the same node ends it."""
+    """One agent's registration. A newer registration of the same node ends it, unless that comes from a clone."""
 
     id: str
     node_id: str
@@ -119,6 +120,10 @@ class Session:
         default_factory=asyncio.Queue[SessionMessage | None]
     )
     deltas: asyncio.Queue[Assignments | None] | None = None
+    boot_id: str = ""
+    heartbeats: int = 0
+    rivals: dict[str, int] = field(default_factory=dict[str, int])
+    """The other boot ids that claim this node, each with the value of `heartbeats` when it first did."""
 
     def end(self) -> None:
         self.messages.put_nowait(None)
@@ -165,6 +170,7 @@ class Dispatcher:
         self.image_relay = ImageRelay(controller, broker)
         self._docker_socket = DockerSocket(controller, docker_socket)
         self._sessions: dict[str, Session] = {}
+        self.clones = CloneGuard(controller, clock, self._sessions.get)
         self._streams: dict[str, asyncio.Queue[Assignments | None]] = {}
         """Each node's current assignment stream, which is the one that it opened last."""
         self._unregistered: dict[str, float] = {}
@@ -199,7 +205,10 @@ class Dispatcher:
         another whenever the node's record or the list of managers changes. Raises Invalid if the node's description of
         itself is invalid."""
         registration.check(request)
-        session = Session(self._ids.new_id(), peer.node_id, request.addr, self._clock.monotonic())
+        await self.clones.admit(peer.node_id, request)
+        session = Session(
+            self._ids.new_id(), peer.node_id, request.addr, self._clock.monotonic(), boot_id=request.boot_id
+        )
         self._drop(peer.node_id)
         self._sessions[peer.node_id] = session
         try:
@@ -270,6 +279,9 @@ class Dispatcher:
         session.period = self._period()
         if request.restarting:
             await self._controller.submit(lambda tx: mark_restarting(tx, peer.node_id))
+        else:
+            session.heartbeats += 1
+            await self.clones.forget_if_gone(peer.node_id)
         return HeartbeatResponse(period=session.period, now=self._clock.now())
 
     async def leave(self, request: Empty, peer: Peer) -> Empty:
