@@ -42,6 +42,10 @@ def webhook(host: str = "127.0.0.1") -> Iterator[Inbox]:
     inbox = Inbox()
 
     class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            inbox.messages.append({"path": self.path})
+            self.wfile.write(b"HTTP/1.0 %d Answer\r\n\r\n" % inbox.status)
+
         def do_POST(self) -> None:
             message, status = json.loads(self.rfile.read(int(self.headers["Content-Length"]))), inbox.status
             if status == 200:

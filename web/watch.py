@@ -22,6 +22,7 @@ from pyswarm.concurrency import Background, run_concurrently
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import KINDS, Node, Object, Service, Task, Volume, kind_of
 from pyswarm.status import diagnosis, health
+from pyswarm.status.codes import Code
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.wording import MOVE_STEPS
 from web import dismissal, fixes
@@ -375,7 +376,7 @@ class Watch:
             shown,
             None if answer.well else answer,
             fixes.for_service(service, answer.health),
-            str(answer.health.notice or ""),
+            str((answer.health.notice and answer.health.notice.find(Code.UPDATE_ROLLED_BACK)) or ""),
             minor=answer.health.level == "converging",
             fingerprint=dismissal.for_service(service, tasks, progress, answer.health, cluster.known),
         )

@@ -13,17 +13,20 @@ from cli.app import connected, current_app, format_option, inspect_format_option
 from cli.lazy import LazyGroup, option_set
 from cli.output.inspection import Failures
 from cli.output.table import Layout, formatted, inspected, row
+from cli.parsing.parameters import DURATION
 from cli.parsing.values import pairs
+from pyswarm.clock import rfc3339
 from pyswarm.contexts import context_store
 from pyswarm.contexts.ssh import address as ssh_address
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
+from pyswarm.status import context_expiry
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
 LAYOUT = Layout(
-    columns=("Name", "Description", "DockerEndpoint", "Error"),
+    columns=("Name", "Description", "DockerEndpoint", "Error", "Expires"),
     others=("Endpoint", "Current"),
     headers={"DockerEndpoint": "PYSWARM ENDPOINT", "Endpoint": "PYSWARM ENDPOINT"},
     quiet="Name",
@@ -122,15 +125,21 @@ def update(name: str, **options: Any) -> None:
 @click.option(
     "--user", default="", metavar="USER", help="User that the context signs in as (see `pyswarm user`)."
 )
+@click.option(
+    "--lifetime", type=DURATION, help="How long the context is valid, such as 8760h (default 90 days)."
+)
 @connected
-async def export(client: Client, name: str, file: str, user: str) -> None:
+async def export(client: Client, name: str, file: str, user: str, lifetime: float | None) -> None:
     """Export a context file for access to this cluster from another machine. The file contains a new client
     certificate; load it there with `pyswarm context import`. Anyone who has the file has the user's permissions, or
     full access if no user is given."""
     from pyswarm.transport import pki
 
     key = pki.new_key()
-    response = await client.issue_client(name, pki.create_request(key, name).decode(), user)
+    response = await client.issue_client(name, pki.create_request(key, name).decode(), user, lifetime)
+    if lifetime and (issued := context_expiry.of_certificate(name, response.cert)):
+        # An external CA or an older manager chooses the lifetime itself.
+        click.echo(f"The context {context_expiry.state(issued, current_app().now())}", err=True)
     host = "tcp://" + ",".join(response.managers)
     stored = context_store.Stored(
         context_store.Context(name, host), response.ca.encode(), response.cert.encode(), key
@@ -164,6 +173,18 @@ def _endpoint(name: str) -> tuple[str, str]:
     return found.description, found.host
 
 
+def _expiry(name: str) -> tuple[str, bool]:
+    """Return when a context's certificate expires ("" without one), and whether it has."""
+    if name == context_store.DEFAULT or not context_store.has_certificate(name):
+        return "", False
+    issued = context_expiry.of_certificate(name, (context_store.directory(name) / "cert.pem").read_bytes())
+    return (
+        (rfc3339(issued.expires_at)[:19] + "Z", issued.expires_at <= current_app().now())
+        if issued
+        else ("", False)
+    )
+
+
 @context.command("ls")
 @format_option
 @quiet_option("Only show context names.")
@@ -174,13 +195,15 @@ def list_contexts(format: str, quiet: bool) -> None:
     for name in context_store.names():
         description, host = _endpoint(name)
         shown = f"{name} *" if name == used and not format and not quiet else name
+        expires, expired = _expiry(name)
         rows.append(
             row(
                 Name=shown,
                 Description=description,
                 DockerEndpoint=host,
                 Endpoint=host,
-                Error="",
+                Error="expired" if expired else "",
+                Expires=expires,
                 Current=name == used,
             )
         )
@@ -219,6 +242,7 @@ def inspect(names: tuple[str, ...], format: str) -> None:
                     "Name": name,
                     "Metadata": {"Description": description},
                     "Endpoints": {"pyswarm": {"Host": host, "SkipTLSVerify": False}},
+                    "Expires": _expiry(name)[0],
                     "Storage": {"Path": directory},
                 }
             )

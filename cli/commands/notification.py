@@ -10,6 +10,7 @@ import click
 from cli.app import connected, current_app, format_option, quiet_option, read_only
 from cli.lazy import LazyGroup
 from cli.output.table import Layout, formatted, row
+from cli.parsing.parameters import DURATION
 from pyswarm.api import AddChannelRequest
 from pyswarm.docker import human
 from pyswarm.objects import Topic
@@ -42,16 +43,28 @@ def notification() -> None:
 @click.option(
     "--stack", "stacks", multiple=True, metavar="STACK", help="Send only messages about this stack."
 )
+@click.option(
+    "--heartbeat",
+    type=DURATION,
+    help="Send no messages, but request URL at this interval while the cluster works.",
+)
 @connected
 async def add(
-    client: Client, name: str, url: str, topics: tuple[Topic, ...], stacks: tuple[str, ...]
+    client: Client,
+    name: str,
+    url: str,
+    topics: tuple[Topic, ...],
+    stacks: tuple[str, ...],
+    heartbeat: float | None,
 ) -> None:
     """Add a notification channel.
 
     URL is an Apprise URL, such as mailtos://USER:PASSWORD@HOST or ntfys://HOST/TOPIC, or the https:// URL of a webhook.
     It is stored encrypted and never shown again. With -, it is read from standard input."""
     url = sys.stdin.buffer.read(1 << 16).decode("utf-8-sig", "replace") if url == "-" else url
-    await client.add_channel(AddChannelRequest(name=name, url=url.strip(), topics=topics, stacks=stacks))
+    await client.add_channel(
+        AddChannelRequest(name=name, url=url.strip(), topics=topics, stacks=stacks, heartbeat=heartbeat)
+    )
     click.echo(name)
 
 
@@ -65,7 +78,9 @@ async def list_channels(client: Client, format: str, quiet: bool) -> None:
         row(
             Name=channel.id,
             Service=channel.service,
-            Topics=",".join(channel.topics) or "all",
+            Topics=f"every {channel.heartbeat:g}s"
+            if channel.heartbeat
+            else ",".join(channel.topics) or "all",
             Stacks=",".join(channel.stacks) or "all",
             Delivered=human.ago(channel.delivered_at, current_app().now())
             if channel.delivered_at

@@ -14,13 +14,17 @@ from cli.output.inspection import remove_each
 from cli.output.table import Layout, formatted, row
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
+from pyswarm.status import context_expiry
 from pyswarm.validation.roles import grants, written
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
 LAYOUT = Layout(
-    columns=("Name", "Roles", "CreatedAt"), others=("ID",), headers={"CreatedAt": "CREATED"}, quiet="Name"
+    columns=("Name", "Roles", "CreatedAt", "Contexts"),
+    others=("ID",),
+    headers={"CreatedAt": "CREATED"},
+    quiet="Name",
 )
 
 
@@ -95,7 +99,15 @@ async def list_users(client: Client, format: str, quiet: bool) -> None:
     """List users."""
     now = current_app().now()
     shown = [
-        row(ID=each.id, Name=each.name, Roles=written(each.grants), CreatedAt=human.ago(each.created_at, now))
+        row(
+            ID=each.id,
+            Name=each.name,
+            Roles=written(each.grants),
+            CreatedAt=human.ago(each.created_at, now),
+            Contexts=", ".join(
+                f"{context.name} {context_expiry.state(context, now)}" for context in each.contexts
+            ),
+        )
         for each in await client.users()
     ]
     click.echo(formatted(shown, LAYOUT, format, quiet), nl=False)

@@ -255,7 +255,9 @@ def _next_run(tx: Transaction, service: Service, spec: ServiceSpec) -> JobStatus
     job, before, after = service.job_status, service.spec.cron, spec.cron
     if job is None:
         return None
-    next_run = JobStatus(iteration=job.iteration + 1, last_execution=tx.now, failure=job.failure)
+    next_run = JobStatus(
+        iteration=job.iteration + 1, last_execution=tx.now, failure=job.failure, timed_out=job.timed_out
+    )
     if after is None:
         return next_run if before is None else job
     if spec.task.force_update > service.spec.task.force_update:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from manager.control.stacks import Builder
 from manager.controller import Controller
-from manager.notifications import delivery
+from manager.notifications import delivery, heartbeat
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import AddChannelRequest, ChannelRequest, ChannelsResponse, Empty
@@ -47,9 +47,12 @@ class ChannelService:
             raise Invalid(f"a notification channel can list at most {MAX_STACKS} stacks")
         if len(request.url) > MAX_URL or not request.url.isprintable():
             raise Invalid(f"a channel's URL must be one line of at most {MAX_URL} characters")
+        if request.heartbeat is not None:
+            heartbeat.check(request)
         channel = Channel(
             id=request.name,
-            service=await delivery.send(request.url, None),
+            heartbeat=request.heartbeat or 0.0,
+            service=heartbeat.SERVICE if request.heartbeat else await delivery.send(request.url, None),
             url=self.builder.seal(request.url.encode()),
             topics=tuple(dict.fromkeys(request.topics)),
             stacks=request.stacks,
@@ -82,6 +85,10 @@ class ChannelService:
     async def test(self, request: ChannelRequest, peer: Peer) -> Empty:
         """Send a test message immediately, without queueing it behind the channel's waiting messages."""
         channel = await self.controller.read_latest(lambda view: _named(view, request.name))
+        if channel.heartbeat:
+            if failure := await heartbeat.ping(self.builder.unseal(channel.url)):
+                raise Invalid(f"cannot deliver to notification channel {channel.id}: {failure}")
+            return Empty()
         notice = Notice(
             level="info", title="Test from pyswarm", body=f"The notification channel {channel.id} works."
         )

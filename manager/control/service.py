@@ -18,7 +18,7 @@ from typing import TypeVar, cast
 from manager.bundles.references import claim_bundles
 from manager.bundles.storage import BundleStorage
 from manager.control import desired, nodes, query, removal, stacks, variables, volumes
-from manager.control.auth import command_permissions
+from manager.control.auth import command_permissions, contexts
 from manager.control.auth.rbac import Access, access_of, stack_of
 from manager.control.auth.redaction import box, redacted
 from manager.control.auth.users import UserService, redacted_user, users_of
@@ -109,6 +109,7 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.specs import ClusterSpec, ServiceSpec
+from pyswarm.status import context_expiry
 from pyswarm.status.revisions import in_progress
 from pyswarm.status.tasks import last_made
 from pyswarm.transport.rpc import Peer
@@ -144,12 +145,12 @@ class ManagerInfo:
     tokens: Callable[[Cluster], tuple[str, str]]
     """Returns a cluster's worker and manager join tokens, as passed to `join`."""
     rotate: Callable[[Cluster, RotateRequest], Cluster]
-    sign_client: Callable[[Cluster, str, str], str]
-    """Signs an administrator's client certificate. Takes the cluster, a name and a CSR (PEM), and returns the
-    certificate (PEM)."""
-    sign_user: Callable[[Cluster, str, str], str]
-    """Signs a registered user's client certificate. Takes the cluster, the user's id and a CSR (PEM), and returns the
-    certificate (PEM)."""
+    sign_client: Callable[[Cluster, str, str, float], str]
+    """Signs an administrator's client certificate. Takes the cluster, a name, a CSR (PEM) and a lifetime, and
+    returns the certificate (PEM)."""
+    sign_user: Callable[[Cluster, str, str, float], str]
+    """Signs a registered user's client certificate. Takes the cluster, the user's id, a CSR (PEM) and a lifetime,
+    and returns the certificate (PEM)."""
     trust: Callable[[Cluster], str]
     """Returns the currently trusted roots (PEM)."""
     begin_rotation: Callable[[Cluster, RotateCARequest], Cluster]
@@ -603,13 +604,20 @@ class Control:
         """Issue a client certificate. Users can request one only for themselves; administrators can request one for any
         user. If the request names no user and the caller has no user account (for example root on the local socket),
         the certificate grants unrestricted access."""
-        cluster, user = await self._controller.read_latest(
-            lambda view: (_cluster(view), self._client_of(view, request.user, peer))
+        cluster, user, access = await self._controller.read_latest(
+            lambda view: (_cluster(view), self._client_of(view, request.user, peer), self._access(view, peer))
         )
+        lifetime = contexts.lifetime(request.lifetime, admin=access.everything)
         if user is not None:
-            cert = await asyncio.to_thread(self._manager_info.sign_user, cluster, user.id, request.csr)
+            cert = await asyncio.to_thread(
+                self._manager_info.sign_user, cluster, user.id, request.csr, lifetime
+            )
         else:
-            cert = await asyncio.to_thread(self._manager_info.sign_client, cluster, request.name, request.csr)
+            cert = await asyncio.to_thread(
+                self._manager_info.sign_client, cluster, request.name, request.csr, lifetime
+            )
+        if issued := context_expiry.of_certificate(request.name, cert):
+            await self._controller.submit(partial(contexts.record, user.id if user else "", issued))
         return IssueClientResponse(
             cert=cert, ca=self._manager_info.trust(cluster), managers=tuple(self._manager_info.managers())
         )

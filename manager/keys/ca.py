@@ -247,15 +247,15 @@ class Authority:
         csr = pki.create_request(key, node.id).decode()
         return pki.KeyPair(self.sign(cluster, csr, node).encode(), key)
 
-    def sign_client(self, cluster: Cluster, name: str, csr: str) -> str:
+    def sign_client(self, cluster: Cluster, name: str, csr: str, lifetime: float = pki.NODE_LIFE) -> str:
         """Sign a client certificate (PEM) that lets an administrator use the CLI from another machine."""
         if not name:
             raise Invalid("a client certificate needs a name")
-        return self._certificate(cluster, csr, pki.Subject(name, "client", cluster.id), pki.NODE_LIFE)
+        return self._certificate(cluster, csr, pki.Subject(name, "client", cluster.id), lifetime)
 
-    def sign_user(self, cluster: Cluster, id: str, csr: str) -> str:
+    def sign_user(self, cluster: Cluster, id: str, csr: str, lifetime: float = pki.NODE_LIFE) -> str:
         """Sign a client certificate (PEM) that lets the user `id` connect to the cluster with the CLI."""
-        return self._certificate(cluster, csr, pki.Subject(id, "user", cluster.id), pki.NODE_LIFE)
+        return self._certificate(cluster, csr, pki.Subject(id, "user", cluster.id), lifetime)
 
 
 def _external_root(cas: Sequence[ExternalCA], now: float) -> str:

@@ -15,6 +15,7 @@ from functools import partial
 
 from manager import child_process
 from manager.controller import Controller
+from manager.notifications import heartbeat
 from manager.planner import Transaction
 from manager.state import Changed
 from pyswarm.clock import Clock
@@ -77,12 +78,16 @@ class Delivery:
                 while True:
                     self._changed.clear()
                     busy = await self.controller.read(
-                        lambda view: {(each.id, each.added_at) for each in view.all(Channel) if each.outbox}
+                        lambda view: {
+                            (channel.id, channel.added_at): channel
+                            for channel in view.all(Channel)
+                            if channel.outbox or channel.heartbeat
+                        }
                     )
                     for key in [key for key, task in running.items() if task.done() or key not in busy]:
                         running.pop(key).cancel()
-                    for key in busy - running.keys():
-                        running[key] = group.create_task(self._drain(key[0]))
+                    for key in busy.keys() - running.keys():
+                        running[key] = group.create_task(self._serve(busy[key]))
                         running[key].add_done_callback(lambda _: self._changed.set())
                     await self._changed.wait()
         finally:
@@ -92,6 +97,12 @@ class Delivery:
         del revision
         if any(isinstance(change.obj, Channel) for change in changes):
             self._changed.set()
+
+    async def _serve(self, channel: Channel) -> None:
+        if channel.heartbeat:
+            await heartbeat.run(self.controller, channel, self.unseal)
+        else:
+            await self._drain(channel.id)
 
     async def _drain(self, name: str) -> None:
         """Send the channel's messages in order, until none is left."""

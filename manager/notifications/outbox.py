@@ -19,8 +19,10 @@ MAX_TITLE, MAX_BODY = 200, 3500
 
 def wants(channel: Channel, notice: Notice) -> bool:
     """Return whether the message passes the channel's filters."""
-    return (not channel.topics or notice.topic in channel.topics) and (
-        not channel.stacks or notice.stack in channel.stacks
+    return (
+        not channel.heartbeat
+        and (not channel.topics or notice.topic in channel.topics)
+        and (not channel.stacks or notice.stack in channel.stacks)
     )
 
 

@@ -24,9 +24,10 @@ from pyswarm.objects import (
     TaskState,
     Topic,
 )
+from pyswarm.objects.nodes import CLONE_CHECK
 from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status import diagnosis, domains, health
+from pyswarm.status import context_expiry, diagnosis, domains, health
 from pyswarm.status.codes import Code
 from pyswarm.status.diagnosis import Answer, Cluster
 from pyswarm.status.restarts import STABLE
@@ -48,11 +49,14 @@ CRASH_LOOP_THRESHOLD = 3
 """The number of consecutive failures of one replica that count as a crash loop."""
 CRASH_WINDOW = 3600.0
 """A replica that runs for a while between its crashes is reported if that many fall within these seconds."""
+TEMPORARY_CONTEXT = 2 * 86_400.0
+"""A context that is valid for fewer seconds is meant to expire, which is not reported."""
 _CHECKS: Mapping[str, Topic] = {
     "disk": "disk",
     "etcd": "disk",
-    "records": "disk",
     "certificate": "certificate",
+    CLONE_CHECK: "node",
+    "records": "disk",
 }
 """The node health checks for which even a warning causes a notification, each mapped to its notification topic. Other
 checks cause one only for severe problems."""
@@ -80,6 +84,8 @@ def find(view: View, reports: Mapping[str, ProxyReport], now: float) -> dict[str
         *_volume_problems(cluster),
         *_domain_problems(view, reports, cluster),
         *_update_problems(view),
+        *_missed_runs(view, cluster),
+        *_expiring_contexts(view, now),
     )
     return {problem.key: problem for problem in found}
 
@@ -116,8 +122,12 @@ def _service_problems(view: View, service: Service, cluster: Cluster) -> Iterato
     )  # its user sees the failure directly
     crash = None if one_off else _repeated_crash(service, tasks, cluster.now)
     unplaced = not one_off and _has_no_node(service, tasks)
+    run_failed = service.job_status is not None and service.job_status.failure is not None
     suspect = (
-        crash_looping or unplaced or (not one_off and any(task.status.state in WENT_WRONG for task in tasks))
+        crash_looping
+        or run_failed
+        or unplaced
+        or (not one_off and any(task.status.state in WENT_WRONG for task in tasks))
     )
     if not suspect or service.pending_delete or service.spec.stopped:
         return
@@ -143,6 +153,37 @@ def _service_problems(view: View, service: Service, cluster: Cluster) -> Iterato
         return
     state = "keeps crashing" if crash_looping else "has failed"
     yield Problem(key, _notice("service", f"Service {name} {state}", answer, stack), answer.log_of)
+
+
+def _missed_runs(view: View, cluster: Cluster) -> Iterator[Problem]:
+    for service in filter(health.missed_runs, view.services()):
+        tasks = view.tasks_of_service(service.id)
+        if not _has_no_node(service, tasks):  # that has its own message
+            answer = diagnosis.service(service, replace(cluster, tasks=tasks))
+            title, stack = (
+                f"Job {service.spec.name} has missed a run",
+                service.spec.labels.get(STACK_LABEL, ""),
+            )
+            yield Problem(f"service/{service.id}/missed", _notice("service", title, answer, stack))
+
+
+def _expiring_contexts(view: View, now: float) -> Iterator[Problem]:
+    if view.cluster is None:
+        return
+    by_user = {"": view.cluster.contexts} | {user.name: user.contexts for user in view.cluster.users}
+    for user, contexts in by_user.items():
+        for context in contexts:
+            if context.expires_at - context.issued_at > TEMPORARY_CONTEXT and context_expiry.is_near(
+                context, now
+            ):
+                title = f"Context {context.name}{f' of {user}' if user else ''} {context_expiry.state(context, now)}"
+                notice = Notice(
+                    topic="certificate",
+                    level="warning",
+                    title=title,
+                    body=context_expiry.remedy(context.name, user),
+                )
+                yield Problem(f"context/{user}/{context.name}", notice)
 
 
 def _has_no_node(service: Service, tasks: Sequence[Task]) -> bool:

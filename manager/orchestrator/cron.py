@@ -11,12 +11,24 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from manager.orchestrator.jobs_state import only_retrying
+from manager.orchestrator.tasks import node_lost
 from manager.state import Changed, Key, Plan, View
 from pyswarm.errors import Invalid
-from pyswarm.objects import JobStatus, Service, Task
+from pyswarm.objects import JobStatus, Reason, Service, Task
 from pyswarm.specs import CronSchedule
-from pyswarm.status.tasks import is_job, iteration_of
+from pyswarm.status.codes import Code
+from pyswarm.status.domains import utc
+from pyswarm.status.reasons import reason
+from pyswarm.status.tasks import is_global, is_job, iteration_of, running
+from pyswarm.validation.constraints import takes_new_tasks
 from pyswarm.validation.schedules import parse
+
+LATE_AFTER = 300.0
+"""Seconds after which a run that waits for the previous one counts as missed, unless the next is due earlier."""
+MIN_GAP = 60.0
+"""Runs that were skipped for fewer seconds, as during a leader election, are not reported."""
+REPORT_FOR = 600.0
+"""The least number of seconds for which skipped runs are reported."""
 
 
 class CronOrchestrator:
@@ -55,15 +67,61 @@ def _schedule(view: View, service: Service, key: Key, plan: Plan, now: float) ->
     job = service.job_status or JobStatus()
     last = max(job.last_execution, job.scheduled_since) or service.meta.created_at or now
     due = schedule.latest_until(last, now)
-    if due is not None and _may_start(view, service, cron, due, now):
-        status = JobStatus(iteration=iteration_of(service) + 1, last_execution=due, failure=job.failure)
+    first = schedule.next_after(last)
+    status = replace(job, missed=_still_reported(job.missed, now))
+    if due is not None and first is not None:
+        obstacle = _obstacle(view, service, cron, due, now)
+        if obstacle is None:
+            missed = _missed_at_start(view, service, first, due, now) or _still_reported(
+                job.missed, now, starting=True
+            )
+            status = replace(
+                job,
+                iteration=iteration_of(service) + 1,
+                last_execution=due,
+                scheduled_since=0.0,
+                missed=missed,
+            )
+        elif obstacle == Code.RUN_TOO_LATE or due > first or now >= first + LATE_AFTER:
+            status = replace(job, missed=_missed(obstacle, first, since=first))
+        else:
+            plan.wake_at(key, first + LATE_AFTER)
+    if status != job:
         plan.put(replace(service, job_status=status))
     following = schedule.next_after(max(last, due or last) if schedule.every else max(last, now))
     if following is not None:
         plan.wake_at(key, following)
 
 
-def _may_start(view: View, service: Service, cron: CronSchedule, due: float, now: float) -> bool:
+def _obstacle(view: View, service: Service, cron: CronSchedule, due: float, now: float) -> Code | None:
+    """Return why the run that is due cannot start, or None if it can."""
+    if cron.concurrency == "forbid":
+        tasks = view.tasks_of_service(service.id)
+        timed_out = service.job_status.timed_out if service.job_status else 0
+        stopping = (task for task in tasks if timed_out and task.job_iteration == timed_out and running(task))
+        if not only_retrying(tasks) or any(not node_lost(view, task.node_id) for task in stopping):
+            return Code.RUN_BLOCKED
     if cron.starting_deadline is not None and now - due > cron.starting_deadline:
-        return False
-    return cron.concurrency != "forbid" or only_retrying(view.tasks_of_service(service.id))
+        return Code.RUN_TOO_LATE
+    return None
+
+
+def _missed_at_start(view: View, service: Service, first: float, due: float, now: float) -> Reason | None:
+    """Return what is missed although the run of `due` starts. `first` is the first time after the previous run."""
+    if is_global(service) and not any(takes_new_tasks(node, service) for node in view.nodes()):
+        return _missed(Code.RUN_WITHOUT_NODE, due, since=due)
+    reported = service.job_status is not None and service.job_status.missed is not None
+    if due - first >= MIN_GAP and not reported:
+        return _missed(Code.RUNS_SKIPPED, first, since=now)
+    return None
+
+
+def _still_reported(missed: Reason | None, now: float, *, starting: bool = False) -> Reason | None:
+    """Return `missed` if it describes a past miss that users should still see."""
+    if missed is not None and missed.code == Code.RUNS_SKIPPED:
+        return missed if now - missed.since < REPORT_FOR else None
+    return missed if missed is not None and missed.code == Code.RUN_WITHOUT_NODE and not starting else None
+
+
+def _missed(code: Code, due: float, *, since: float) -> Reason:
+    return replace(reason(code, due=utc(due)), since=since)

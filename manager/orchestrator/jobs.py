@@ -24,7 +24,9 @@ from manager.orchestrator.slots import (
     shut_down_exited,
 )
 from pyswarm.objects import JobStatus, Node, Task, TaskState
+from pyswarm.status.codes import Code
 from pyswarm.status.health import last_run_failure
+from pyswarm.status.reasons import reason, started
 from pyswarm.status.tasks import is_global, iteration_of
 from pyswarm.validation.constraints import keeps_tasks, takes_new_tasks
 
@@ -39,16 +41,25 @@ def reconcile(context: ServiceContext) -> None:
     for iteration in old_iterations_to_remove(context, iterations, current):
         for slot in group(iterations[iteration]).values():
             context.remove(slot)
+    expired = {
+        number
+        for number in sorted({*iterations, current})
+        if _enforce_timeout(context, number, iterations.get(number, []))
+    }
     for iteration in sorted(iterations):
-        if iteration == current:
+        if iteration == current and iteration not in expired:
             continue
-        if busy(iterations[iteration]) and not _superseded(context, iterations[iteration]):
+        if (
+            iteration not in expired
+            and busy(iterations[iteration])
+            and not _superseded(context, iterations[iteration])
+        ):
             _run_iteration(context, iterations[iteration], new=False)
             continue
         for slot in group(_kept(context, iterations[iteration])).values():
-            shut_down_exited(context, slot)  # an earlier run is over, and its tasks get no successors
+            shut_down_exited(context, slot)  # the run is over, and its tasks get no successors
             context.shut_down(slot)
-    if due(context.service):
+    if due(context.service) and current not in expired:
         _run_iteration(context, iterations.get(current, []), new=True)
 
 
@@ -58,6 +69,25 @@ def _record_failure(context: ServiceContext, tasks: Sequence[Task]) -> None:
     failure = last_run_failure(service, tasks) if service.spec.cron is not None else None
     if job is not None and job.failure != failure:
         context.change_service(replace(service, job_status=replace(job, failure=failure)))
+
+
+def _enforce_timeout(context: ServiceContext, iteration: int, tasks: Sequence[Task]) -> bool:
+    """Return whether a cron job's run has passed its timeout, and record that as a failure."""
+    cron, job = context.service.spec.cron, context.service.job_status
+    if cron is None or job is None:
+        return False
+    if 0 < iteration <= job.timed_out:
+        return True
+    if not cron.timeout or not busy(tasks):
+        return False
+    deadline = min(task.meta.created_at or context.now for task in tasks) + cron.timeout
+    if context.now < deadline:
+        context.wake_at(context.service_key, deadline)
+        return False
+    failure = reason(Code.LAST_RUN_FAILED, reason(Code.RUN_TIMED_OUT, seconds=f"{cron.timeout:g}"))
+    job = replace(job, timed_out=iteration, failure=started(failure, job.failure, context.now))
+    context.change_service(replace(context.service, job_status=job))
+    return True
 
 
 def _superseded(context: ServiceContext, tasks: Sequence[Task]) -> bool:

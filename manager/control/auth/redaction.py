@@ -35,7 +35,7 @@ def redacted(obj: Object) -> Object:
             new = RootRotation(cert=rotation.cert) if rotation is not None else None
             root = RootCA(cert=obj.root_ca.cert, rotation=new)
             spec = replace(obj.spec, ui_key=b"")
-            return replace(obj, spec=spec, root_ca=root, unlock_key=b"", users=(), ui_link=None)
+            return replace(obj, spec=spec, root_ca=root, unlock_key=b"", users=(), contexts=(), ui_link=None)
         case Service():
             spec, previous = without_auth(obj.spec), obj.previous_spec
             previous = without_auth(previous) if previous is not None else None

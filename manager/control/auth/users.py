@@ -88,7 +88,7 @@ class UserService:
             else:
                 saved = replace(known, grants=request.grants or known.grants)
             if request.renew:
-                saved = replace(saved, id=tx.view.new_id(), sessions=())
+                saved = replace(saved, id=tx.view.new_id(), sessions=(), contexts=())
             if digest:
                 saved = replace(saved, password=digest, sessions=())
             self._put(tx, peer, [*(user for user in users if user is not known), saved])

@@ -23,7 +23,7 @@ def test_users_are_created_changed_listed_and_removed(swarm, tmp_path):
     given = ("--role", "viewer", "--role", "operator=shop,blog", "--password-stdin")
     swarm("user", "create", "bob", *given, input="correct horse battery\n")
     lines = swarm("user", "ls").stdout.splitlines()
-    assert lines[0].split() == ["NAME", "ROLES", "CREATED"]
+    assert lines[0].split() == ["NAME", "ROLES", "CREATED", "CONTEXTS"]
     assert " ".join(lines[1].split()).startswith("ann viewer ")
     assert " ".join(lines[2].split()).startswith("bob operator=blog,shop viewer ")
     swarm("user", "update", "ann", "--role", "admin")

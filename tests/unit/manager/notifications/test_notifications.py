@@ -4,18 +4,22 @@ from __future__ import annotations
 
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import pytest
 
-from manager.notifications import delivery, outbox, watcher
+from manager.control.auth import contexts
+from manager.notifications import delivery, heartbeat, outbox, watcher
 from pyswarm.api import Empty
 from pyswarm.clock import SystemClock
+from pyswarm.errors import Unavailable
 from pyswarm.objects import (
     Certificate,
     Channel,
     Finding,
     Incident,
+    IssuedContext,
     ManagerStatus,
     Node,
     NodeState,
@@ -270,3 +274,47 @@ def test_only_a_lone_manager_reports_its_return(swarm):
         swarm.note(swarm.objects(lambda view, id=node.id: view.node(id)), manager_status=ManagerStatus())
         swarm._call(lambda tx: watcher.report_manager_return(tx, NODES[0].id))
     assert told(swarm) == [f"The manager on {NODES[0].description.hostname} is back"]
+
+
+def test_heartbeats_are_sent_only_while_the_store_takes_writes(swarm, monkeypatch):
+    monkeypatch.setattr(heartbeat, "MIN_INTERVAL", 0.01)
+    refused = []
+
+    async def refuse(*arguments, **options):
+        refused.append(arguments)
+        raise Unavailable("no space")
+
+    with inbox.webhook() as monitor:
+        swarm("notification", "add", "--heartbeat=50ms", "ops", monitor.url)
+        swarm._call(lambda tx: outbox.post(tx, Notice(title="One")))
+        with monkeypatch.context() as broken:
+            broken.setattr(swarm._controller._store, "commit", refuse)
+            with delivering(swarm):
+                eventually(lambda: len(refused) > 2)
+        assert not monitor.messages and not channel(swarm).outbox
+        with delivering(swarm):
+            eventually(lambda: channel(swarm).delivered_at)
+            monitor.status = 404
+            eventually(lambda: channel(swarm).error)
+    assert monitor.messages[0] == {"path": "/hook?token=private&x=a+b&x=%2525&flag"}
+    listed = swarm("notification", "ls").stdout
+    assert "404" in listed and "private" not in listed
+    for interval, url in (("0s", monitor.url), ("1m", "json://127.0.0.1"), ("1m", "http://127.0.0.1:x")):
+        assert "heartbeat" in swarm("notification", "add", "--heartbeat", interval, "bad", url, code=1).stderr
+
+
+def test_an_expiring_context_is_reported_until_it_is_renewed(swarm):
+    def export(days_left: int) -> None:
+        end = SystemClock().now() + days_left * 86_400
+        context = IssuedContext(name="prod", issued_at=end - 90 * 86_400, expires_at=end)
+        swarm._call(partial(contexts.record, swarm.objects(lambda view: view.cluster.users[0].id), context))
+
+    add(swarm)
+    swarm("user", "create", "ci")
+    export(15)
+    assert told(swarm) == [] and "prod expires on" in swarm("user", "ls").stdout
+    export(13)
+    (title,) = told(swarm)
+    assert title.startswith("Context prod of ci expires on")
+    export(90)
+    assert told(swarm) == [title, f"Resolved: {title}"]

@@ -1,0 +1,84 @@
+"""Requests the URLs of heartbeat channels, so that an outside monitor notices when the cluster stops.
+
+Each request follows a committed write, so a leader with a full disk or without a quorum falls silent too."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from urllib.parse import urlsplit
+
+from manager import child_process
+from manager.controller import Controller
+from manager.planner import Transaction
+from pyswarm.api import AddChannelRequest
+from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.objects import Channel
+
+log = logging.getLogger(__name__)
+
+SERVICE = "Heartbeat"
+MIN_INTERVAL, MAX_INTERVAL = 10.0, 86_400.0
+TIMEOUT = 20.0
+RETRY_DELAY = 30.0
+
+
+def check(request: AddChannelRequest) -> None:
+    """Raise Invalid unless the request describes a heartbeat channel."""
+    if not MIN_INTERVAL <= (request.heartbeat or 0) <= MAX_INTERVAL:
+        raise Invalid("a heartbeat's interval must be from 10s to 24h")
+    if request.topics or request.stacks:
+        raise Invalid("a heartbeat channel gets no messages: omit --on and --stack")
+    with suppress(ValueError):
+        url = urlsplit(request.url)
+        encoded = request.url.isascii() and " " not in request.url
+        if (
+            encoded
+            and url.scheme in ("http", "https")
+            and url.hostname
+            and url.port != 0
+            and url.username is None
+        ):
+            return
+    raise Invalid("a heartbeat needs a percent-encoded http:// or https:// URL without a user name")
+
+
+async def ping(url: bytes) -> str:
+    """Request the URL. Returns the error, or "" on success."""
+    try:
+        done = await child_process.run(
+            (sys.executable, "-m", "manager.notifications.ping"), input=url, timeout=TIMEOUT
+        )
+    except TimeoutError:
+        return f"no answer within {TIMEOUT:g} s"
+    except OSError as error:
+        return f"the manager cannot start the process that sends heartbeats: {error}"
+    return (done.errors[-500:] or f"the sender ended with code {done.code}") if done.code else ""
+
+
+async def run(controller: Controller, channel: Channel, unseal: Callable[[bytes], bytes]) -> None:
+    """Send a channel's heartbeats until cancelled."""
+    while True:
+        try:
+            await controller.submit(partial(_record_start, channel.id))
+            error = await ping(unseal(channel.url))
+            await controller.submit(partial(_record_result, channel.id, error))
+        except PyswarmError as failure:
+            error = str(failure)
+            log.warning("cannot store the heartbeat of channel %s: %s", channel.id, error)
+        await asyncio.sleep(min(channel.heartbeat, RETRY_DELAY) if error else channel.heartbeat)
+
+
+def _record_start(name: str, tx: Transaction) -> None:
+    if channel := tx.view.get(Channel, name):
+        tx.put(replace(channel, attempted_at=tx.now))
+
+
+def _record_result(name: str, error: str, tx: Transaction) -> None:
+    if channel := tx.view.get(Channel, name):
+        tx.put(replace(channel, error=error, delivered_at=channel.delivered_at if error else tx.now))
