@@ -360,8 +360,10 @@ task_options = option_set(
 def _manager_error(config: NodeConfig) -> str:
     """Return the error message in the last line of the manager's log. If that line is not an error, return advice to
     try again and check the log."""
-    from pyswarm.host import daemons, startup
+    from pyswarm.host import daemons, manager_findings, startup
 
+    if damage := manager_findings.read(config.run, "etcd-data"):
+        return f"{damage.text}. {damage.remedy}"
     lines = startup.log_tail(config.state, "manager", systemd=config.service_manager == "systemd", lines=1)
     _, _, text = "".join(lines).partition(" error ")
     log = daemons.log_location(config, "manager")

@@ -10,7 +10,7 @@ import json
 from dataclasses import replace
 from pathlib import Path
 
-from manager.keys import tls_check, trust
+from manager.keys import lock, tls_check, trust
 from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer
 from manager.store import Put, Records
@@ -70,16 +70,42 @@ def prepare_restored(config: NodeConfig, backup: Backup, node_spec: NodeSpec, cl
     node = _first_node(config, node_spec, now)
     pair = Authority(sealer, clock).issue_node(cluster, node)
     node = trust.issued(node, pki.identity(pair.cert), now)
+    _write_initial_files(config, cluster, pair, _restored_records(backup, cluster, node, now), sealer)
+
+
+def records_in_place(config: NodeConfig, backup: Backup, unlock_key: str, now: float) -> list[Object]:
+    """Return the records with which an existing manager restarts from a backup. It keeps its certificate, and its
+    current unlock key ("" without autolock). Raises Invalid if the backup does not fit this manager."""
+    cluster = next((o for o in backup.objects if isinstance(o, Cluster) and o.id == config.cluster_id), None)
+    node = next((o for o in backup.objects if isinstance(o, Node) and o.id == config.node_id), None)
+    fix = "use a newer backup of this cluster, or restore this one on a machine that is in no cluster"
+    if cluster is None or node is None or not backup.seal_keys:
+        raise Invalid(f"the backup is from another cluster, or from before this node joined: {fix}")
+    pair = pki.KeyPair(config.cert("node.pem"), config.cert("node.key"))
+    if tls_check.handshake_error(pair, trust.trust_of(cluster.root_ca).encode()):
+        raise Invalid(f"the backup's root CA does not accept this node's certificate: {fix}")
+    sealed_key = Sealer(*backup.seal_keys).seal(lock.parse(unlock_key)) if unlock_key else b""
+    cluster = replace(cluster, spec=replace(cluster.spec, autolock=bool(unlock_key)), unlock_key=sealed_key)
+    first = _first_node(config, replace(node.spec, role="manager"), now)
+    node = replace(
+        node, spec=first.spec, role="manager", status=first.status, manager_status=first.manager_status
+    )
+    return _restored_records(backup, cluster, trust.issued(node, pki.identity(pair.cert), now), now)
+
+
+def _restored_records(backup: Backup, cluster: Cluster, node: Node, now: float) -> list[Object]:
+    """Return a backup's objects for an empty store, with `node` as the only manager."""
     records: list[Object] = [node]
     for obj in backup.objects:
+        if isinstance(obj, Node) and obj.id == node.id:
+            continue
         if isinstance(obj, Node) and (obj.manager_status is not None or obj.spec.role == "manager"):
             cluster = trust.revoked(cluster, obj, now)
             spec = replace(obj.spec, role="worker")
             obj = replace(obj, role="worker", spec=spec, manager_status=None, **trust.NO_CERTIFICATE)
         if not isinstance(obj, Cluster):
             records.append(obj)
-    fresh = [replace(o, meta=replace(o.meta, version=0)) for o in (cluster, *records)]
-    _write_initial_files(config, cluster, pair, fresh, sealer)
+    return [replace(o, meta=replace(o.meta, version=0)) for o in (cluster, *records)]
 
 
 def _make_directories(config: NodeConfig) -> None:
@@ -95,9 +121,14 @@ def _write_initial_files(
     write_private(config.certs / "ca.pem", cluster.root_ca.cert.encode())
     write_private(config.certs / "node.pem", pair.cert)
     write_private(config.certs / "node.key", pair.key)
-    rows = [{"kind": kind_of(o), "data": base64.b64encode(wire.encode(o)).decode()} for o in records]
-    write_private(config.state / RECORDS, sealer.seal(json.dumps(rows).encode()))
+    write_records(config.state, records, sealer)
     nodeconfig.save(config)
+
+
+def write_records(state: Path, records: list[Object], sealer: Sealer) -> None:
+    """Leave the records with which the manager's next start creates the store."""
+    rows = [{"kind": kind_of(o), "data": base64.b64encode(wire.encode(o)).decode()} for o in records]
+    write_private(state / RECORDS, sealer.seal(json.dumps(rows).encode()))
 
 
 def _first_node(config: NodeConfig, spec: NodeSpec, now: float) -> Node:

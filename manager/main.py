@@ -14,13 +14,14 @@ import subprocess
 import sys
 from collections.abc import Iterable
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
 import grpc
 import grpc.aio
 
-from manager import bootstrap
+from manager import bootstrap, gc_tuning
 from manager.control.service import ManagerInfo
 from manager.engine_sockets import EngineSockets
 from manager.keys.ca import Authority
@@ -33,12 +34,16 @@ from manager.keys.trust import trust_of
 from manager.leader_proxy import LeaderProxy
 from manager.leadership import LEASE, LeaderContext, lead
 from manager.raft import joining, log_settings
-from manager.raft.etcd_errors import MemberRemoved
+from manager.raft.compaction import Compactor
+from manager.raft.etcd_errors import DataDamaged, MemberRemoved
 from manager.raft.etcd_process import EtcdProcess, find_etcd
 from manager.raft.liveness import until_gone
 from manager.raft.membership import Membership
+from manager.raft.repair import Repair
 from manager.raft.versions import version_text
 from manager.raft.voting import etcd_config, has_others, joined, manager_caller, other_managers
+from manager.state_backups import files as backup_files
+from manager.state_backups.keeper import BackupKeeper
 from manager.store import Compacted, Put, StaleWrite
 from manager.store.etcd import EtcdStore
 from manager.store.layout import in_parts
@@ -50,7 +55,7 @@ from pyswarm.api import RotateRequest
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_isolated, within
 from pyswarm.errors import Fatal, Unavailable
-from pyswarm.host import boot, full_disk, nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.host import boot, full_disk, manager_findings, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import keep_threads_at_fork, raise_file_limit, restart_after_thread_exhaustion
 from pyswarm.host.nodeconfig import DAMAGED_RECORDS, SOCKET_GROUP, NodeConfig
 from pyswarm.host.spans import watch_stalls, write_on_signal
@@ -95,6 +100,7 @@ class Manager:
         self._store = EtcdStore.connect([self._etcd.config.local_endpoint], self._etcd.tls, seal=self._sealer)
         self._store.quarantine = Quarantine(config.state / DAMAGED_RECORDS, config.node_id)
         self._membership = Membership(self._store.client)
+        self._backups = BackupKeeper(config, self._store, sealer, self._clock)
         self._revision = SharedRevision()
         self._revoked: frozenset[str] = frozenset()
         self._proxies = {
@@ -157,10 +163,13 @@ class Manager:
 
     async def _serve(self) -> None:
         await self._wait_ready()
+        if not other_managers(self._config):
+            await self._etcd.check_log_length()
         if self._force_new_cluster_marker.exists():
             await bootstrap.store_new_root(self._config, self._store, self._sealer, self._clock)
             self._force_new_cluster_marker.unlink()
         await self._write_first_records()
+        manager_findings.clear(self._config.run, "etcd-data")
         inner = inner_socket(self._config)
         servers = self._servers(inner)
         local = LocalSocket(self._config.socket, inner, SOCKET_GROUP)
@@ -184,7 +193,10 @@ class Manager:
                 group.create_task(
                     self._membership.keep_address(self._etcd.config.name, self._etcd.config.peer_url)
                 )
-                group.create_task(self._membership.keep_store_under_quota(self._etcd.config.local_endpoint))
+                group.create_task(self._keep_store_small())
+                group.create_task(self._backups.keep_saving())
+                group.create_task(self._backups.keep_sending())
+                group.create_task(gc_tuning.keep_collecting())
                 if self._config.service_manager == "supervisor":
                     group.create_task(supervisor.keep(self._config.state, self._config.run))
         finally:
@@ -192,6 +204,11 @@ class Manager:
             await local.stop()
             for server in servers:
                 await server.stop(0.2)
+
+    async def _keep_store_small(self) -> None:
+        member = self._etcd.config
+        compactor = Compactor(self._store.client, member.local_endpoint, member.directory)
+        await self._membership.keep_store_under_quota(member.local_endpoint, compactor=compactor)
 
     async def _wait_ready(self) -> None:
         """Wait until the managers have a quorum and this manager is a voting Raft member.
@@ -219,7 +236,12 @@ class Manager:
     async def _write_first_records(self) -> None:
         objects = bootstrap.first_records(self._config.state, self._sealer)
         if objects:
-            for part in in_parts(Put(obj) for obj in objects):
+            # An automatic backup's chunks are read from their files, because they may not fit in memory.
+            included = {obj.id for obj in objects}
+            chunks = backup_files.read_chunks(
+                self._config.state / backup_files.DIRECTORY, objects, self._sealer
+            )
+            for part in in_parts(map(Put, chain(objects, (c for c in chunks if c.id not in included)))):
                 with contextlib.suppress(StaleWrite):
                     await self._store.commit(part)
             bootstrap.records_written(self._config.state)
@@ -313,6 +335,7 @@ class Manager:
                 self._revoke(frozenset(r.serial for r in cluster.root_ca.revoked))
                 if self._ui_socket is not None:
                     self._ui_socket.follow(cluster)
+                self._backups.follow(cluster.spec.backup)
                 self._lock(cluster)
                 log_settings.save(self._etcd.config.directory, cluster.spec.raft)
 
@@ -414,14 +437,33 @@ async def manage(config: NodeConfig) -> None:
     """
     watch_stalls()
     vault = Vault(config.state, config.run)
-    try:
-        found = await joined(config)
-        etcd, sealer = found if found is not None else (None, await unlocked(config, vault))
-        if sealer is not None:
-            await Manager(config, vault, sealer, etcd).run()
-    except* MemberRemoved:
-        joining.record_removal(etcd_config(config))
-        raise
+    repair, sealer = Repair(config), None
+    # After a reboot with autolock, even joining needs the unlock key.
+    locked_out = vault.locked and not (config.certs / "node.key").exists()
+    if locked_out and (sealer := await unlocked(config, vault)) is None:
+        return
+    while True:
+        damage = ""
+        try:
+            _exit_on_signals()
+            etcd, sealer = await joined(config) or (None, sealer or await unlocked(config, vault))
+            if sealer is not None:
+                await Manager(config, vault, sealer, etcd).run()
+        except* MemberRemoved:
+            joining.record_removal(etcd_config(config))
+            raise
+        except* DataDamaged as errors:
+            damage = str(next(telemetry.leaves(errors)))
+        if not damage:
+            return
+        _exit_on_signals()
+        await repair.handle(damage, sealer)  # in this process, which stays unlocked
+
+
+def _exit_on_signals() -> None:
+    """Remove the signal handlers that an earlier phase of this process has left."""
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().remove_signal_handler(number)
 
 
 def _rotate(cluster: Cluster, request: RotateRequest) -> Cluster:

@@ -878,6 +878,9 @@ class ClusterSpec(Message):
     ui_domain: str | None = None
     """The host name at which the nodes' proxies serve the web UI and git webhooks; "" disables it. In an update, None
     keeps the current one."""
+    backup: BackupSpec | None = None
+    """Where the leader sends the automatic backups of the cluster's state; an empty `to` disables that. An empty
+    `every` or `keep` selects the default. In an update, None keeps the current settings."""
 
 
 def update_config(config: UpdateConfig | None) -> UpdateConfig:

@@ -28,20 +28,31 @@ PASSPHRASE = click.option(
 
 
 @click.command(cls=GoCommand)
-@click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
+@click.argument("file", required=False, type=click.Path(dir_okay=False, path_type=Path))
 @click.option("--encrypt", is_flag=True, help="Encrypt the backup, and prompt for the passphrase.")
 @PASSPHRASE
 @click.option("--images", is_flag=True, help="Also save the images that were built in the cluster.")
 @click.option("--volumes", is_flag=True, help="Also save the data of volumes.")
-def backup(file: Path, encrypt: bool, passphrase_file: Path | None, images: bool, volumes: bool) -> None:
+@click.option("--list", "show_list", is_flag=True, help="List this manager's automatic backups instead.")
+def backup(
+    file: Path | None,
+    show_list: bool,
+    encrypt: bool,
+    passphrase_file: Path | None,
+    images: bool,
+    volumes: bool,
+) -> None:
     """Save the cluster's state to FILE, including its CA and the keys to its secrets. Protect the file accordingly, or
     encrypt it (--encrypt or --passphrase-file). Run this as root on a manager, or over SSH; the cluster keeps
-    running.
+    running. Without a quorum, FILE gets the newest automatic backup.
 
     --images adds the images that services need and that are not in any registry. --volumes adds a point-in-time copy of
     each volume; a volume with its own backup repository is backed up there instead."""
-    from pyswarm.host import nodeconfig
-
+    if show_list == (file is not None):
+        raise click.UsageError("specify either FILE or --list")
+    if file is None:
+        _show_list()
+        return
     passphrase = _passphrase(passphrase_file) if passphrase_file is not None else ""
     if encrypt and not passphrase:
         passphrase = click.prompt("Passphrase", hide_input=True, confirmation_prompt=True, err=True)
@@ -52,11 +63,7 @@ def backup(file: Path, encrypt: bool, passphrase_file: Path | None, images: bool
         over_ssh.fetch(current_app(), file, passphrase, given_flags(without=("encrypt", "passphrase_file")))
         click.echo(f"Saved the backup in {file}.")
         return
-    config = nodeconfig.load(current_app().state_dir)
-    if config.role != "manager":
-        raise Conflict(
-            "this node is a worker, which has no copy of the cluster's state: run this on a manager"
-        )
+    config = _manager_config()
     if not images and not volumes:
         count = asyncio.run(_save_state(config, file, passphrase))
         click.echo(f"Saved {count} objects in {file}.")
@@ -65,6 +72,28 @@ def backup(file: Path, encrypt: bool, passphrase_file: Path | None, images: bool
         count = asyncio.run(_save_state(config, temporary, passphrase))
         more = current_app().run(lambda client: _append_data(client, temporary, passphrase, images, volumes))
     click.echo(f"Saved {count} objects and {more} in {file}.")
+
+
+def _manager_config() -> NodeConfig:
+    from pyswarm.host import nodeconfig
+
+    config = nodeconfig.load(current_app().state_dir)
+    if config.role != "manager":
+        raise Conflict(
+            "this node is a worker, which has no copy of the cluster's state: run this on a manager"
+        )
+    return config
+
+
+def _show_list() -> None:
+    if current_app().uses_ssh:
+        from cli.ssh import backup as over_ssh
+
+        over_ssh.show_list(current_app())
+    else:
+        from cli.backups import state
+
+        click.echo(state.table(_manager_config().state))
 
 
 async def _append_data(client: Client, file: Path, passphrase: str, images: bool, volumes: bool) -> str:
@@ -94,6 +123,7 @@ def _passphrase(file: Path) -> str:
 
 
 async def _save_state(config: NodeConfig, file: Path, passphrase: str) -> int:
+    from cli.backups import state
     from manager.keys.identity import node_tls
     from manager.raft.voting import etcd_config
     from manager.store import backup
@@ -104,6 +134,8 @@ async def _save_state(config: NodeConfig, file: Path, passphrase: str) -> int:
     store = EtcdStore.connect([etcd_config(config).local_endpoint], node_tls(config), seal=sealer)
     try:
         snapshot = await backup.take(store, SystemClock().now(), sealer.keys)
+    except Unavailable as error:
+        snapshot = state.newest(config.state, sealer, error)
     finally:
         await store.close()
     backup.save(snapshot, file, passphrase)
@@ -113,15 +145,19 @@ async def _save_state(config: NodeConfig, file: Path, passphrase: str) -> int:
 async def _sealer(config: NodeConfig) -> Sealer:
     """Load the key that encrypts the secrets in the managers' database. It is read from its file or, if autolock is on,
     requested from the running manager. Raises Locked if the manager has not been unlocked."""
+    from cli.backups.state import read_unlock_key
     from manager.keys.lock import Vault
     from manager.keys.sealer import Sealer
     from manager.main import vault_socket
     from pyswarm.api import Empty, SealKeysResponse
+    from pyswarm.host import manager_findings
     from pyswarm.transport.rpc import Stub, channel
 
     vault = Vault(config.state, config.run)
     if not vault.locked:
         return vault.load()
+    if manager_findings.read(config.run, "etcd-data"):  # the manager cannot answer
+        return vault.open(read_unlock_key())
     if not vault_socket(config).exists():
         raise Locked
     stub = Stub(channel(f"unix:{vault_socket(config)}"))
@@ -135,8 +171,20 @@ async def _sealer(config: NodeConfig) -> Sealer:
 
 
 @click.command(cls=GoCommand)
-@click.argument("file", type=click.Path(exists=True, dir_okay=False, path_type=Path))
+@click.argument("file", required=False, type=click.Path(exists=True, dir_okay=False, path_type=Path))
 @PASSPHRASE
+@click.option(
+    "--from", "source", metavar="DESTINATION", default="", help="Restore from this backup destination."
+)
+@click.option(
+    "--secret-file",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="File with the content of the destination's secret.",
+)
+@click.option("--snapshot", default="", help="The destination's restic snapshot (default: the newest).")
+@click.option(
+    "--force", is_flag=True, help="Replace the state of a manager that is intact, or one of several."
+)
 @click.option("--advertise-addr", default="", help="Advertised address (format: <ip|interface>[:port]).")
 @click.option("--listen-addr", default="", help="Listen address (format: <ip>[:port]; default 0.0.0.0:2377).")
 @click.option("--data-path-addr", default="", help="Address or interface for data path traffic.")
@@ -154,7 +202,11 @@ async def _sealer(config: NodeConfig) -> Sealer:
     help="Registry to use without TLS (host[:port]).",
 )
 def restore(
-    file: Path,
+    file: Path | None,
+    source: str,
+    secret_file: Path | None,
+    snapshot: str,
+    force: bool,
     passphrase_file: Path | None,
     api_port: int,
     etcd_client_port: int,
@@ -162,17 +214,31 @@ def restore(
     **flags: Any,  # passed on to InitOptions unchanged
 ) -> None:
     """Restore a cluster from the backup in FILE, after all managers were lost. This machine becomes the only manager.
-    The old managers stay listed as down until you remove them."""
-    from cli.machine import initializing
+    The old managers stay listed as down until you remove them.
+
+    On an existing manager, only the state is replaced: volumes, images and workers stay. With autolock, the unlock key
+    is read from standard input."""
+    from cli.machine import initializing, restoring
+    from pyswarm.host import nodeconfig
     from pyswarm.host.nodeconfig import Ports
 
+    if bool(file) == bool(source) or bool(source) != bool(secret_file) or (snapshot and not source):
+        raise click.UsageError("specify either FILE, or --from with --secret-file")
     app = current_app()
     if app.host.startswith("ssh://"):
         raise Invalid(
-            f"`restore` only restores onto the machine that it runs on: copy {file} to the server, and run "
-            "the command there"
+            f"`restore` only restores onto the machine that it runs on: copy {file or secret_file} to the server, "
+            "and run the command there"
         )
+    if file is None:
+        assert secret_file is not None
+        file = _download(source, secret_file, snapshot)
     passphrase = _read_or_prompt_passphrase(file, passphrase_file)
+    if (app.state_dir / "node.json").exists():
+        config = nodeconfig.load(app.state_dir)
+        restoring.restore_in_place(config, file, passphrase, force=force)
+        click.echo(f"Swarm restored: current node ({config.node_id}) is now its manager.")
+        return
     options = initializing.InitOptions(
         state_dir=app.state_dir,
         run_dir=app.run_dir,
@@ -184,6 +250,20 @@ def restore(
     result = initializing.init(options)
     click.echo(f"Swarm restored: current node ({result.node_id}) is now its manager.")
     app.run(lambda client: _restore_data(client, file, passphrase))
+
+
+def _download(source: str, secret_file: Path, snapshot: str) -> Path:
+    """Fetch a backup from a destination into a directory that lasts until the command ends."""
+    import tempfile
+
+    from manager.state_backups import destination
+    from pyswarm.host.restic import Repository
+
+    to = source if ":" in source else str(Path(source).absolute())
+    repository = Repository(to=to, secret=secret_file.read_text(errors="replace"))
+    scratch = tempfile.TemporaryDirectory(prefix="pyswarm-restore.", dir="/var/tmp")
+    directory = Path(click.get_current_context().with_resource(scratch))
+    return asyncio.run(destination.fetch(repository, snapshot, directory))
 
 
 async def _restore_data(client: Client, file: Path, passphrase: str) -> None:

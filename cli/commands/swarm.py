@@ -45,6 +45,12 @@ def swarm() -> None:
 
 @swarm.command()
 @click.option("--autolock/--no-autolock", default=None, help="Enable or disable manager autolock.")
+@click.option(
+    "--backup-to",
+    metavar="DESTINATION",
+    help='Send backups of the cluster\'s state to this restic repository; "" stops that.',
+)
+@click.option("--backup-secret", metavar="SECRET", help="Secret with RESTIC_PASSWORD for --backup-to.")
 @click.option("--cert-expiry", type=DURATION, help="Validity period for node certificates.")
 @click.option("--dispatcher-heartbeat", type=DURATION, help="Dispatcher heartbeat period.")
 @click.option(
@@ -107,6 +113,7 @@ async def update(
     from cli.parsing import proxy_flags
 
     _read_ui_flags(given)
+    _read_backup_flags(given)
     ranges = {flag: given.pop(flag) for flag in _PROXY_FLAGS}
     names = {"cert_expiry": "node_cert_expiry", "dispatcher_heartbeat": "heartbeat_period"}
     changes = {names.get(flag, flag): value for flag, value in given.items() if value is not None}
@@ -116,7 +123,7 @@ async def update(
     log = {name: value for name, value in log.items() if value is not None}
     if not changes and not log and not any(ranges.values()):
         raise click.UsageError(
-            "specify a setting to change: --autolock, --cert-expiry, --dispatcher-heartbeat, "
+            "specify a setting to change: --autolock, --backup-to, --cert-expiry, --dispatcher-heartbeat, "
             "--external-ca, --max-snapshots, --rebalance, --snapshot-interval, --stack-history-limit, "
             "--task-history-limit, --trusted-proxy, --proxy-protocol, --ui-addr, --ui-cert, --ui-domain"
         )
@@ -144,6 +151,17 @@ async def _show_ui_domain(client: Client) -> None:
         raise Conflict("the managers are too old for --ui-domain: run `pyswarm upgrade` first")
     await show_addresses(client, [ServiceSpec(name=UI_SERVICE_NAME, domains=(Route(host=host),))], wait=True)
     click.echo("Create a user to sign in with: `pyswarm user create NAME --role viewer`")
+
+
+def _read_backup_flags(given: dict[str, Any]) -> None:
+    """Convert the --backup-* flags in `given` to a cluster setting, in place."""
+    from pyswarm.specs import BackupSpec
+
+    to, secret = given.pop("backup_to"), given.pop("backup_secret")
+    if bool(to) != bool(secret):
+        raise click.UsageError("--backup-to and --backup-secret must be used together")
+    if to is not None:
+        given["backup"] = BackupSpec(to=to, secret=secret or "")
 
 
 def _read_ui_flags(given: dict[str, Any]) -> None:

@@ -248,6 +248,7 @@ def unlock() -> None:
 async def _wait_until_unlocked(app: App) -> None:
     """Wait until the manager answers and is no longer locked. Raises Unavailable with its last error after a
     timeout."""
+    from pyswarm.host import manager_findings
     from pyswarm.host.deadline import IdleDeadline
     from pyswarm.host.startup import daemons_busy
 
@@ -258,6 +259,7 @@ async def _wait_until_unlocked(app: App) -> None:
                 await client.info()
                 return
         except (Locked, Unavailable) as error:
+            manager_findings.refuse_damaged(app.run_dir)
             if deadline.expired():
                 raise Unavailable(f"the manager was unlocked but is not responding yet: {error}") from None
         await asyncio.sleep(POLL_INTERVAL)

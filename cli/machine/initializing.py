@@ -18,19 +18,16 @@ import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from cli.machine import disk, leaving
 from cli.machine.privileges import check_privileges
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
-from pyswarm.host import daemons, nodeconfig, supervisor, tmpfs
+from pyswarm.host import daemons, manager_findings, nodeconfig, supervisor, tmpfs
 from pyswarm.host.daemons import last_log_lines, start, stop, systemd_runs
 from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
 from pyswarm.specs import ClusterSpec, ExternalCA, NodeSpec, RaftSettings
-
-if TYPE_CHECKING:
-    from manager.store.backup import Backup
 
 ANY_ADDRESS = "0.0.0.0"
 START_TIMEOUT = 60.0
@@ -136,10 +133,11 @@ def init(options: InitOptions) -> InitResult:
     config = _config(options)
     spec = _cluster_spec(options)
     check_ports(config)
+    from cli.backups import state as state_backup
     from manager import bootstrap
     from pyswarm.objects import Cluster
 
-    backup = _backup(options.restore, options.passphrase) if options.restore else None
+    backup = state_backup.load(options.restore, options.passphrase) if options.restore else None
     created = not options.state_dir.exists()
     try:
         disk.create_state_directory(options.state_dir)
@@ -147,7 +145,7 @@ def init(options: InitOptions) -> InitResult:
         node = NodeSpec(
             role="manager", availability=_availability(options.availability), labels=options.labels
         )
-        if backup is None:
+        if backup is None or options.restore is None:
             bootstrap.prepare(config, spec, node, SystemClock(), RandomIds())
         else:
             cluster = next(
@@ -156,17 +154,12 @@ def init(options: InitOptions) -> InitResult:
             port = cluster.spec.data_path_port
             config = replace(config, cluster_id=cluster.id, data_path_port=port)
             bootstrap.prepare_restored(config, backup, node, SystemClock())
+            state_backup.copy_chunks(options.restore, backup, config.state)
         start(config)
-        return _wait_ready(config)
+        return wait_ready(config)
     except BaseException:
         undo(config, remove_all=created)
         raise
-
-
-def _backup(file: Path, passphrase: str) -> Backup:
-    from manager.store import backup
-
-    return backup.load(file, passphrase)
 
 
 def _recover(options: InitOptions) -> InitResult:
@@ -187,7 +180,7 @@ def _recover(options: InitOptions) -> InitResult:
     replaced = bootstrap.replace_lost_root(config, SystemClock())
     nodeconfig.write_private(config.state / nodeconfig.FORCE_NEW_CLUSTER, b"")
     start(config)
-    return replace(_wait_ready(config), root_replaced=replaced)
+    return replace(wait_ready(config), root_replaced=replaced)
 
 
 def bring_back(state: Path) -> bool:
@@ -219,6 +212,7 @@ def wait_up(config: NodeConfig) -> None:
     sign = config.socket if manages else config.session_file
 
     def settled() -> bool:
+        manager_findings.refuse_damaged(config.run)
         found = nodeconfig.registration_problem(config)
         return sign.exists() or found.lasting or (bool(found.text) and not manages)
 
@@ -505,19 +499,20 @@ def _port_in_use(address: str, port: int, flag: str) -> bool:
     return False
 
 
-def _wait_ready(config: NodeConfig) -> InitResult:
+def wait_ready(config: NodeConfig, *, unlocking: bool = False) -> InitResult:
     import asyncio
 
-    return asyncio.run(_ready(config))
+    return asyncio.run(_ready(config, unlocking))
 
 
-async def _ready(config: NodeConfig) -> InitResult:
+async def _ready(config: NodeConfig, unlocking: bool) -> InitResult:
     """Wait until the manager reports this node as ready. Raises Unavailable with the daemons' last log lines."""
     import asyncio
 
     watch = daemons.watch_startup(config, START_TIMEOUT)
     started_at = time.monotonic()
     while True:
+        manager_findings.refuse_damaged(config.run)
         reason = "the manager has not opened its socket"
         if config.socket.exists():
             try:
@@ -525,7 +520,8 @@ async def _ready(config: NodeConfig) -> InitResult:
                     return result
                 reason = "the agent has not registered with the manager"
             except Locked:
-                raise
+                if not unlocking:  # a manager that was just unlocked answers as locked for a moment
+                    raise
             except PyswarmError as error:
                 reason = str(error)
         if failure := watch.failure():

@@ -239,3 +239,5 @@ backup() {
     must "$(installed)" backup "$work/backup" "$@" < <(printf '%s\n' "$passphrase")
     base64 -w 65536 "$work/backup" | sed 's/^/pyswarm-data /'
 }
+
+list_backups() { "$(installed)" backup --list; }

@@ -121,6 +121,9 @@ class Ledger:
             self._remove(owner)
         for kind, id in dirty:
             self._add((kind, id), claims_of(view.get(kind, id)))
+            if kind == "network" and view.get(kind, id) is None and not self._addresses.get(id):
+                self._addresses.pop(id, None)
+                self._cursors = {key: cursor for key, cursor in self._cursors.items() if key[0] != id}
 
     def assume(self, kind: Kind, obj: Object) -> None:
         """Record in the cache which addresses, ports and VXLAN ids `obj` owns, although the allocator has not committed
@@ -136,7 +139,7 @@ class Ledger:
         if claims is None:
             return
         for network_id, number in claims.addresses:
-            used = self._addresses[network_id]
+            used = self._addresses.get(network_id, {})
             if used.get(number) == owner:
                 del used[number]
         if claims.vni and self._vnis.get(claims.vni) == owner[1]:
@@ -248,7 +251,7 @@ class Ledger:
     def release(self, owner: Owner) -> None:
         """Release the addresses that `hold` reserved for `owner`."""
         for network_id, number in self._held.pop(owner, ()):
-            self._addresses[network_id].pop(number, None)
+            self._addresses.get(network_id, {}).pop(number, None)
 
     def snapshot(self) -> object:
         """Return the cache's contents as a comparable value. Two caches of the same view return equal values."""

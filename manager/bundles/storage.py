@@ -12,6 +12,7 @@ from manager.bundles.references import check_limits, unused_bundles
 from manager.control.auth.rbac import access_of
 from manager.controller import Controller
 from manager.planner import Transaction
+from manager.raft.log_settings import snapshot_count
 from manager.releases.history import trim_histories
 from manager.state import View
 from manager.store import Compacted, Delete, Put
@@ -109,7 +110,7 @@ class BundleStorage:
         """Make etcd drop the uploaded chunks from its Raft log, if there are enough of them."""
         if (logged := self._logged_bytes) >= PAD_AFTER:
             raft = await self._controller.read(lambda view: view.settings.raft)
-            retained = raft.snapshot_interval + max(raft.slow_follower_entries, _CATCH_UP_ENTRIES)
+            retained = snapshot_count(raft) + max(raft.slow_follower_entries, _CATCH_UP_ENTRIES)
             await self._controller.store.pad_log(min(retained, _MAX_PADDING))
             self._logged_bytes -= logged
 

@@ -347,7 +347,15 @@ def update_cluster(
 ) -> Cluster:
     """Update the cluster's settings. The `locked` callback adds or removes the unlock key to match the spec's autolock
     setting."""
+    spec = replace(spec, backup=spec.backup or cluster.spec.backup)
     validate.cluster(spec)
+    if spec.backup is not None and spec.backup.to and spec.backup != cluster.spec.backup:
+        secret = tx.view.by_name(Secret, spec.backup.secret)
+        if secret is None or STACK_LABEL in secret.spec.labels:  # a stack's users could replace it
+            raise Invalid(
+                f"the backups' secret {spec.backup.secret} does not exist, or belongs to a stack: "
+                "create one with `pyswarm secret create`"
+            )
     changed = locked(replace(cluster, spec=spec))
     tx.put(changed)
     return changed

@@ -86,6 +86,9 @@ def _refuse_in_use(view: View, obj: Secret | Config | Volume | Network) -> None:
             )
         raise InUse(f"{kind_name} {obj.spec.name} is in use by the following service(s): {', '.join(users)}")
     if isinstance(obj, Secret):
+        backup = view.settings.backup
+        if backup is not None and backup.to and backup.secret == obj.spec.name:
+            raise InUse(f"secret {obj.spec.name} is in use by the backups of the cluster's state")
         needed = (v for v in view.volumes() if backup_secret(view, v) == obj and writers(view, v.spec.name))
         if names := ", ".join(volume.spec.name for volume in needed):
             raise InUse(

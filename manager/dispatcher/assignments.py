@@ -285,6 +285,8 @@ class Tracker:
     def _follow(self, node_id: str, before: Iterable[str], current: Iterable[str]) -> None:
         for network_id in before:
             self._followers[network_id].pop(node_id, None)
+            if not self._followers[network_id]:
+                del self._followers[network_id]
         for network_id in current:
             self._followers.setdefault(network_id, {})[node_id] = None
 

@@ -54,6 +54,9 @@ TEMPORARY_CONTEXT = 2 * 86_400.0
 _CHECKS: Mapping[str, Topic] = {
     "disk": "disk",
     "etcd": "disk",
+    "etcd-data": "disk",
+    "state-backup": "backup",
+    "backup-destination": "backup",
     "certificate": "certificate",
     CLONE_CHECK: "node",
     "records": "disk",

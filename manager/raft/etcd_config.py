@@ -15,7 +15,7 @@ CLIENT_PORT = 2379
 PEER_PORT = 2380
 HEARTBEAT_MS, ELECTION_MS = 100, 500
 QUOTA = 4 * 1024**3
-RETAINED_REVISIONS = 100_000
+RETAINED_REVISIONS = 1_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,6 +37,8 @@ class EtcdConfig:
     key_file: Path | None = None
     """Where etcd's TLS private key is written; None puts it below `directory`. Managers keep it off the disk, for
     autolock."""
+    cluster_token: str = "pyswarm"
+    """Determines the Raft ids of a new cluster."""
     quota: int = QUOTA
     retained_revisions: int = RETAINED_REVISIONS
 
@@ -89,13 +91,14 @@ def arguments(
         "initial-advertise-peer-urls": config.peer_url,
         "initial-cluster": ",".join(f"{name}={url}" for name, url in sorted(peers.items())),
         "initial-cluster-state": "new" if config.initial_cluster is None else "existing",
-        "initial-cluster-token": "pyswarm",
+        "initial-cluster-token": config.cluster_token,
         **_tls_flags(config.directory / "tls", config.tls_key),
         "heartbeat-interval": str(HEARTBEAT_MS),
         "election-timeout": str(ELECTION_MS),
         # Commits are written to the log immediately, so the database can be flushed less often than the default 100 ms,
         # which wakes an idle etcd for nothing.
         "backend-batch-interval": "1s",
+        "max-wals": "2",  # of 64 MB each; those since the last snapshot are always kept
         "max-txn-ops": "10000",
         "max-request-bytes": "10485760",
         "quota-backend-bytes": str(config.quota),

@@ -20,6 +20,10 @@ class MemberRemoved(Fatal):
     used."""
 
 
+class DataDamaged(Fatal):
+    """Raised when etcd's log, database or snapshot is corrupt or missing. See `manager.raft.repair`."""
+
+
 class PeersUnreachable(Unavailable):
     """Raised when a joining etcd member could not reach the other members in time. The manager then restarts etcd."""
 
@@ -29,6 +33,7 @@ _CORRUPT = re.compile(
     r"version mismatch|failed to recover|snap: |snapshot file|file size too small|page \d+|"
     r"openBackend|bbolt|wrong wireType|illegal wireType|invalid page type|unexpected EOF|corrupt|WAL|"
     r"mvcc\.\(\*store\)|membership\.|datadir contains|"
+    r"is out of range \[|failed to find database snapshot|failed to unmarshal|"
     r"cannot use none as id"  # etcd 3.5, when the damage hides the member id at the start of its log
 )
 
@@ -42,8 +47,9 @@ _REASONS = (
         r"bind: cannot assign requested address",
         "this machine does not have the IP address that etcd should listen on",
     ),
-    (r"no space left on device", f"the disk is full: {full_disk.REMEDY}"),
-    (r"permission denied", "etcd's files cannot be opened: check their permissions"),
+    (r"no space left on device|disk quota exceeded", f"the disk is full: {full_disk.REMEDY}"),
+    (r"file already locked|resource temporarily unavailable", "a file or resource that it needs is in use"),
+    (r"permission denied|operation not permitted", "etcd's files cannot be opened: check their permissions"),
     (r"input/output error", "the disk reports errors: check the kernel log (dmesg)"),
     (r"read-only file system", "the file system is read-only"),
     (r"too many open files", "too many files are open: raise the limit (ulimit -n)"),
@@ -91,13 +97,8 @@ def disk_error(directory: Path) -> str:
     return full_disk.problem(directory)
 
 
-def damaged(directory: Path, why: str) -> Fatal:
-    """Return the error for corrupt data, which a restart cannot fix."""
-    return Fatal(
-        f"etcd's data in {directory} is damaged ({why}). If other managers are up, run `pyswarm leave "
-        "--force` on this node and join again. Otherwise copy the directory to a safe place, run `pyswarm "
-        "leave --force` and start from a backup with `pyswarm restore FILE`"
-    )
+def damaged(directory: Path, why: str) -> DataDamaged:
+    return DataDamaged(f"etcd's data in {directory} is damaged ({why})")
 
 
 def _log_message(line: str) -> str:

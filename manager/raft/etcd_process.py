@@ -35,7 +35,7 @@ from pyswarm.transport.pki import KeyPair, revocation_list
 from pyswarm.transport.rpc import TLS
 
 log = logging.getLogger(__name__)
-LOG_LIMIT = 16 * 1024**2
+LOG_LIMIT = 2 * 1024**2
 LOGS_KEPT = 3
 
 _BACKOFF_FIRST, _BACKOFF_MAX = 0.05, 5.0
@@ -124,6 +124,15 @@ class EtcdProcess:
             "if they are permanently lost run `pyswarm init --force-new-cluster` on this manager"
         )
 
+    async def check_log_length(self) -> None:
+        """Raise DataDamaged if a single, ready member's log ends before its snapshot. etcd starts on such a log, but
+        ignores all writes. In a group, the leader's messages make it fail instead."""
+        async with self._client() as client:
+            status = await client.status(self.config.local_endpoint)
+        for snapshot in self.config.data_dir.glob(f"member/snap/*-{'[0-9a-f]' * 16}.snap"):
+            if status is not None and status.raftIndex < int(snapshot.stem[-16:], 16):
+                raise damaged(self.config.directory, "its write-ahead log ends before its snapshot")
+
     async def supervise(self) -> None:
         """Restart etcd with backoff whenever it exits, and rotate its log. Runs until cancelled or stopped. Raises
         Fatal if a restart cannot help."""
@@ -143,6 +152,7 @@ class EtcdProcess:
             delay = min(delay * 2, _BACKOFF_MAX)
             if self._stopping:
                 return
+            self._check_log()
             await self._launch(False)
             self.restarts += 1
 
@@ -244,14 +254,17 @@ class EtcdProcess:
     def _check_data(self) -> None:
         """Raise Fatal if the write-ahead log is missing (etcd would silently start empty) or the data is from an
         incompatible version."""
-        wal = self.config.data_dir / "member/wal"
         if not (self.config.directory / "begun").exists():
             return
-        if not any(wal.glob("*.wal")):
-            raise damaged(self.config.directory, f"no write-ahead log in {wal}")
+        self._check_log()
         assert self._program is not None
         version_file = self._version_file
         check_data(version_file.read_text() if version_file.exists() else "", self._program[1])
+
+    def _check_log(self) -> None:
+        wal = self.config.data_dir / "member/wal"
+        if not any(wal.glob("*.wal")):
+            raise damaged(self.config.directory, f"no write-ahead log in {wal}")
 
     @property
     def _version_file(self) -> Path:

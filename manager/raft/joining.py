@@ -31,6 +31,8 @@ log = logging.getLogger(__name__)
 CallManager = Callable[[str, object], Awaitable[Any]]
 """A function that calls an API method (such as `Raft.Join`) on any other manager. `Any` is that method's response."""
 
+SPARE_LOGS = "member/wal/*.tmp"
+"""The empty log files that etcd allocates in advance, in its data directory."""
 _RETRY = 0.3
 _JOIN_TIMEOUT = 180.0
 SINGLE_MANAGER_FACTOR = 5
@@ -119,14 +121,23 @@ def _clear_foreign_data(config: EtcdConfig, member_id: str) -> None:
     """
     if stored_member_id(config) == member_id:
         return
+    set_data_aside(config)
+    write_private(config.directory / "member", member_id.encode())
+
+
+def set_data_aside(config: EtcdConfig) -> None:
+    """Move etcd's data to the directory `former`, replacing an earlier copy, and forget its membership."""
     directory = config.directory
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    (directory / "begun").unlink(missing_ok=True)
+    for marker in ("member", "begun"):
+        (directory / marker).unlink(missing_ok=True)
     if (config.data_dir / "member").exists():
+        for spare in config.data_dir.glob(SPARE_LOGS):
+            spare.unlink()
         shutil.rmtree(directory / "former", ignore_errors=True)
-        durable.rename(config.data_dir, directory / "former")
-    write_private(directory / "member", member_id.encode())
-    durable.remove(directory / "removed")
+        config.data_dir.rename(directory / "former")
+    (directory / "removed").unlink(missing_ok=True)
+    durable.sync(directory)
 
 
 async def until_voter(config: EtcdConfig, tls: TLS, timeout: float = _JOIN_TIMEOUT) -> None:

@@ -16,6 +16,14 @@ from pyswarm.transport.message import own_fields
 
 _FILE = "log-settings.json"
 _CATCH_UP_SINCE = (3, 5, 14)
+_DEFAULT_SNAPSHOT_COUNT = 1_000
+
+
+def snapshot_count(settings: RaftSettings) -> int:
+    """Return the entries between etcd's snapshots. Swarm's default is lowered, because etcd holds these entries in
+    memory, and its snapshots do not copy the database."""
+    is_default = settings.snapshot_interval == RaftSettings().snapshot_interval
+    return _DEFAULT_SNAPSHOT_COUNT if is_default else settings.snapshot_interval
 
 
 def flags(settings: RaftSettings, version: Version) -> Mapping[str, str]:
@@ -23,7 +31,7 @@ def flags(settings: RaftSettings, version: Version) -> Mapping[str, str]:
 
     An optional setting that the user has not changed gets no flag, so etcd's own default applies.
     """
-    found = {"snapshot-count": str(settings.snapshot_interval)}
+    found = {"snapshot-count": str(snapshot_count(settings))}
     if settings.keep_old_snapshots:
         found["max-snapshots"] = str(settings.keep_old_snapshots + 1)
     if settings.slow_follower_entries != RaftSettings().slow_follower_entries and version >= _CATCH_UP_SINCE:

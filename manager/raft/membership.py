@@ -13,6 +13,7 @@ from collections.abc import Generator, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
+from manager.raft.compaction import Compactor
 from manager.store.etcd_client import (
     ALARM,
     COMPACT,
@@ -223,30 +224,30 @@ class Membership:
 
     # ------------------------------------------------------------------------------------- maintenance
 
-    async def keep_store_under_quota(self, own_endpoint: str, period: float = QUOTA_CHECK_PERIOD) -> None:
+    async def keep_store_under_quota(
+        self, own_endpoint: str, period: float = QUOTA_CHECK_PERIOD, compactor: Compactor | None = None
+    ) -> None:
         """Free space in etcd whenever its database reaches the size quota and rejects writes. Runs forever.
 
         Every manager runs this loop, but acts only while its own etcd member is the Raft leader. `own_endpoint` is
-        that member's host:port.
+        that member's host:port. Below the quota, `compactor` keeps the database small.
         """
         while True:
             full = False
             try:
-                full = await self._should_free_space(own_endpoint)
+                status = await self._client.call_member(own_endpoint, STATUS, pb.StatusRequest())
+                # Asking etcd for its list of alarms would write a Raft log entry.
+                full = status.leader == status.header.member_id and any("NOSPACE" in e for e in status.errors)
                 if full:
                     log.error("the store has reached its disk quota and rejects writes: freeing space")
                     await self.free_space()
                     log.warning("the store is below its disk quota and accepts writes again")
-            except PyswarmError as error:
+                elif compactor is not None:
+                    await compactor.check(status)
+            except (PyswarmError, OSError) as error:
                 step = "free space in the store" if full else "check the store's disk quota"
                 log.warning("could not %s, will retry: %s", step, error)
             await asyncio.sleep(in_step(period))
-
-    async def _should_free_space(self, own_endpoint: str) -> bool:
-        """Return whether the store is full and this manager's etcd member is the Raft leader. Both are read
-        from the member's status, because asking etcd for its list of alarms would write a Raft log entry."""
-        status = await self._client.call_member(own_endpoint, STATUS, pb.StatusRequest())
-        return status.leader == status.header.member_id and any("NOSPACE" in error for error in status.errors)
 
     async def free_space(self) -> None:
         """Free space in etcd's database by compacting its history and defragmenting it, and then allow writes again."""

@@ -147,16 +147,18 @@ def _to_promote(members: Sequence[MemberState], managers: set[str]) -> Promote |
 
 def _for_joiner(members: Sequence[MemberState], joiners: Sequence[Joiner]) -> Step | None:
     """Return the next Raft membership change for the managers that are waiting to join, which are added one at a time.
-    If one of them is rejoining after losing its etcd data, its old etcd member is removed before a new one is added."""
-    for joiner in joiners:
-        if existing_member(joiner, members) is not None:
-            continue
-        previous = [m for m in members if m.name == joiner.node_id]
-        if previous and not (previous[0].learner or keeps_quorum(members, previous[0])):
-            continue
-        if previous:
-            return Remove(previous[0], "its manager has lost its data")
-        if not any(m.learner or m.peer_url == joiner.peer_url for m in members):
+    If one of them is rejoining after losing its etcd data, its old etcd member is removed before a new one is added.
+    All such removals come first, because etcd adds no member while another is down."""
+    waiting = [joiner for joiner in joiners if existing_member(joiner, members) is None]
+    by_name = {member.name: member for member in members}
+    for joiner in waiting:
+        previous = by_name.get(joiner.node_id)
+        if previous is not None and (previous.learner or keeps_quorum(members, previous)):
+            return Remove(previous, "its manager has lost its data")
+    for joiner in waiting:
+        if joiner.node_id not in by_name and not any(
+            m.learner or m.peer_url == joiner.peer_url for m in members
+        ):
             return Add(joiner)
     return None
 

@@ -12,8 +12,10 @@ from manager.keys.identity import node_tls
 from manager.keys.sealer import Sealer
 from manager.raft import joining
 from manager.raft.etcd_config import EtcdConfig
+from manager.raft.etcd_errors import damaged
 from manager.raft.etcd_process import EtcdProcess
 from pyswarm.api import JoinRaftResponse
+from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
@@ -37,6 +39,7 @@ def etcd_config(config: NodeConfig) -> EtcdConfig:
         client_port=config.ports.etcd_client,
         peer_port=config.ports.etcd_peer,
         key_file=config.run / "manager" / "etcd.key",
+        cluster_token=RandomIds().new_id(),  # so that a restored cluster rejects its former members
     )
 
 
@@ -98,12 +101,18 @@ async def joined(config: NodeConfig) -> tuple[EtcdProcess, Sealer] | None:
     member = etcd_config(config)
     if joining.is_initialized(member) or bootstrap.is_first(config.state):
         return None
+    if not has_others(config) and not (member.directory / "removed").exists():
+        if any(member.data_dir.glob("member/wal/*.wal")):
+            return None  # only the marker was lost
+        raise damaged(member.directory, "it is missing")
     (config.state / SEAL_KEY).parent.mkdir(mode=0o700, exist_ok=True)
     kept: list[Sealer] = []
 
     def save_response(answer: JoinRaftResponse) -> None:
         sealer = Sealer(*answer.seal_keys)
-        sealer.save(config.state / SEAL_KEY)
+        if not nodeconfig.locked(config):
+            sealer.save(config.state / SEAL_KEY)
+        (config.state / nodeconfig.FORCE_NEW_CLUSTER).unlink(missing_ok=True)
         kept.append(sealer)
 
     last_error = ""

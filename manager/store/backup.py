@@ -29,6 +29,7 @@ from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 from google.protobuf.message import DecodeError
 
 from manager.store import Store
+from manager.store.layout import Encoded
 from manager.store.schema import refuse_newer
 from pyswarm.errors import Fatal, Invalid
 from pyswarm.host.nodeconfig import write_private
@@ -59,14 +60,14 @@ async def take(store: Store, now: float, seal_keys: Sequence[bytes] = ()) -> Bac
     """Read all objects at one revision, while the cluster keeps running."""
     listing = await store.list()
     chunks = {chunk.id: chunk for chunk in (await store.list("chunk")).objects}
-    objects = [_with_only(obj, chunks) if isinstance(obj, StoredBundle) else obj for obj in listing.objects]
+    objects = [with_only(obj, chunks) if isinstance(obj, StoredBundle) else obj for obj in listing.objects]
     listed = {obj.chunk_key(c.id) for obj in objects if isinstance(obj, StoredBundle) for c in obj.chunks}
     objects += [chunk for key, chunk in chunks.items() if key in listed]
     return Backup(now, listing.revision, tuple(objects), tuple(seal_keys))
 
 
-def _with_only(bundle: StoredBundle, keys: Container[str]) -> StoredBundle:
-    """Mark the chunks that were collected between the two listings as missing, so that a deploy uploads them again."""
+def with_only(bundle: StoredBundle, keys: Container[str]) -> StoredBundle:
+    """Mark the chunks that are not among `keys` as missing, so that a deploy uploads them again."""
     chunks = (c if bundle.chunk_key(c.id) in keys else ChunkSummary(id=c.id) for c in bundle.chunks)
     return replace(bundle, chunks=tuple(chunks))
 
@@ -137,15 +138,22 @@ def passphrase_key(passphrase: str, salt: bytes) -> bytes:
 
 
 def pack(backup: Backup) -> bytes:
+    records: list[Encoded] = [(kind_of(obj), obj.id, encode(obj)) for obj in backup.objects]
+    return pack_encoded(records, backup.created_at, backup.revision, backup.seal_keys)
+
+
+def pack_encoded(
+    records: Sequence[Encoded], now: float, revision: int, seal_keys: Sequence[bytes] = ()
+) -> bytes:
     header = {
-        "created_at": backup.created_at,
-        "revision": backup.revision,
-        "objects": len(backup.objects),
-        "seal_keys": [key.hex() for key in backup.seal_keys],
+        "created_at": now,
+        "revision": revision,
+        "objects": len(records),
+        "seal_keys": [key.hex() for key in seal_keys],
     }
     body = bytearray(json.dumps(header).encode() + b"\n")
-    for obj in backup.objects:
-        for part in (kind_of(obj).encode(), obj.id.encode(), encode(obj)):
+    for kind, id, data in records:
+        for part in (kind.encode(), id.encode(), data):
             body += struct.pack(">I", len(part)) + part
     return MAGIC + zlib.compress(bytes(body) + hashlib.sha256(body).digest())
 

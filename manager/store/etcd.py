@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, suppress
 from typing import Protocol
 
@@ -28,6 +28,7 @@ from manager.store.etcd_client import COMPACT, RANGE, TXN, EtcdClient
 from manager.store.etcd_election import Election
 from manager.store.etcd_pb import rpc_pb2 as pb
 from manager.store.layout import (
+    Encoded,
     Keys,
     NameStep,
     ObjectKey,
@@ -120,13 +121,39 @@ class EtcdStore:
 
     async def _list(self, start: bytes, end: bytes, max_page: int) -> Listing:
         objects: list[Object] = []
+
+        async def take(page: pb.RangeResponse) -> None:
+            objects.extend(await self._readable(page.kvs))
+
+        revision = await self._read_pages(start, end, max_page, take)
+        return Listing(tuple(objects), revision)
+
+    async def encoded(self) -> tuple[int, Sequence[Encoded]]:
+        """Return a revision and its readable objects except chunks, without the cost of decoding. Raises Compacted."""
+        records: list[Encoded] = []
+
+        async def take(page: pb.RangeResponse) -> None:
+            for kv in page.kvs:
+                with suppress(Fatal, DecodeError):  # one damaged record must not end all backups
+                    kind, id = self._keys.parse(kv.key)
+                    if self._seal is not None and kv.value.startswith(SEALED):
+                        records.append((kind, id, self._seal.open(kv.value)))
+                    elif decode(kind, kv.value).id == id:
+                        records.append((kind, id, kv.value))
+
+        return await self._read_pages(*self._keys.range(None), _PAGE, take), records
+
+    async def _read_pages(
+        self, start: bytes, end: bytes, max_page: int, take: Callable[[pb.RangeResponse], Awaitable[None]]
+    ) -> int:
+        """Pass each page of a range to `take`, and return the revision at which all were read."""
         request = pb.RangeRequest(key=start, range_end=end, limit=min(max_page, _FIRST_PAGE))
         while True:
             page = await self._client.call(RANGE, request, repeatable=True, attempt=self._client.timeout)
-            objects += await self._readable(page.kvs)
+            await take(page)
             revision = request.revision or page.header.revision
             if not page.more:
-                return Listing(tuple(objects), revision)
+                return revision
             size = page.ByteSize() // len(page.kvs) + 1
             request = pb.RangeRequest(
                 key=page.kvs[-1].key + b"\0",
@@ -165,7 +192,7 @@ class EtcdStore:
                 return decode(kind, self._seal.open(kv.value), kv.mod_revision)
         raise DamagedData(
             f"this manager's record of {kind} {id} is damaged: unless another manager takes over, restore a "
-            "backup with `pyswarm restore FILE`"
+            "backup from `pyswarm backup --list` with `pyswarm restore --force FILE`"
         )
 
     def _encode(self, obj: Object) -> bytes:
@@ -313,7 +340,7 @@ class EtcdStore:
         return Event(kind, id, None if gone else self._decode(event.kv))
 
     async def compact(self, revision: int) -> None:
-        """Discard the history before `revision`. etcd does this automatically after 100,000 revisions."""
+        """Discard the history before `revision`."""
         await self._client.call(COMPACT, pb.CompactionRequest(revision=revision, physical=True))
 
     async def pad_log(self, entries: int) -> None:

@@ -232,9 +232,20 @@ class Election:
                     return
 
     async def _gone(self, fence: Fence) -> None:
-        """Return once the election key is deleted."""
-        with contextlib.suppress(Compacted):
-            await self._until_deleted(fence.key.encode(), fence.create_revision)
+        """Return once the election key is deleted. After a compaction, the key is read again."""
+        key, revision = fence.key.encode(), fence.create_revision
+        while True:
+            with contextlib.suppress(Compacted):
+                await self._until_deleted(key, revision)
+                return
+            try:
+                answer = await self._client.read(pb.RangeRequest(key=key, keys_only=True))
+            except Unavailable:
+                await asyncio.sleep(_RETRY)
+                continue
+            if not answer.kvs or answer.kvs[0].create_revision != fence.create_revision:
+                return
+            revision = answer.header.revision
 
     async def _confirm(self, fence: Fence) -> None:
         """Confirm with a majority of etcd's members that this manager's election key still exists, so that it is still

@@ -26,6 +26,8 @@ name counts as one key, and so does the leader's election key."""
 MAX_BYTES = 10 * 1024 * 1024 - 65_536
 """The largest commit request in bytes: etcd's --max-request-bytes=10485760, minus room for the envelope."""
 
+Encoded = tuple[Kind, str, bytes]
+"""An object's kind, id and protobuf bytes."""
 ObjectKey = tuple[Kind, str]
 _DIRECTORIES: Mapping[str, str] = {
     **dict.fromkeys(("cluster", "node", "service", "task", "network", "volume", "secret", "config"), "obj"),

@@ -12,16 +12,16 @@ from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.peer_transfer import Target
 from node_agent.storage.task_storage import Storage
 from node_agent.volumes import disk
-from node_agent.volumes.backup import BackupJob, is_missing
+from node_agent.volumes.backup import BackupJob
 from node_agent.volumes.copy import TAR
 from node_agent.volumes.freeze import FreezeHooks
-from node_agent.volumes.restic import Repository
 from node_agent.volumes.store import LocalVolume
 from node_agent.volumes.uses import VolumeUse
 from pyswarm.api import node_commands as ask
 from pyswarm.clock import SystemClock, rfc3339
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.host.restic import Repository, is_missing
 from pyswarm.objects import Task
 from pyswarm.status.tasks import running
 

@@ -242,6 +242,8 @@ def resolvers(facts: MachineState) -> Iterator[Finding]:
 
 
 def store(facts: MachineState) -> Iterator[Finding]:
+    for check, text, remedy in facts.manager:
+        yield Finding(check=check, text=text, remedy=remedy)
     found = facts.store
     if found.error:
         yield Finding(

@@ -17,7 +17,7 @@ from pathlib import Path
 from node_agent.health.nameservers import unresponsive
 from node_agent.health.store import Store, inspect_store
 from pyswarm.errors import PyswarmError
-from pyswarm.host import json_records
+from pyswarm.host import json_records, manager_findings
 from pyswarm.host.nodeconfig import DAMAGED_RECORDS, STATE_DIR, NodeConfig
 from pyswarm.transport import pki
 
@@ -82,6 +82,8 @@ class MachineState:
     """The state of etcd, if this node is a manager."""
     lost_objects: tuple[str, ...] = ()
     """The objects whose damaged records this manager has recently taken out of the store."""
+    manager: tuple[manager_findings.ManagerFinding, ...] = ()
+    """The problems that this node's manager reports about itself."""
     connections: tuple[ConnectionTest, ...] = ()
 
 
@@ -130,6 +132,7 @@ def gather_cheap(config: NodeConfig | None, now: float) -> MachineState:
         disks=(_disk(state),),
         memory=memory.get("MemTotal", 0),
         memory_free=memory.get("MemAvailable", 0),
+        manager=manager_findings.read_all(config.run) if config is not None else (),
         certificate_since=since,
         certificate_until=until,
         lost_objects=_lost_objects(state / DAMAGED_RECORDS, now),

@@ -77,7 +77,9 @@ class HealthMonitor:
             facts.gather, self._config(), now, now, connections, resolving="dns" in self._suspect_checks
         )
         self._full_findings = [
-            finding for finding in checks.findings(state) if finding.check not in CHEAP_CHECKS
+            finding
+            for finding in checks.findings(replace(state, manager=()))
+            if finding.check not in CHEAP_CHECKS
         ]
         self._suspect_checks = {finding.check for finding in self._full_findings}
         self._due = self._clock.monotonic() + (UNHEALTHY_PERIOD if self._full_findings else HEALTHY_PERIOD)

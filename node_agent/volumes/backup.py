@@ -19,13 +19,13 @@ from typing import Any
 from node_agent.volumes import disk
 from node_agent.volumes.copy import MIRROR, Freeze, VolumeSender, mirror
 from node_agent.volumes.programs import shell
-from node_agent.volumes.restic import Repository, run_restic
 from node_agent.volumes.store import remove_tree
 from node_agent.volumes.trash import Trash
 from pyswarm.api.node_commands import Backup, Verified
 from pyswarm.clock import RandomIds
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.host.restic import Repository, is_missing, run_restic
 from pyswarm.specs import KEEP
 from pyswarm.status.backups import choose_backup
 
@@ -210,13 +210,6 @@ class VolumeBackups:
 
     async def _run(self, repository: Repository, directory: Path, *arguments: str) -> str:
         return await run_restic(repository, self._root.parent / "restic", directory, *arguments)
-
-
-def is_missing(error: Invalid) -> bool:
-    """Return whether restic's error says that the repository does not exist. restic's exit code for this
-    differs between releases.
-    """
-    return "Is there a repository" in str(error)
 
 
 def _own_series(repository: Repository) -> tuple[str, ...]:

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from pyswarm.errors import Fatal, Unavailable
-from pyswarm.host import durable, startup, supervisor
+from pyswarm.host import durable, manager_findings, startup, supervisor
 from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig, record_registration_problem
 
@@ -43,6 +43,8 @@ def start(config: NodeConfig) -> None:
     (config.state / "log").mkdir(mode=0o700, exist_ok=True)
     if not supervisor.holder(config.run / "agent.lock"):
         record_registration_problem(config, None)  # clear the registration error of a previous agent
+    if not supervisor.holder(config.run / "manager.lock"):
+        manager_findings.clear(config.run, "etcd-data")
     if config.service_manager != "systemd":
         supervisor.ensure(config.state, config.run)
         return

@@ -946,7 +946,7 @@ class ProxySettings(_message.Message):
     def __init__(self, trusted_proxies: _Optional[_Iterable[str]] = ..., proxy_protocol_from: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ClusterSpec(_message.Message):
-    __slots__ = ("name", "labels", "task_history_limit", "stack_history_limit", "heartbeat_period", "heartbeat_grace", "node_cert_expiry", "default_log_driver", "autolock", "rebalance", "default_address_pool", "subnet_size", "data_path_port", "ingress_node_selector", "external_cas", "ui_addr", "ui_cert", "ui_key", "left", "raft", "ca_force_rotate", "acme", "proxy", "ui_domain")
+    __slots__ = ("name", "labels", "task_history_limit", "stack_history_limit", "heartbeat_period", "heartbeat_grace", "node_cert_expiry", "default_log_driver", "autolock", "rebalance", "default_address_pool", "subnet_size", "data_path_port", "ingress_node_selector", "external_cas", "ui_addr", "ui_cert", "ui_key", "left", "raft", "ca_force_rotate", "acme", "proxy", "ui_domain", "backup")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -978,6 +978,7 @@ class ClusterSpec(_message.Message):
     ACME_FIELD_NUMBER: _ClassVar[int]
     PROXY_FIELD_NUMBER: _ClassVar[int]
     UI_DOMAIN_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
     task_history_limit: int
@@ -1002,7 +1003,8 @@ class ClusterSpec(_message.Message):
     acme: AcmeSettings
     proxy: ProxySettings
     ui_domain: str
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task_history_limit: _Optional[int] = ..., stack_history_limit: _Optional[int] = ..., heartbeat_period: _Optional[float] = ..., heartbeat_grace: _Optional[float] = ..., node_cert_expiry: _Optional[float] = ..., default_log_driver: _Optional[_Union[Driver, _Mapping]] = ..., autolock: _Optional[bool] = ..., rebalance: _Optional[str] = ..., default_address_pool: _Optional[_Iterable[str]] = ..., subnet_size: _Optional[int] = ..., data_path_port: _Optional[int] = ..., ingress_node_selector: _Optional[_Iterable[str]] = ..., external_cas: _Optional[_Iterable[_Union[ExternalCA, _Mapping]]] = ..., ui_addr: _Optional[str] = ..., ui_cert: _Optional[str] = ..., ui_key: _Optional[bytes] = ..., left: _Optional[bool] = ..., raft: _Optional[_Union[RaftSettings, _Mapping]] = ..., ca_force_rotate: _Optional[int] = ..., acme: _Optional[_Union[AcmeSettings, _Mapping]] = ..., proxy: _Optional[_Union[ProxySettings, _Mapping]] = ..., ui_domain: _Optional[str] = ...) -> None: ...
+    backup: BackupSpec
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task_history_limit: _Optional[int] = ..., stack_history_limit: _Optional[int] = ..., heartbeat_period: _Optional[float] = ..., heartbeat_grace: _Optional[float] = ..., node_cert_expiry: _Optional[float] = ..., default_log_driver: _Optional[_Union[Driver, _Mapping]] = ..., autolock: _Optional[bool] = ..., rebalance: _Optional[str] = ..., default_address_pool: _Optional[_Iterable[str]] = ..., subnet_size: _Optional[int] = ..., data_path_port: _Optional[int] = ..., ingress_node_selector: _Optional[_Iterable[str]] = ..., external_cas: _Optional[_Iterable[_Union[ExternalCA, _Mapping]]] = ..., ui_addr: _Optional[str] = ..., ui_cert: _Optional[str] = ..., ui_key: _Optional[bytes] = ..., left: _Optional[bool] = ..., raft: _Optional[_Union[RaftSettings, _Mapping]] = ..., ca_force_rotate: _Optional[int] = ..., acme: _Optional[_Union[AcmeSettings, _Mapping]] = ..., proxy: _Optional[_Union[ProxySettings, _Mapping]] = ..., ui_domain: _Optional[str] = ..., backup: _Optional[_Union[BackupSpec, _Mapping]] = ...) -> None: ...
 
 class Meta(_message.Message):
     __slots__ = ("version", "created_at", "updated_at")

@@ -19,6 +19,7 @@ from pyswarm.specs import (
     NO_SIZE,
     STACK_LABEL,
     Autoscale,
+    BackupSpec,
     ClusterSpec,
     ConfigSpec,
     ContainerSpec,
@@ -173,8 +174,11 @@ def _protection(spec: VolumeSpec) -> Problems:
             ("failover",),
             f"must be {LEAST_FAILOVER:.0f}s or more, so that an isolated node has time to stop its services",
         )
-    if backup is None:
-        return
+    if backup is not None:
+        yield from _backup(backup)
+
+
+def _backup(backup: BackupSpec) -> Problems:
     if not _REPOSITORY.match(backup.to):
         yield FieldProblem(
             ("backup", "to"),
@@ -218,6 +222,8 @@ def _cluster(spec: ClusterSpec) -> Problems:
         yield FieldProblem(
             ("heartbeat_grace",), "must be at least 2 heartbeat periods, or busy nodes would be marked down"
         )
+    if spec.backup is not None and spec.backup.to:
+        yield from _backup(spec.backup)
     if not 2 <= spec.stack_history_limit <= 100:
         yield FieldProblem(("stack_history_limit",), "must be from 2 to 100")
     if not spec.node_cert_expiry >= 3600:

@@ -207,8 +207,7 @@ def test_damaged_data(swarm: LabCluster, tmp_path: Path) -> None:
     words = until(told, "the CLI reports the damaged data")
     assert "crc mismatch" in words
     assert str(swarm.state / "etcd") in words
-    assert "`pyswarm leave --force`" in words
-    assert "`pyswarm restore FILE`" in words
+    assert f"`pyswarm restore {swarm.state}/manager/backups/" in words
     swarm.cli("leave", "--force")
     first = swarm.first
     place = ("--cgroup-parent", first.cgroup, "--link-prefix", first.link.replace("-", ""))

@@ -18,11 +18,14 @@ from pathlib import Path
 
 import pytest
 
+from manager.raft import log_settings
+from manager.raft.etcd_errors import DataDamaged
 from manager.raft.etcd_process import EtcdProcess, find_etcd
 from manager.store import Put
 from manager.store.etcd import EtcdStore
 from manager.store.etcd_client import EtcdClient
 from pyswarm.errors import Fatal, MissingProgram, Unavailable
+from pyswarm.specs import RaftSettings
 from pyswarm.transport.pki import KeyPair, Subject, identity, issue
 from pyswarm.transport.rpc import TLS
 from tests.etcd_rig import CLUSTER, Member, free_port, manager_tls, new_root
@@ -329,9 +332,7 @@ def remove_all(data: Path) -> None:
     "damage",
     [damage_log, damage_log_in_the_middle, damage_database, shorten_database, remove_log, remove_all],
 )
-async def test_damaged_data_is_fatal_and_the_error_names_a_fix(
-    member: Member, damage: Callable[[Path], None]
-) -> None:
+async def test_damaged_data_is_recognized(member: Member, damage: Callable[[Path], None]) -> None:
     await member.start()
     await write_some(member)
     await member.stop()
@@ -339,7 +340,7 @@ async def test_damaged_data_is_fatal_and_the_error_names_a_fix(
     with pytest.raises(Fatal, match="is damaged") as caught:
         await member.process.start()
     assert str(member.config.directory) in str(caught.value)
-    assert "pyswarm restore FILE" in str(caught.value)
+    assert isinstance(caught.value, DataDamaged)
     assert member.process.pid is None
 
 
@@ -351,6 +352,30 @@ async def test_damage_while_running_ends_the_supervision(member: Member) -> None
     member.kill()
     assert member.supervision is not None
     with pytest.raises(Fatal, match="is damaged"):
+        await within(member.supervision, 10)
+
+
+async def test_a_shortened_log_is_recognized(member: Member) -> None:
+    member.config.directory.mkdir(parents=True, exist_ok=True)
+    log_settings.save(member.config.directory, RaftSettings(snapshot_interval=50))
+    await member.start()
+    store = member.store()
+    async with store.client:
+        await store.pad_log(100)
+    await member.process.check_log_length()
+    await member.stop()
+    os.truncate(next(member.config.data_dir.glob("member/wal/*.wal")), 2048)
+    with pytest.raises(DataDamaged):
+        await member.start()
+        await member.process.check_log_length()
+
+
+async def test_etcd_is_not_restarted_as_an_empty_cluster(member: Member) -> None:
+    await member.start()
+    remove_all(member.config.data_dir)
+    member.kill()
+    assert member.supervision is not None
+    with pytest.raises(DataDamaged):
         await within(member.supervision, 10)
 
 

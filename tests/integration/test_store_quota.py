@@ -11,11 +11,15 @@ from pathlib import Path
 
 import pytest
 
+from manager.raft.compaction import Compactor
 from manager.raft.membership import Membership
 from manager.store import Put
 from manager.store.etcd import EtcdStore
+from manager.store.etcd_client import LEASE_REVOKE
+from manager.store.etcd_pb import rpc_pb2 as pb
+from pyswarm.concurrency import within
 from pyswarm.errors import Unavailable
-from pyswarm.objects import Config
+from pyswarm.objects import Config, Task
 from pyswarm.specs import ConfigSpec
 from tests.etcd_rig import Member, new_root
 
@@ -73,3 +77,35 @@ async def test_a_full_store_frees_space_automatically(member: Member) -> None:
         assert await store.get("config", "kept") is not None
     finally:
         await store.close()
+
+
+async def test_the_database_shrinks_before_it_is_full(
+    member: Member, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("manager.raft.compaction.SLACK", 1 << 20)
+    store, endpoint = member.store(), member.config.local_endpoint
+    compactor = Compactor(store.client, endpoint, member.config.directory)
+    async with store.client, asyncio.timeout(30):
+        assert await overwrite(store, 30) == ""
+        sizes = [0]
+        while max(sizes) < 5 << 20 or sizes[-1] > 2 << 20:
+            status = await store.client.status(endpoint, 10)
+            assert status is not None
+            sizes.append(status.dbSize)
+            if max(sizes) >= 5 << 20:
+                await compactor.check(status)
+            await store.commit([Put(Task(id=str(len(sizes))))])  # etcd counts freed pages only after writes
+            await asyncio.sleep(0.1)
+        assert await store.get("config", "c") is not None
+
+
+async def test_a_leader_survives_reconnecting_after_a_compaction(member: Member) -> None:
+    store = member.store()
+    async with store.client, store.campaign("one", ttl=60) as leadership:
+        await overwrite(store, 3)
+        await store.compact((await store.list()).revision)
+        await store.client.configure([f"localhost:{member.config.client_port}"])
+        assert not await within(2, leadership.lost())
+        (key,) = (await store.client.read(pb.RangeRequest(key=leadership.fence.key.encode()))).kvs
+        await store.client.call(LEASE_REVOKE, pb.LeaseRevokeRequest(ID=key.lease))
+        assert await within(10, leadership.lost())

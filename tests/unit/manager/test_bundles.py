@@ -200,7 +200,7 @@ async def test_bundles_stay_as_long_as_something_needs_them(rig: Rig, tmp_path: 
 
 async def test_large_uploads_are_pushed_out_of_the_raft_log(rig: Rig, monkeypatch) -> None:
     monkeypatch.setattr(storage, "PAD_AFTER", 15_000)
-    for seed, padding in enumerate((0, 15_000, 15_000)):
+    for seed, padding in enumerate((0, 6_000, 6_000)):
         await rig.ship({"content": noise(10_000, seed)})
         await rig.leader.control.bundles.release_log()
         assert rig.leader.store.server.padding == padding

@@ -205,7 +205,7 @@ def done(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     steps: list[str] = []
     for name in ("stop", "start"):
         monkeypatch.setattr(initializing, name, _recorder(steps, name))
-    monkeypatch.setattr(initializing, "_wait_ready", lambda config: InitResult("n1", "", "", ""))
+    monkeypatch.setattr(initializing, "wait_ready", lambda config: InitResult("n1", "", "", ""))
     return steps
 
 

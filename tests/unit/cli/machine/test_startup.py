@@ -76,7 +76,7 @@ def test_init_stops_waiting_for_a_crashing_manager_and_quotes_it(
 
     monkeypatch.setattr(daemons, "poll_pause", crash_once)
     with pytest.raises(Unavailable, match=r"(?s)manager exited 4 times.*No module named no_such") as caught:
-        initializing._wait_ready(config)
+        initializing.wait_ready(config)
     assert "pyswarm init" not in str(caught.value)
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from manager.raft import log_settings
 from manager.raft.etcd_config import EtcdConfig, arguments
-from manager.raft.etcd_errors import MemberRemoved, PeersUnreachable, diagnose
+from manager.raft.etcd_errors import DataDamaged, MemberRemoved, PeersUnreachable, diagnose
 from manager.raft.versions import check_data, check_group, check_version, parse_version
 from manager.store import Change, Delete, Put
 from manager.store.layout import Keys, in_parts, name_steps, prefix_end
@@ -137,16 +137,20 @@ def test_flags_that_newer_etcd_versions_have_renamed() -> None:
     [
         (
             '{"level":"fatal","msg":"discovery failed","error":"wal: crc mismatch"}',
-            Fatal,
+            DataDamaged,
             "wal: crc mismatch",
         ),
         (
             "panic: freepages: failed to get all reachable pages (page 2: multiple references)",
-            Fatal,
+            DataDamaged,
             "freepages",
         ),
-        ('{"level":"panic","msg":"failed to recover v3 backend from snapshot"}', Fatal, "failed to recover"),
-        ("unexpected fault address 0x7f\nfatal error: fault\nbbolt.(*DB).page", Fatal, "damaged"),
+        (
+            '{"level":"panic","msg":"failed to recover v3 backend from snapshot"}',
+            DataDamaged,
+            "failed to recover",
+        ),
+        ("unexpected fault address 0x7f\nfatal error: fault\nbbolt.(*DB).page", DataDamaged, "damaged"),
         (
             '{"level":"fatal","msg":"discovery failed","error":"listen tcp 10.0.0.1:2380: bind: address already '
             'in use"}',
@@ -257,7 +261,7 @@ def test_large_writes_are_split_into_parts_within_the_limits() -> None:
 def test_raft_log_settings_are_saved_for_the_next_start(tmp_path: Path) -> None:
     config = EtcdConfig(name="m1", directory=HERE, address="10.0.0.1")
     assert log_settings.load(tmp_path) == RaftSettings()
-    assert flags(config)["snapshot-count"] == "10000" and "max-snapshots" not in flags(config)
+    assert flags(config)["snapshot-count"] == "1000" and "max-snapshots" not in flags(config)
     wanted = RaftSettings(snapshot_interval=5000, keep_old_snapshots=2, slow_follower_entries=1200)
     log_settings.save(tmp_path, wanted)
     assert log_settings.load(tmp_path) == wanted

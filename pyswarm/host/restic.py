@@ -30,12 +30,12 @@ _VARIABLE = re.compile(r"((RESTIC|AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE)_[A-Z0-9_]+|G
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Repository:
-    """The restic repository that holds a volume's backups."""
+    """The restic repository that holds the backups of a volume or of the cluster's state."""
 
     to: str
     secret: str = field(repr=False)
     """NAME=value lines for restic's environment."""
-    volume: str
+    volume: str = ""
     series: str = ""
     """Identifies this volume's backups among those of earlier volumes with the same name. See
     `pyswarm.objects.VolumeBackups.series`.
@@ -56,7 +56,7 @@ class Repository:
             if not line or line.startswith("#"):
                 continue
             name, equals, value = line.partition("=")
-            if not equals or not _VARIABLE.match(name):
+            if not equals or not _VARIABLE.match(name) or "\0" in value:
                 raise Invalid(
                     f"line {number} of the backup's secret must be NAME=value, where NAME is one of restic's "
                     "environment variables"
@@ -73,7 +73,7 @@ async def run_restic(repository: Repository, cache: Path, directory: Path, *argu
     """Run restic and return its standard output. Raises Invalid if restic fails or stops making progress."""
     program = shutil.which("restic")
     if program is None:
-        raise MissingProgram("restic", "restic", "pyswarm needs it to back up volumes")
+        raise MissingProgram("restic", "restic", "pyswarm needs it for backups")
     environment = repository.environment(cache)
     async with spawn(program, "--quiet", *arguments, cwd=directory, env=environment) as process:
         try:
@@ -88,6 +88,13 @@ async def run_restic(repository: Repository, cache: Path, directory: Path, *argu
         lines = streams[1].decode(errors="replace").strip().splitlines()
         raise Invalid("restic: " + ("; ".join(lines[-3:]) or f"exited with code {process.returncode}"))
     return streams[0].decode(errors="replace")
+
+
+def is_missing(error: Invalid) -> bool:
+    """Return whether restic's error says that the repository does not exist. restic's exit code for this
+    differs between releases.
+    """
+    return "Is there a repository" in str(error)
 
 
 async def _until_stalled(pid: int) -> None:

@@ -1,0 +1,74 @@
+"""Sends automatic backups to a restic repository, and fetches them from it.
+
+A snapshot holds one backup file, the chunks and the store's key. The repository's password protects them."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from manager.state_backups import files
+from pyswarm.docker.time_parsing import parse_rfc3339
+from pyswarm.errors import Invalid, NotFound
+from pyswarm.host.nodeconfig import SEAL_KEY
+from pyswarm.host.restic import Repository, is_missing, run_restic
+
+_HOST = "--host=pyswarm-state"
+"""Separates these snapshots from those of volumes in the same repository. Their tag is the cluster's id."""
+KEEP = {"last": "10", "hourly": "24", "daily": "30"}
+
+
+def stage(file: Path, staging: Path) -> None:
+    """Link a backup and the chunks into `staging`, so that rotation can continue during an upload."""
+    shutil.rmtree(staging, ignore_errors=True)
+    shutil.copytree(file.with_name(files.CHUNKS), staging / files.CHUNKS, copy_function=os.link)
+    os.link(file, staging / file.name)
+
+
+async def send(repository: Repository, cluster_id: str, staging: Path, key: Path) -> None:
+    try:
+        await _restic(repository, staging, "unlock")
+    except Invalid as error:
+        if not is_missing(error):
+            raise
+        await _restic(repository, staging, "init")
+    await _restic(repository, staging, "backup", _HOST, f"--tag={cluster_id}", ".", str(key))
+
+
+async def prune(repository: Repository, cluster_id: str, keep: Mapping[str, str]) -> None:
+    spans = [f"--keep-{span}={count}" for span, count in (keep or KEEP).items()]
+    chosen = (_HOST, f"--tag={cluster_id}", "--group-by=host")
+    await _restic(repository, Path("/"), "forget", *chosen, *spans, "--prune")
+
+
+async def fetch(repository: Repository, snapshot: str, target: Path) -> Path:
+    """Download a snapshot, or the newest if it is "", and return its backup file. `target` is an empty directory,
+    which gets the layout of a manager's directory."""
+    if not snapshot:
+        output = await _restic(repository, target, "snapshots", "--no-lock", "--json", _HOST)
+        snapshot = _newest(json.loads(output or "[]") or (), repository.to)
+    directory = target / files.DIRECTORY.name
+    await _restic(repository, target, "restore", "--no-lock", f"--target={directory}", "--", snapshot)
+    backups, key = files.listed(directory), next(directory.rglob(SEAL_KEY.name), None)
+    if not backups or key is None:
+        raise NotFound(f"snapshot {snapshot} is not a backup of a cluster's state")
+    key.rename(target / SEAL_KEY.name)
+    return backups[0].path
+
+
+def _newest(snapshots: Sequence[Mapping[str, Any]], to: str) -> str:  # Any: restic's JSON
+    by_cluster = {s["tags"][0]: s for s in sorted(snapshots, key=lambda s: parse_rfc3339(s["time"]))}
+    if not by_cluster:
+        raise NotFound(f"{to} has no backup of a cluster's state")
+    if len(by_cluster) > 1:
+        choices = ", ".join(f"{s['id'][:8]} (cluster {id}, {s['time'][:19]})" for id, s in by_cluster.items())
+        raise Invalid(f"{to} has backups of several clusters: choose one with --snapshot: {choices}")
+    return by_cluster.popitem()[1]["id"]
+
+
+async def _restic(repository: Repository, directory: Path, *arguments: str) -> str:
+    return await run_restic(repository, directory, directory, "--no-cache", *arguments)

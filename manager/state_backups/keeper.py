@@ -1,0 +1,178 @@
+"""Backs up the cluster's state after changes. It runs on every manager; the leader also sends the backups away."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import shutil
+from collections.abc import Mapping
+from contextlib import suppress
+from itertools import accumulate
+from pathlib import Path
+
+from manager.keys.sealer import Sealer
+from manager.state_backups import destination, files
+from manager.store import Compacted, backup
+from manager.store.etcd import EtcdStore
+from pyswarm.clock import Clock
+from pyswarm.concurrency import within
+from pyswarm.errors import NotFound, PyswarmError, Unavailable
+from pyswarm.host import durable, full_disk, manager_findings
+from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
+from pyswarm.host.restic import Repository
+from pyswarm.objects import Secret, StoredChunk
+from pyswarm.specs import BackupSpec
+from pyswarm.transport.wire import decode
+
+log = logging.getLogger(__name__)
+
+MIN_DELAY, MAX_DELAY = 3.0, 300.0
+BYTES_PER_SECOND = 10_000
+"""A backup follows a change after its size divided by this rate, within those delays. This limits disk writes."""
+REFRESH_PERIOD = 3600.0
+"""Seconds after which an unchanged state is backed up again."""
+SEND_PERIOD = 300.0
+PRUNE_PERIOD = 86_400.0
+RETRY = 30.0
+SEND_ATTEMPTS = 2
+"""Consecutive failures after which a destination that has worked is reported. A volume's backup may have locked it."""
+
+
+class BackupKeeper:
+    def __init__(self, config: NodeConfig, store: EtcdStore, sealer: Sealer, clock: Clock) -> None:
+        self._config = config
+        self._store = store
+        self._sealer = sealer
+        self._clock = clock
+        self._directory = config.state / files.DIRECTORY
+        self._rotating = asyncio.Lock()
+        """Held while files are added or deleted, so that a backup is staged with its chunks."""
+        self._destination: BackupSpec | None = None
+        self._destination_changed = asyncio.Event()
+        self._unsent = True
+        self._prune_at = 0.0
+
+    def follow(self, spec: BackupSpec | None) -> None:
+        """Use the destination from the cluster's settings."""
+        spec = spec if spec is not None and spec.to else None
+        if spec != self._destination:
+            self._destination, self._unsent = spec, True
+            self._destination_changed.set()
+
+    async def keep_saving(self) -> None:
+        while True:
+            delay = MIN_DELAY
+            try:
+                revision, size = await self.save()
+                delay = min(max(MIN_DELAY, size / BYTES_PER_SECOND), MAX_DELAY)
+                await within(REFRESH_PERIOD, self._until_changed(revision))
+            except (Unavailable, Compacted) as error:
+                log.debug("cannot read the cluster's state for a backup: %s", error)
+            except (PyswarmError, OSError) as error:
+                text = f"the cluster's state cannot be backed up: {error}"
+                if not await asyncio.to_thread(full_disk.is_full, self._config.state):  # reported already
+                    self._report("state-backup", text, f"check the disk of {self._directory}")
+                delay = RETRY
+            await asyncio.sleep(delay)
+
+    async def _until_changed(self, revision: int) -> None:
+        async with self._store.watch(revision) as batches:
+            await anext(batches)
+
+    async def save(self) -> tuple[int, int]:
+        """Write one backup, and return its revision and size."""
+        async with self._rotating:
+            revision, records = await self._store.encoded()
+            if not any(kind == "cluster" for kind, _, _ in records):  # it must not displace usable backups
+                raise NotFound("the store has no readable cluster record")
+            now = self._clock.now()
+            await asyncio.to_thread(files.prepare, self._directory)
+            bundles = (decode(kind, data) for kind, _, data in records if kind == "bundle")
+            await self._save_chunks(files.chunk_sizes(bundles))
+            packed = await asyncio.to_thread(backup.pack_encoded, records, now, revision)
+            await asyncio.to_thread(files.add, self._directory, packed, self._sealer, now)
+        self._unsent = True
+        return revision, len(packed)
+
+    async def _save_chunks(self, sizes: Mapping[str, int]) -> None:
+        budget = await asyncio.to_thread(files.chunk_budget, self._directory)
+        wanted = [
+            key for key, total in zip(sizes, accumulate(sizes.values()), strict=True) if total <= budget
+        ]
+        spare = budget - sum(sizes[key] for key in wanted)
+        for key in await asyncio.to_thread(files.rotate_chunks, self._directory, wanted, spare):
+            if isinstance(chunk := await self._store.get("chunk", key), StoredChunk):
+                await asyncio.to_thread(durable.write, files.chunk_path(self._directory, key), chunk.data)
+        if len(wanted) == len(sizes):
+            manager_findings.clear(self._config.run, "state-backup")
+            return
+        self._report(
+            "state-backup",
+            "the automatic backups lack the oldest project files: they do not fit on the disk",
+            "free disk space, or keep fewer revisions with `pyswarm swarm update --stack-history-limit`",
+        )
+
+    async def keep_sending(self) -> None:
+        attempts_left = 1
+        while True:
+            self._destination_changed.clear()
+            spec = self._destination
+            pause = None if spec is None else spec.every or SEND_PERIOD
+            try:
+                if spec is not None and self._unsent and await self._is_leader():
+                    await self.send(spec)
+                    attempts_left = SEND_ATTEMPTS
+                manager_findings.clear(self._config.run, "backup-destination")
+            except (Unavailable, Compacted):
+                pause = MIN_DELAY
+            except (PyswarmError, OSError) as error:
+                self._unsent, pause, attempts_left = True, RETRY, attempts_left - 1
+                if attempts_left <= 0:
+                    self._report(
+                        "backup-destination",
+                        f"the cluster's state cannot be sent to its backup destination: {error}",
+                        "check the destination, or change it with `pyswarm swarm update --backup-to`",
+                    )
+            if await within(pause, self._destination_changed.wait()):
+                attempts_left = 1
+
+    async def _is_leader(self) -> bool:
+        if (leader := await self._store.leader()) is None:
+            raise Unavailable("the managers have no leader")
+        return leader == self._config.api_address
+
+    async def send(self, spec: BackupSpec) -> None:
+        """Send the current state to a destination, and delete its expired snapshots once a day."""
+        repository, cluster_id = await self._repository(spec), self._config.cluster_id
+        staging = self._directory / "outgoing"
+        key = self._config.run / SEAL_KEY  # on a tmpfs, for autolock
+        await self.save()
+        self._unsent = False
+        try:
+            async with self._rotating:
+                await asyncio.to_thread(self._stage, staging, key)
+            await destination.send(repository, cluster_id, staging, key)
+        finally:
+            key.unlink(missing_ok=True)
+            await asyncio.to_thread(shutil.rmtree, staging, ignore_errors=True)
+        if self._clock.monotonic() >= self._prune_at:
+            await destination.prune(repository, cluster_id, spec.keep)
+            self._prune_at = self._clock.monotonic() + PRUNE_PERIOD
+
+    def _stage(self, staging: Path, key: Path) -> None:
+        destination.stage(files.listed(self._directory)[0].path, staging)
+        self._sealer.save(key)
+
+    async def _repository(self, spec: BackupSpec) -> Repository:
+        for secret in (await self._store.list("secret")).objects:
+            if isinstance(secret, Secret) and secret.spec.name == spec.secret:
+                return Repository(
+                    to=spec.to, secret=self._sealer.open(secret.spec.data).decode(errors="replace")
+                )
+        raise NotFound(f"secret {spec.secret} does not exist")
+
+    def _report(self, check: manager_findings.Check, text: str, remedy: str) -> None:
+        if manager_findings.read(self._config.run, check) is None:
+            log.warning("%s", text)
+        with suppress(OSError):
+            manager_findings.report(self._config.run, check, text, remedy)

@@ -1,0 +1,54 @@
+"""Passes a manager's own problems to its node's health checks and to the CLI.
+
+They are files on the run directory's tmpfs, so they need neither the store nor free disk space."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Literal, NamedTuple, get_args
+
+from pyswarm.errors import Unavailable
+from pyswarm.host import durable
+
+Check = Literal["etcd-data", "state-backup", "backup-destination"]
+
+
+class ManagerFinding(NamedTuple):
+    check: Check
+    text: str
+    remedy: str
+
+
+def report(run: Path, check: Check, text: str, remedy: str) -> None:
+    path = _path(run, check)
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    # The leader refuses a node whose findings are not printable.
+    printable = ["".join(c if c.isprintable() else " " for c in part) for part in (text, remedy)]
+    durable.write(path, json.dumps(printable).encode())
+
+
+def clear(run: Path, check: Check) -> None:
+    _path(run, check).unlink(missing_ok=True)
+
+
+def read(run: Path, check: Check) -> ManagerFinding | None:
+    try:
+        text, remedy = json.loads(_path(run, check).read_bytes())
+    except (OSError, ValueError):
+        return None
+    return ManagerFinding(check=check, text=text, remedy=remedy)
+
+
+def read_all(run: Path) -> tuple[ManagerFinding, ...]:
+    return tuple(finding for check in get_args(Check) if (finding := read(run, check)) is not None)
+
+
+def refuse_damaged(run: Path) -> None:
+    """Raise Unavailable, with the cause and the fix, if the manager's etcd data is damaged."""
+    if damage := read(run, "etcd-data"):
+        raise Unavailable(f"{damage.text}. {damage.remedy}")
+
+
+def _path(run: Path, check: Check) -> Path:
+    return run / "manager" / f"{check}.finding"

@@ -1,0 +1,58 @@
+"""Automatic backups of a real store report their problems as the node's findings."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from manager.keys.sealer import Sealer, new_key
+from manager.state_backups import files
+from manager.state_backups.keeper import BackupKeeper
+from manager.store import Put
+from node_agent.health.report import HealthMonitor
+from pyswarm.clock import SystemClock
+from pyswarm.concurrency import run_concurrently
+from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
+from pyswarm.objects import ChunkSummary, Cluster, Secret, StoredBundle, StoredChunk
+from pyswarm.specs import BackupSpec, SecretSpec
+from tests.etcd_rig import Member, new_root
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
+
+
+async def test_omitted_files_and_a_failing_destination_are_reported(tmp_path: Path) -> None:
+    config = NodeConfig(node_id="n", cluster_id="c", state_dir=f"{tmp_path}/state", run_dir=f"{tmp_path}/run")
+    (config.state / "manager").mkdir(parents=True)
+    (tmp_path / "file").touch()
+    sealer, member = Sealer(new_key()), Member(tmp_path, new_root())
+    bundle = StoredBundle(
+        id="b", chunks=(ChunkSummary(id="small", stored=1), ChunkSummary(id="huge", stored=3 << 30))
+    )
+    chunks = [StoredChunk(id=bundle.chunk_key(chunk.id), data=sealer.seal(b"x")) for chunk in bundle.chunks]
+    secret = Secret(id="s", spec=SecretSpec(name="restic", data=sealer.seal(b"RESTIC_PASSWORD=1")))
+
+    def checks() -> set[str]:
+        return {finding.check for finding in HealthMonitor(lambda: config, SystemClock()).findings()}
+
+    await member.start()
+    store = member.store()
+    try:
+        await store.commit([Put(obj) for obj in (Cluster(id="c"), secret, bundle, *chunks)])
+        keeper = BackupKeeper(config, store, sealer, SystemClock())
+        async with (
+            store.campaign(config.api_address, 60),
+            run_concurrently(keeper.keep_sending()),
+            asyncio.timeout(60),
+        ):
+            for to in (f"{tmp_path}/file/repository", ""):
+                keeper.follow(BackupSpec(to=to, secret="restic"))
+                while ("backup-destination" in checks()) != bool(to):  # noqa: ASYNC110
+                    await asyncio.sleep(0.05)
+    finally:
+        await store.close()
+        await member.stop()
+    assert "state-backup" in checks() and not (config.run / SEAL_KEY).exists()
+    saved = files.load(files.listed(config.state / files.DIRECTORY)[0].path, sealer).objects
+    assert [c.stored for obj in saved if isinstance(obj, StoredBundle) for c in obj.chunks] == [1, 0]
