@@ -96,7 +96,7 @@ class SandboxedBuilds:
 
         async with images.cache_directories.lock(directory):
             try:
-                await asyncio.to_thread(_prepare, directory)
+                await asyncio.to_thread(_open_sandbox, directory)
                 image = await self._supervise(receive_and_build(), directory)
             finally:
                 await asyncio.to_thread(remove_tree, directory / CONTEXT)
@@ -235,12 +235,20 @@ async def _lines(stream: asyncio.StreamReader, on_line: Callable[[str], None]) -
             on_line(line.decode(errors="replace"))
 
 
-def _prepare(directory: Path) -> None:
-    if (directory / "work").exists():  # a crash interrupted the last build, whose layers may be incomplete
-        remove_tree(directory)
-    _clean(directory)
+def _open_sandbox(directory: Path) -> None:
+    _remove_if_interrupted(directory)
     directory.parent.mkdir(mode=0o700, exist_ok=True)
     (directory / "root").mkdir(parents=True, exist_ok=True)
+
+
+def _remove_if_interrupted(directory: Path) -> None:
+    """Delete a sandbox whose last build a crash interrupted, because its layers may be incomplete."""
+    if (directory / "work").exists() or (directory / CONTEXT).exists():
+        remove_tree(directory)
+
+
+def _prepare(directory: Path) -> None:
+    _clean(directory)
     for name in ("store", "work"):
         (directory / name).mkdir(exist_ok=True)
         os.chown(directory / name, jail.FIRST_ID, jail.FIRST_ID)
@@ -256,10 +264,9 @@ def _clean(directory: Path) -> None:
 
 
 def clean_sandboxes(paths: Paths) -> None:
-    """Delete the files of the builds that the previous agent did not finish. Blocking."""
+    """Delete the sandboxes of the builds that the previous agent did not finish. Blocking."""
     for directory in paths.state.glob("sandboxes/*"):
-        _clean(directory)
-        remove_tree(directory / CONTEXT)
+        _remove_if_interrupted(directory)
 
 
 def _take_result(directory: Path) -> str:
