@@ -45,7 +45,7 @@ from manager.volumes.mover import VolumeMover
 from manager.volumes.replicator import VolumeReplicator
 from pyswarm.clock import Clock, IdSource
 from pyswarm.errors import Unavailable
-from pyswarm.host import boot
+from pyswarm.host import clones
 from pyswarm.host.spans import timed
 from pyswarm.objects import KINDS, Kind, ManagerStatus, Node, Object, ProxyReport, kind_of
 
@@ -156,7 +156,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
         context.docker_socket,
     )
     dispatcher.clones.local_boot_id = lambda node_id: (
-        boot.boot_id(Path(info.run_dir)) if node_id == info.node_id else ""
+        clones.boot_id(Path(info.run_dir)) if node_id == info.node_id else ""
     )
     meter.stats, dispatcher.proxies = dispatcher.stats, proxies
     check = partial(check_network, exclude=context.excluded_subnets)

@@ -55,7 +55,7 @@ from pyswarm.api import RotateRequest
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_isolated, within
 from pyswarm.errors import Fatal, Unavailable
-from pyswarm.host import boot, full_disk, manager_findings, nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.host import clones, full_disk, manager_findings, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import keep_threads_at_fork, raise_file_limit, restart_after_thread_exhaustion
 from pyswarm.host.nodeconfig import DAMAGED_RECORDS, SOCKET_GROUP, NodeConfig
 from pyswarm.host.spans import watch_stalls, write_on_signal
@@ -496,7 +496,7 @@ def _run(config: NodeConfig) -> None:
         raise Fatal(f"another manager is already running on {config.state}: stop it first")
     if config.role != "manager":
         raise Fatal("this node is not a manager: use `pyswarm node promote` to make it one")
-    if boot.is_clone(config.run):
+    if clones.is_clone(config.run):
         log.error("the manager stays stopped, because this machine is a clone: see `pyswarm doctor`")
         signal.pause()  # if it exited, it would be restarted
         return

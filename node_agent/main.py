@@ -71,7 +71,7 @@ from pyswarm.clock import SystemClock, in_step
 from pyswarm.concurrency import run_isolated
 from pyswarm.docker import human
 from pyswarm.errors import Cloned, Contested, Fatal, Invalid, PyswarmError, Removed
-from pyswarm.host import boot, daemons, nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.host import clones, daemons, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import (
     keep_threads_at_fork,
     lacking,
@@ -197,7 +197,7 @@ class Agent:
         self._forwarder = Forwarder(self._paths, self._logs, node)
         self._current_session: Session | None = None
         self._managers = ManagerLink(
-            self._heartbeat, lambda task_id: self._fence.forbids(task_id) or boot.is_clone(config.run)
+            self._heartbeat, lambda task_id: self._fence.forbids(task_id) or clones.is_clone(config.run)
         )
         self._worker = Worker(
             paths=self._paths,
@@ -315,8 +315,8 @@ class Agent:
             manager_addresses=self._manager_addresses,
             refused=self._record_registration_error,
             on_contact=self._on_manager_contact,
-            boot_id=boot.ensure_boot_id(self._config.run),
-            is_clone=partial(boot.is_clone, self._config.run),
+            boot_id=clones.ensure_boot_id(self._config.run),
+            is_clone=partial(clones.is_clone, self._config.run),
         )
         self._identity = Identity(
             config=lambda: self._config,
@@ -368,7 +368,7 @@ class Agent:
     async def _follow_address(self) -> None:
         found: Mapping[str, Any] = {}
         confirmations = 0
-        while not boot.is_clone(self._config.run):
+        while not clones.is_clone(self._config.run):
             await asyncio.sleep(in_step(ADDRESS_PERIOD))
             previous, found = found, {}
             if not address_change.is_local_address(self._config.data_path_addr):
@@ -429,8 +429,8 @@ class Agent:
 
     def _stand_down(self) -> None:
         """Stop the containers and the manager of a machine that was refused as a clone."""
-        if not boot.is_clone(self._config.run):
-            boot.mark_clone(self._config.run)
+        if not clones.is_clone(self._config.run):
+            clones.mark_clone(self._config.run)
             address_change.restart_manager(self._config)  # it then finds the mark
         for task_id in self._worker.tasks():
             self._worker.stop_task(task_id, CLONE_STOP_GRACE, "another machine runs as this node")
@@ -443,7 +443,7 @@ class Agent:
         """
         if isinstance(reason, Cloned):
             self._stand_down()
-        elif isinstance(reason, Contested) or boot.is_clone(self._config.run):
+        elif isinstance(reason, Contested) or clones.is_clone(self._config.run):
             return
         expired_for = self._clock.now() - pki.identity(self._certificate).not_after
         if expired_for >= 0:

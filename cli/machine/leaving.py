@@ -19,7 +19,7 @@ from pathlib import Path
 
 from cli.machine import disk
 from pyswarm.errors import Conflict, Fatal, NotFound, PyswarmError, Unavailable
-from pyswarm.host import boot, nodeconfig, tmpfs
+from pyswarm.host import clones, nodeconfig, tmpfs
 from pyswarm.host.daemons import delete, stop, systemd_runs, wait_until
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.transport.leader_search import LeaderSearch
@@ -69,7 +69,7 @@ def leave(
         raise Conflict(asyncio.run(_manager_leave_error(config)))
     announce(losses)
     warnings: list[str] = []
-    clone = boot.is_clone(config.run)  # it must not resign or leave in the original's name
+    clone = clones.is_clone(config.run)  # it must not resign or leave in the original's name
     if config.role == "manager" and not clone and not nodeconfig.registration_problem(config).lasting:
         config = _resign(config, warnings)
     stop(config)

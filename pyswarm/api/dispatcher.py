@@ -38,7 +38,7 @@ class SessionRequest(Message):
     running_tasks: tuple[str, ...] = ()
     """Ids of the tasks whose containers are running and have not been told to stop."""
     boot_id: str = ""
-    """See `pyswarm.host.boot`. Agents before 0.4.0 send none."""
+    """See `pyswarm.host.clones`. Agents before 0.4.0 send none."""
     clone: bool = False
     """Whether a leader has refused this machine as a clone since it booted."""
 

@@ -204,7 +204,7 @@ MUTANTS: dict[str, Bug] = {
     "a returning node's healthy tasks are restarted": _set(records, "keep_survivors", _always(None)),
     "reports go back in time": _set(records, "merged", _latest_report),
     "a deposed leader may write": _set(cluster, "Controller", _Unfenced),
-    "a cron job does not wait for the run before": _set(cron, "_may_start", _always(True)),
+    "a cron job does not wait for the run before": _set(cron, "_obstacle", _always(None)),
     "a removed service waits for nodes that are down": _set(reaper, "node_lost", _always(False)),
     "a removed network waits for nodes that are down": _set(allocator, "lost", _always(False)),
     "a command waits for nodes that are down": _set(progress, "lost", _always(False)),
