@@ -68,7 +68,7 @@ class FailureHistory:
         if self._controller.loaded.is_set():
             for task in filter(None, map(new_failure, changes)):
                 cause = task.status.err or task.status.state.name.lower()
-                log.warning("task %s (%s) on node %s failed: %r", task.name, task.id, task.node_id, cause)
+                log.warning("task %s on node %s failed: %r", task.name, task.node_id, cause)
                 self._enqueue(task)
 
     def _enqueue(self, task: Task) -> None:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from pyswarm.clock import rfc3339
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Task
 from pyswarm.status.tasks import ended_at
@@ -38,4 +38,4 @@ def describe(task: Task, host: str) -> str:
     cause = status.err or status.state.name.lower()
     if status.exit_code and f"({status.exit_code})" not in cause:
         cause += f" (exit code {status.exit_code})"
-    return f"{rfc3339(int(ended_at(task)))} on {host}: {cause}"
+    return f"{datetime.fromtimestamp(ended_at(task), UTC):%Y-%m-%dT%H:%M:%SZ} on {host}: {cause}"

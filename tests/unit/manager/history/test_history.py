@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import zlib
 from contextlib import aclosing
 from dataclasses import dataclass, replace
 
 import pytest
 
+from manager.control.events import events_of_change
 from manager.history.archive import Archive
+from manager.history.events import EventHistory
 from manager.history.index import BUDGETS, Record, Series
 from manager.history.usage import UsageRecorder
 from manager.keys.sealer import Sealer, new_key
+from manager.state import Changed
 from pyswarm.api import (
     HISTORY_SECONDS,
     CreateRequest,
@@ -137,7 +141,7 @@ async def test_the_next_leader_shows_the_past_to_those_who_may_see_it(caplog):
                 await asyncio.sleep(0.01)
         await history.archive.flush()
         before = {peer: await past_events(leader, peer) for peer in (ROOT, *viewers.values())}
-    assert "(t1) on node n1 failed" in caplog.text
+    assert "task web.1.t1 on node n1 failed" in caplog.text
     assert [event[0] for event in before[ROOT] if event[3] == "root"] == ["user", "user", "secret", "config"]
     assert not any(
         b"hunter2" in zlib.decompress(unseal(data)) for data in leader.store.history.values.values()
@@ -160,3 +164,17 @@ async def test_the_next_leader_shows_the_past_to_those_who_may_see_it(caplog):
             await anext(control.logs(logs, viewers["blog"]))
         with pytest.raises(NotFound):
             await control.past_usage(usage, viewers["blog"])
+
+
+async def test_a_frequent_job_displaces_only_its_own_routine_events():
+    archive = open_archive(blobs := MemoryBlobs(), clock := Clock())
+    history = EventHistory(archive, events_of_change)
+    history.add(Changed(None, Service(id="s1", spec=ServiceSpec(name="web")), by="ann"), 1, clock.now())
+    history.add(Changed(None, task("crash", "n1", TaskState.FAILED)), 2, clock.now())
+    for run in range(3, 2000):
+        history.add(Changed(None, task(f"run{run}", "n1")), run, clock.now() + run)
+        await history.end_batch()
+    await archive.flush()
+    ids = [event.id async for batch in history.read(0, math.inf, math.inf) for event in batch]
+    assert (ids[:2], ids[-1]) == (["s1", "crash"], "run1999") and "run3" not in ids
+    assert len(blobs.values) == len(ids)
