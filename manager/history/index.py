@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import heapq
 from bisect import insort
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -78,8 +79,16 @@ class Series:
         dropped: list[Record] = []
         while self._sizes[owner] > budget.per_owner or 0 < budget.thin_above < len(records):
             dropped.append(self._drop_one(owner))
-        while self._total > budget.total:
-            dropped.append(self._drop_one(max(self._sizes, key=self._sizes.__getitem__)))
+        return dropped + self._shrink() if self._total > budget.total else dropped
+
+    def _shrink(self) -> list[Record]:
+        """Drop a little more than needed, so that the owners are not ranked again for every new record."""
+        largest = sorted((-size, owner) for owner, size in self._sizes.items())
+        dropped: list[Record] = []
+        while self._total > 0.99 * self._budget.total:
+            _, owner = largest[0]
+            dropped.append(self._drop_one(owner))
+            heapq.heapreplace(largest, (-self._sizes[owner], owner))
         return dropped
 
     def discard(self, record: Record) -> None:
