@@ -11,7 +11,6 @@ timer when they mark the node down. The node starts its own timer earlier, at it
 
 from __future__ import annotations
 
-from pyswarm.host import durable
 import asyncio
 import json
 import os
@@ -26,7 +25,7 @@ from node_agent import fence_watchdog
 from node_agent.fence_watchdog import FENCED, LAST_CONTACT, LOCK, Fenced, uptime
 from pyswarm.clock import in_step
 from pyswarm.errors import PyswarmError
-from pyswarm.host import supervisor
+from pyswarm.host import durable, supervisor
 from pyswarm.host.daemons import wait_for
 from pyswarm.objects import Task, TaskState, Volume, volume_name
 

@@ -135,7 +135,7 @@ def set_data_aside(config: EtcdConfig) -> None:
         for spare in config.data_dir.glob(SPARE_LOGS):
             spare.unlink()
         shutil.rmtree(directory / "former", ignore_errors=True)
-        config.data_dir.rename(directory / "former")
+        durable.rename(config.data_dir, directory / "former")
     (directory / "removed").unlink(missing_ok=True)
     durable.sync(directory)
 

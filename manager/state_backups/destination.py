@@ -4,6 +4,7 @@ A snapshot holds one backup file, the chunks and the store's key. The repository
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import shutil
@@ -14,6 +15,7 @@ from typing import Any
 from manager.state_backups import files
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.host import durable
 from pyswarm.host.nodeconfig import SEAL_KEY
 from pyswarm.host.restic import Repository, is_missing, run_restic
 
@@ -56,7 +58,7 @@ async def fetch(repository: Repository, snapshot: str, target: Path) -> Path:
     backups, key = files.listed(directory), next(directory.rglob(SEAL_KEY.name), None)
     if not backups or key is None:
         raise NotFound(f"snapshot {snapshot} is not a backup of a cluster's state")
-    key.rename(target / SEAL_KEY.name)
+    await asyncio.to_thread(durable.rename, key, target / SEAL_KEY.name)
     return backups[0].path
 
 

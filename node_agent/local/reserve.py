@@ -24,7 +24,7 @@ from pyswarm.api import node_commands as ask
 from pyswarm.clock import in_step
 from pyswarm.concurrency import unbroken
 from pyswarm.errors import PyswarmError
-from pyswarm.host import full_disk
+from pyswarm.host import durable, full_disk
 
 log = logging.getLogger(__name__)
 
@@ -73,8 +73,8 @@ class ReserveFiles:
             for path in self._directory.glob("inode-*"):
                 path.unlink()
             if size:
-                with self._space.open("wb") as file:
-                    os.fsync(file.fileno())  # ext4 reuses freed blocks only after a journal commit
+                os.truncate(self._space, 0)
+                durable.sync(self._space)  # ext4 reuses freed blocks only after a journal commit
             return size
 
     def remove(self) -> None:

@@ -5,13 +5,13 @@ They are saved in a file, because the proxy keeps using them while the agent res
 
 from __future__ import annotations
 
-from pyswarm.host import durable
 import json
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from pathlib import Path
 
 from node_agent.network.plan.proxy_ports import Endpoint, assign
+from pyswarm.host import durable
 
 
 class ProxyPorts:
