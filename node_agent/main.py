@@ -35,6 +35,7 @@ from node_agent.description import describe, subnets_differ
 from node_agent.docker_socket import engine_socket
 from node_agent.docker_socket.docker_relay import DockerRelay
 from node_agent.fence import Fence
+from node_agent.health import as_struct
 from node_agent.health.report import HealthMonitor
 from node_agent.health.stalls import StallDetector
 from node_agent.health.usage import MachineUsage
@@ -270,7 +271,7 @@ class Agent:
             MachineCommands(
                 self._images,
                 self._storage,
-                self._health.examine,
+                lambda request: [*map(as_struct, self._stalls.findings), *self._health.examine(request)],
             ).handlers(),
             NodeCommands(self._config, self._settings.save, self._network).handlers(),
             ProxyCommands(self._paths.access_log).handlers(),
@@ -657,7 +658,7 @@ class Agent:
         async with self._worker:
             await self._worker.remove_all()
         self._fence.disarm()
-        self._storage.uses.mark_left(self._config.node_id)
+        await in_thread(self._storage.uses.mark_left, self._config.node_id)
         await self._images.stop(remove=purge)
         self._runtime.remove_parent()
         self._runtime.close()

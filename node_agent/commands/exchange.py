@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
+from node_agent.threads import entered
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import NodeRequest
 from pyswarm.errors import Unavailable
@@ -75,7 +76,7 @@ class Exchange:
 
     async def save(self, path: Path) -> None:
         """Write the command's input data to a file."""
-        with path.open("wb") as file:
+        async with entered(lambda: path.open("wb")) as file:
             async for piece in self.received():
                 await asyncio.to_thread(file.write, piece)
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.storage.project import record
 from node_agent.storage.task_storage import Storage
+from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.copy import TAR, digest
 from node_agent.volumes.programs import output
@@ -33,7 +34,7 @@ class PathCommands:
 
     async def _copy(self, request: ask.CopyPaths, exchange: Exchange) -> ask.Nothing:
         moves = self._storage.moves
-        self._require_new(request.name)
+        await in_thread(self._require_new, request.name)
         sources = {Path(subpath): Path(source).resolve() for subpath, source in request.sources.items()}
         if any(subpath.is_absolute() or ".." in subpath.parts for subpath in sources):
             raise Invalid(f"volume {request.name}: a subpath must be relative, without `..`")
@@ -41,7 +42,7 @@ class PathCommands:
         async with moves.receive_locally(request.name) as directory:
             for subpath, source in sources.items():
                 target, before = directory / subpath, await digest(source)
-                target.parent.mkdir(parents=True, exist_ok=True)
+                await in_thread(target.parent.mkdir, parents=True, exist_ok=True)
                 await output("cp", "--archive", "--reflink=auto", "-T", str(source), str(target))
                 if await digest(source) != before:
                     raise Conflict(f"{source} changed during the copy: stop the program that writes to it")
@@ -49,11 +50,13 @@ class PathCommands:
         return {}
 
     async def _fill(self, request: ask.FillVolume, exchange: Exchange) -> ask.Nothing:
-        self._require_new(request.name)
+        await in_thread(self._require_new, request.name)
         pieces = ((TAR, data) async for _, data in exchange.parts())
         await self._storage.moves.receive(request.name, "filled", "", pieces)
         await self._storage.moves.settle(request.name, request.labels)
-        await _record_uploader(self._storage.moves.data(request.name), request.uid, request.gid)
+        await _record_uploader(
+            await in_thread(self._storage.moves.data, request.name), request.uid, request.gid
+        )
         return {}
 
     def _require_new(self, name: str) -> None:

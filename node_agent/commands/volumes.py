@@ -11,6 +11,7 @@ from typing import Any
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.peer_transfer import Target
 from node_agent.storage.task_storage import Storage
+from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.backup import BackupJob
 from node_agent.volumes.copy import TAR
@@ -125,7 +126,7 @@ class VolumeCommands:
     # ------------------------------------------------------------------------------ moving
 
     async def _measure(self, request: ask.MeasureVolume, exchange: Exchange) -> int:
-        return await disk.usage(self._storage.moves.data(request.name))
+        return await disk.usage(await in_thread(self._storage.moves.data, request.name))
 
     async def _make_space(self, request: ask.MakeSpace, exchange: Exchange) -> ask.Nothing:
         await self._storage.moves.make_space(request.name, request.size)
@@ -196,7 +197,9 @@ class VolumeCommands:
             name: _freeze_hooks(freeze)
             for name, freeze in {request.name: request.still, **request.others}.items()
         }
-        archives = moves.backups.archive({name: moves.data(name) for name in hooks}, moves.hold(hooks))
+        archives = moves.backups.archive(
+            {name: await in_thread(moves.data, name) for name in hooks}, moves.hold(hooks)
+        )
         async with aclosing(archives) as pieces:
             async for name, data in pieces:
                 await exchange.send(data, name)
@@ -220,7 +223,7 @@ class VolumeCommands:
                 repository=Repository(
                     to=volume.to, secret=volume.secret, volume=volume.name, series=volume.series
                 ),
-                data=moves.data(volume.name),
+                data=await in_thread(moves.data, volume.name),
                 keep=volume.keep,
                 provisional=volume.provisional,
             )

@@ -8,6 +8,7 @@ from typing import Any
 from node_agent.health import checks, facts
 from pyswarm.api.node_commands import Examine, Way
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.objects import Finding
 from pyswarm.transport.message import own_fields
 
 
@@ -18,7 +19,11 @@ def examine(config: NodeConfig | None, now: float, request: Examine) -> Sequence
     """
     connections = [facts.ConnectionTest(**each) for each in request.ways]
     found = checks.findings(facts.gather(config, now, request.now, connections, resolving=True))
-    return [{field.name: getattr(finding, field.name) for field in own_fields(finding)} for finding in found]
+    return [as_struct(finding) for finding in found]
+
+
+def as_struct(finding: Finding) -> Mapping[str, Any]:
+    return {field.name: getattr(finding, field.name) for field in own_fields(finding)}
 
 
 def connection_tests(managers: Sequence[str]) -> tuple[Way, ...]:

@@ -23,6 +23,7 @@ from pathlib import Path
 from node_agent.proxy import config, default_certificate
 from node_agent.proxy.commands import Command
 from node_agent.proxy.layout import Layout
+from node_agent.proxy.log_pipe import log_pipe
 from node_agent.runtime.processes import read_pid, read_text
 from pyswarm.errors import MissingProgram, Unavailable
 
@@ -89,15 +90,10 @@ class HAProxy:
         argv = [program, "-D", "-f", config.CONFIG, "-p", f"{generation}.pid"]
         if previous:
             argv += ["-x", f"{self._generation}.sock", "-sf", str(previous)]
-        if (
-            not self._access_log.exists()
-        ):  # mkdir and O_CREAT wait for a frozen file system, even if the name exists
-            self._access_log.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            self._access_log.touch()
-        with open(os.open(self._access_log, os.O_WRONLY | os.O_APPEND), "ab") as log:
-            self._write(layout, generation, held, log.fileno())
+        with log_pipe(self._access_log) as log:
+            self._write(layout, generation, held, log)
             try:
-                _run(argv, self._directory, log.fileno())
+                _run(argv, self._directory, log)
             except Unavailable:
                 self._remove_generation_files(generation)
                 raise

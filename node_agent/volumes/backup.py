@@ -16,6 +16,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.copy import MIRROR, Freeze, VolumeSender, mirror
 from node_agent.volumes.programs import shell
@@ -146,8 +147,8 @@ class VolumeBackups:
         """
         async with self._restored(repository, snapshot) as (backup, tree, _):
             await asyncio.to_thread(remove_tree, target)
-            target.parent.mkdir(parents=True, exist_ok=True)
-            tree.rename(target)
+            await in_thread(target.parent.mkdir, parents=True, exist_ok=True)
+            await in_thread(tree.rename, target)
         return backup["series"]
 
     async def verify(self, repository: Repository, snapshot: str) -> Verified:
@@ -172,7 +173,7 @@ class VolumeBackups:
             await self._run(
                 repository, directory, "restore", "--no-lock", backup["id"], "--target", ".", "--verify"
             )
-            if not (directory / MIRROR).is_dir():
+            if not await in_thread((directory / MIRROR).is_dir):
                 raise NotFound(f"backup {snapshot!r} does not contain volume {repository.volume}")
             yield backup, directory / MIRROR, size
 
@@ -193,8 +194,8 @@ class VolumeBackups:
         async with AsyncExitStack() as stack:
             directories = [self._root / f".{RandomIds().new_id()}.backup" for _ in range(count)]
             for directory in directories:
-                directory.mkdir(mode=0o700, parents=True)
                 stack.push_async_callback(asyncio.to_thread, remove_tree, directory)
+                await in_thread(directory.mkdir, mode=0o700, parents=True)
             yield directories
 
     async def _prepare(self, repository: Repository, directory: Path) -> None:

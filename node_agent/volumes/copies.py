@@ -10,6 +10,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from node_agent.threads import in_thread
 from pyswarm.clock import Clock, rfc3339
 from pyswarm.concurrency import Background
 from pyswarm.host import durable, json_records
@@ -85,7 +86,7 @@ class VolumeCopies:
     async def rows(self, names: Sequence[str]) -> Sequence[Mapping[str, Any]]:
         """Return a report on each volume for the managers. `Size` is None if it has not been measured yet."""
         await self._measure(names)
-        return [self._row(name, self.writer(name)) for name in names]
+        return await in_thread(lambda: [self._row(name, self.writer(name)) for name in names])
 
     def _row(self, name: str, writer: Writer) -> Mapping[str, Any]:
         _, size = self._sizes.get(name, (0.0, None))

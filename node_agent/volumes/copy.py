@@ -31,6 +31,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
+from node_agent.threads import entered, in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.blocks import DIVERGED
 from node_agent.volumes.programs import (
@@ -245,7 +246,9 @@ class VolumeSender:
             return
         async with self.begin(number, since, in_use=in_use) as prepared:
             await self.scan(prepared, number, since)
-            yield replace(prepared, began=(self._notes / f"{number}.start").stat().st_mtime_ns)
+            yield replace(
+                prepared, began=(await in_thread((self._notes / f"{number}.start").stat)).st_mtime_ns
+            )
 
     @asynccontextmanager
     async def begin(self, number: str, since: str, *, in_use: bool = True) -> AsyncGenerator[Pass]:
@@ -253,20 +256,20 @@ class VolumeSender:
 
         This does only the preparation that is possible while the volume's containers are still running.
         """
-        if since and not self.has_pass(since):
+        if since and not await in_thread(self.has_pass, since):
             raise Conflict(f"the previous transfer {since!r} is unknown on this node: a full copy is needed")
-        self._notes.mkdir(mode=0o700, exist_ok=True)
+        await in_thread(self._notes.mkdir, mode=0o700, exist_ok=True)
         work, manifests = self._notes / f"{number}.work", self._notes / f"{number}.blocks"
         await asyncio.to_thread(self._remove_old_passes, number)
         obsolete = number
         try:
-            work.mkdir()
-            (self._notes / f"{number}.start").touch()
+            await in_thread(work.mkdir)
+            await in_thread((self._notes / f"{number}.start").touch)
             if in_use:
                 await flush(self._data)
             if self._blocks and since:
                 with suppress(FileNotFoundError):  # without manifests, large files are sent in full
-                    (self._notes / f"{since}.blocks").rename(manifests)
+                    await in_thread((self._notes / f"{since}.blocks").rename, manifests)
             yield Pass(
                 source=self._data, work=work, whole=not since, manifests=manifests if self._blocks else None
             )
@@ -294,10 +297,15 @@ class VolumeSender:
         async with aclosing(
             self._stream(replace(prepared, manifests=None) if cloned else prepared)
         ) as stream:
-            with staged.open("wb") as file:
+            async with entered(lambda: staged.open("wb")) as file:
                 async for data in stream:
                     if file.tell() >= SMALL_STAGE:
-                        disk.require_space(prepared.work, len(data), "the volume's snapshot on its home node")
+                        await in_thread(
+                            disk.require_space,
+                            prepared.work,
+                            len(data),
+                            "the volume's snapshot on its home node",
+                        )
                     await asyncio.to_thread(file.write, data)
         return replace(
             prepared, source=clones, staged=staged, manifests=prepared.manifests if cloned else None
@@ -368,7 +376,7 @@ class VolumeSender:
                 await wait_for_success(cat)
             return
         chosen = ("--no-recursion", "--null", "--verbatim-files-from", "--files-from=-")
-        with (prepared.work / "names").open("rb") as names:
+        async with entered(lambda: (prepared.work / "names").open("rb")) as names:
             async with (
                 jailed(
                     prepared.source, self._notes, *_CREATE, *chosen, stdin=names, stdout=to, after=blocks
@@ -384,8 +392,8 @@ class VolumeSender:
 async def clone_large_files(prepared: Pass, target: Path) -> None:
     """Reflink a transfer's large files into the directory `target`, which must be on the same file system as the
     volume."""
-    target.mkdir(mode=0o700, exist_ok=True)
-    if (prepared.work / "large").stat().st_size:
+    await in_thread(target.mkdir, mode=0o700, exist_ok=True)
+    if (await in_thread((prepared.work / "large").stat)).st_size:
         await output(*block_program("clone", prepared.source, prepared.work / "large", target))
 
 
@@ -429,18 +437,18 @@ class VolumeReceiver:
         disk, after which a full transfer is needed.
         """
         await self.prepare(whole=whole)
-        async with self._extracting() as tar:
+        async with await self._extracting() as tar, entered(lambda: self.gone.open("wb")) as names:
             assert tar.stdin is not None, "stdin is a pipe"
             # Tar has failed; `wait_for_success` raises its error
-            with suppress(ConnectionError), self.gone.open("wb") as names:
+            with suppress(ConnectionError):
                 async for kind, data in pieces:
                     if kind == GONE:
-                        names.write(data)
+                        await in_thread(names.write, data)
                         continue
                     if not names.closed:
-                        names.close()
+                        await in_thread(names.close)
                         await self.remove()
-                    self.require_space(len(data))
+                    await in_thread(self.require_space, len(data))
                     tar.stdin.write(data)
                     await tar.stdin.drain()
                 tar.stdin.close()
@@ -451,36 +459,40 @@ class VolumeReceiver:
         """Raise Invalid if receiving that many more bytes would take space that services need."""
         disk.require_space(self._data, need, "the copy on the receiving disk")
 
-    def _extracting(
+    async def _extracting(
         self, stdin: Stream | None = None
     ) -> AbstractAsyncContextManager[asyncio.subprocess.Process]:
-        blocks = block_program("apply", self._data, disk.reserve(self._data)) if self._blocks else ()
+        blocks = (
+            block_program("apply", self._data, await in_thread(disk.reserve, self._data))
+            if self._blocks
+            else ()
+        )
         return jailed(self._data, self._notes, *_EXTRACT, stdin=stdin, after=blocks)
 
     async def prepare(self, *, whole: bool) -> None:
         """Create the receiver's directories. For a full transfer (`whole`), also empty the data directory."""
-        self._notes.mkdir(mode=0o700, exist_ok=True)
-        self._data.mkdir(mode=0o700, exist_ok=True)
+        await in_thread(self._notes.mkdir, mode=0o700, exist_ok=True)
+        await in_thread(self._data.mkdir, mode=0o700, exist_ok=True)
         if whole:
             await asyncio.to_thread(empty_directory, self._data)
 
     async def extract(self, archive: Stream) -> None:
         """Extract a transfer's tar archive from a pipe. Raises Invalid with tar's error."""
-        async with self._extracting(archive) as tar:
+        async with await self._extracting(archive) as tar:
             await wait_for_success(tar, conflict=DIVERGED)
         await flush(self._data)
 
     async def remove(self) -> None:
         """Delete the files that the sender has listed as removed."""
-        if self.gone.stat().st_size:
-            with self.gone.open("rb") as file:
+        if (await in_thread(self.gone.stat)).st_size:
+            async with entered(lambda: self.gone.open("rb")) as file:
                 remove = ("xargs", "--null", "rm", "-rf", "--")
                 async with jailed(self._data, self._notes, *remove, stdin=file) as removing:
                     await wait_for_success(removing)
 
 
 async def _read(file: Path) -> AsyncGenerator[bytes]:
-    with file.open("rb") as data:
+    async with entered(lambda: file.open("rb")) as data:
         while piece := await asyncio.to_thread(data.read, CHUNK):
             yield piece
 
@@ -520,11 +532,11 @@ async def _receive_locally(sender: VolumeSender, prepared: Pass, directory: Path
     receiver = VolumeReceiver(directory / MIRROR, directory / "receiving", blocks=True)
     await receiver.prepare(whole=prepared.whole)
     if prepared.manifests is not None and await asyncio.to_thread(disk.has_reflinks, directory):
-        (prepared.work / "gone").replace(receiver.gone)
+        await in_thread((prepared.work / "gone").replace, receiver.gone)
         await receiver.remove()
         await clone_large_files(prepared, directory / MIRROR)
         for done in ("gone", "large"):
-            (prepared.work / done).write_bytes(b"")
+            await in_thread((prepared.work / done).write_bytes, b"")
     async with aclosing(sender.pieces(prepared)) as pieces:
         await receiver.receive(pieces, whole=False)
 

@@ -9,6 +9,7 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
+from node_agent.threads import in_thread
 from node_agent.volumes.blocks import FICLONE
 from node_agent.volumes.programs import shell
 from node_agent.volumes.trash import Trash
@@ -42,13 +43,13 @@ async def make_space(directory: Path, need: int, purpose: str, trash: Trash | No
 
     Raises Invalid otherwise.
     """
-    disk = os.statvfs(directory)
-    short = need + reserve(directory) - disk.f_bavail * disk.f_frsize
+    disk = await in_thread(os.statvfs, directory)
+    short = need + await in_thread(reserve, directory) - disk.f_bavail * disk.f_frsize
     if short > 0 and trash is not None:
         entries = await asyncio.to_thread(trash.entries)
         if sum(entry.size or 0 for entry in entries) >= short:
             await asyncio.to_thread(trash.make_room, need)
-    require_space(directory, need, purpose)
+    await in_thread(require_space, directory, need, purpose)
 
 
 async def usage(directory: Path) -> int:

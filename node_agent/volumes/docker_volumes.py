@@ -16,6 +16,7 @@ from urllib.parse import quote
 
 from node_agent.storage import mounts
 from node_agent.storage.task_storage import Storage
+from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.copy import VolumeReceiver, VolumeSender, digest, flush
 from node_agent.volumes.store import check_name, empty_directory, remove_tree
@@ -65,7 +66,7 @@ class DockerVolumes:
         """Return whether the files of this node's volume have the same metadata as those of the Docker volume."""
         theirs = await digest(await _directory(request.socket, request.docker_name))
         try:
-            return theirs == await digest(self._storage.moves.data(request.name))
+            return theirs == await digest(await in_thread(self._storage.moves.data, request.name))
         except Invalid:  # a file vanished while it was listed
             return False
 
@@ -77,14 +78,19 @@ class DockerVolumes:
         volumes.
         """
         async with self._locks[request.docker_name]:
-            source = self._storage.moves.data(request.name)
+            source = await in_thread(self._storage.moves.data, request.name)
             await _require_unused(request.socket, request.docker_name)
-            if request.final and (users := self._storage.uses.users_of(request.name)):
+            if request.final and (users := await in_thread(self._storage.uses.users_of, request.name)):
                 raise Conflict(f"volume {request.name} is in use on this node by {', '.join(users)}")
             target = await _create_spare(request.socket, request.docker_name, request.spare)
             if not request.since:
                 await asyncio.to_thread(empty_directory, target)
-                disk.require_space(target, await disk.usage(source), "the copy in Docker's data directory")
+                await in_thread(
+                    disk.require_space,
+                    target,
+                    await disk.usage(source),
+                    "the copy in Docker's data directory",
+                )
             notes = await self._notes(request.name, fresh=not request.since)
             sender = VolumeSender(source, notes / "sent", blocks=True)
             receiver = VolumeReceiver(target, notes / "receiving", blocks=True)
@@ -96,7 +102,7 @@ class DockerVolumes:
                 if await digest(source) != await digest(target):
                     raise Conflict(_DIFFERS.format(request.name))
                 await asyncio.to_thread(remove_tree, notes)
-            return target.stat().st_ino
+            return (await in_thread(target.stat)).st_ino
 
     async def swap(self, request: ask.SwapDockerVolume) -> ask.Nothing:
         """Exchange the contents of a Docker volume with those of the spare volume that `copy_out` filled. Does nothing
@@ -104,9 +110,9 @@ class DockerVolumes:
         """
         async with self._locks[request.docker_name]:
             volume = await _directory(request.socket, request.docker_name)
-            if volume.stat().st_ino != request.inode:
+            if (await in_thread(volume.stat)).st_ino != request.inode:
                 spare = await _directory(request.socket, request.spare)
-                if spare.stat().st_ino != request.inode:
+                if (await in_thread(spare.stat)).st_ino != request.inode:
                     raise Conflict(
                         f"Docker's volume {request.spare} is not the copy that pyswarm made of "
                         f"{request.docker_name}"
@@ -126,7 +132,7 @@ class DockerVolumes:
         notes = self._root / f".{check_name(name)}.docker"
         if fresh:
             await asyncio.to_thread(remove_tree, notes)
-        notes.mkdir(mode=0o700, parents=True, exist_ok=True)
+        await in_thread(notes.mkdir, mode=0o700, parents=True, exist_ok=True)
         return notes
 
 
@@ -141,7 +147,11 @@ async def _directory(socket: str, name: str) -> Path:
     plain local directory (an NFS volume, for example)."""
     found = await dockerd.call(socket, "GET", f"/volumes/{quote(name, safe='')}")
     path = Path(found["Mountpoint"])
-    if found["Driver"] != "local" or (found.get("Options") or {}).get("device") or not path.is_dir():
+    if (
+        found["Driver"] != "local"
+        or (found.get("Options") or {}).get("device")
+        or not await in_thread(path.is_dir)
+    ):
         raise Invalid(f"Docker's volume {name} is not a directory on this machine")
     return path.resolve()
 

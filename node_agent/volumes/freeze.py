@@ -90,7 +90,7 @@ class VolumeFreezer:
         Raises Invalid if a hook fails or the pause takes too long. Raises Conflict if a container may have written to a
         volume during the block, either because it was newly started or because it was unpaused in order to be stopped.
         """
-        users = {name: self._tasks(name) for name in sorted(volumes)}
+        users = {name: await self._tasks(name) for name in sorted(volumes)}
         tasks = list(dict.fromkeys(chain.from_iterable(users.values())))
         hooks = dict.fromkeys(
             (users[name], tuple(volumes[name].before), tuple(volumes[name].after)) for name in users
@@ -114,8 +114,9 @@ class VolumeFreezer:
                 ) from None
             report(time.monotonic() - started_at)
 
-    def _tasks(self, name: str) -> tuple[str, ...]:
-        return tuple(self._worker.run_of(user) or user for user in self._users(name))
+    async def _tasks(self, name: str) -> tuple[str, ...]:
+        users = await asyncio.to_thread(self._users, name)
+        return tuple(self._worker.run_of(user) or user for user in users)
 
     async def _run(self, tasks: Sequence[str], command: Sequence[str], where: str) -> None:
         """Run a hook in the first task that is running. If none is, there is no data to flush."""
@@ -141,11 +142,13 @@ class VolumeFreezer:
                 mark.write_text(json.dumps(frozen))
             return task in frozen
 
-        writers: list[str] = []
+        runs: list[asyncio.Future[bool]] = []
+
+        def uses_volumes(user: str) -> bool:
+            return any(user in self._users(name) for name in names)
 
         def note_run(user: str) -> None:
-            if any(user in self._users(name) for name in names):
-                writers.append(user)
+            runs.append(asyncio.get_running_loop().run_in_executor(None, uses_volumes, user))
 
         self._worker.run_watchers.add(note_run)
         try:
@@ -154,9 +157,9 @@ class VolumeFreezer:
                 await freeze(task)
             yield
             # These were still starting when the freeze began, and could not be paused.
-            late = {task for name in names for task in self._tasks(name)} - set(frozen)
-            writers += [task for task in sorted(late) if await freeze(task)]
-            if writers:
+            late = {task for name in names for task in await self._tasks(name)} - set(frozen)
+            writers = [task for task in sorted(late) if await freeze(task)]
+            if writers or any(await asyncio.gather(*runs)):
                 raise Conflict(
                     "a container started, stopped or resumed during the snapshot, and may have written to the volume"
                 )

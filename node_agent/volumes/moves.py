@@ -28,6 +28,7 @@ from pathlib import Path
 
 from node_agent.peer_transfer import ExpectedTransfer, PeerTransfers, Target
 from node_agent.storage import mounts
+from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.backup import VolumeBackups
 from node_agent.volumes.copies import COPIED, RECEIVED, WRITER
@@ -121,7 +122,7 @@ class VolumeMoves:
         the changes since then are included. Inside the `async with` block, the caller sends each volume with the method
         `send`."""
         requests = [
-            PassRequest(sender=self._sender(name, blocks=blocks), number=number, since=known)
+            PassRequest(sender=await in_thread(self._sender, name, blocks=blocks), number=number, since=known)
             for name, known in since.items()
         ]
         durations: list[float] = []
@@ -152,10 +153,12 @@ class VolumeMoves:
         With `staged`, the data comes from a snapshot that the method `snapshot` has already taken. With `freeze_hooks`,
         this call pauses the volume's containers and takes a snapshot itself. Otherwise the data is read from the live
         volume. Raises NotFound if the volume is not on this node."""
-        sender = self._sender(name, blocks=blocks)
+        sender = await in_thread(self._sender, name, blocks=blocks)
         if not staged:
             hold = None if freeze_hooks is None else self.hold({name: freeze_hooks})
-            preparing = sender.prepare_pass(number, since, hold, in_use=bool(self._users(name)))
+            preparing = sender.prepare_pass(
+                number, since, hold, in_use=bool(await in_thread(self._users, name))
+            )
         elif (name, number) in self._snapshots:
             preparing = nullcontext(self._snapshots[name, number])
         else:
@@ -186,8 +189,8 @@ class VolumeMoves:
         home = self._root / check_name(repository.volume)
         received, mark = home / RECEIVED, f"restored {number}\n"
         async with self._receive_locks[repository.volume]:
-            if number and received.exists() and received.read_text(errors="replace").startswith(mark):
-                return received.read_text(errors="replace").removeprefix(mark)
+            if number and (previous := await in_thread(_read_mark, received)).startswith(mark):
+                return previous.removeprefix(mark)
             await asyncio.to_thread(durable.remove, received)
             series = await self.backups.load(repository, snapshot, home / "arriving")
             await flush(self._root)
@@ -196,7 +199,7 @@ class VolumeMoves:
 
     async def make_space(self, name: str, need: int) -> None:
         """Raise Invalid unless this node has space for a full copy of the volume, which takes `need` bytes."""
-        self._root.mkdir(parents=True, exist_ok=True)
+        await in_thread(self._root.mkdir, parents=True, exist_ok=True)
         async with self._receive_locks[name]:
             await asyncio.to_thread(self._remove_incoming, name)  # the copy replaces it anyway
         await disk.make_space(self._root, need, "the copy on the receiving node", self._trash)
@@ -215,7 +218,7 @@ class VolumeMoves:
         """Yield an empty directory to fill with a volume's data. A later call to `settle` swaps it into place."""
         async with self._receiving(name, "local", "", blocks=False) as receiver:
             await receiver.prepare(whole=True)
-            yield self._incoming_directory(name)
+            yield await in_thread(self._incoming_directory, name)
             await flush(self._root)
 
     async def receive_from(
@@ -252,15 +255,17 @@ class VolumeMoves:
         async with self._receive_locks[name]:
             home = self._root / check_name(name)
             received = home / RECEIVED
-            if since and (not received.exists() or received.read_text(errors="replace") != since):
+            if since and await in_thread(_read_mark, received) != since:
                 raise Conflict(
                     f"volume {name}: the previous transfer {since!r} did not arrive on this node: a full copy is needed"
                 )
             await asyncio.to_thread(durable.remove, received)
-            home.mkdir(parents=True, exist_ok=True)
+            await in_thread(home.mkdir, parents=True, exist_ok=True)
             arriving = home / "arriving"
             try:
-                if since and not arriving.exists():  # the previous replica has to stay complete
+                if since and not await in_thread(
+                    arriving.exists
+                ):  # the previous replica has to stay complete
                     await clone_links(self._store.data(name), arriving)
                 yield VolumeReceiver(arriving, home / "receiving", blocks=blocks)
                 await unbroken(asyncio.to_thread(durable.write, received, number.encode()))
@@ -292,7 +297,8 @@ class VolumeMoves:
                 VolumeSender(self._store.data(name), self._root / name / "sent").list_of(of)
             )
         return await digest(
-            self._incoming_directory(name) if arriving else self._store.data(name), links=links
+            await in_thread(self._incoming_directory, name) if arriving else self._store.data(name),
+            links=links,
         )
 
     async def settle(self, name: str, labels: Mapping[str, str], copied: float = 0.0) -> str:
@@ -301,7 +307,7 @@ class VolumeMoves:
         If the copy is a replica of a volume that stays on another node, `copied` is the time of its snapshot. The
         previous data may be saved as a separate volume; the result is that volume's name, or "". Raises Conflict while
         a task on this node uses the volume."""
-        if users := self._users(name):
+        if users := await in_thread(self._users, name):
             raise Conflict(
                 f"volume {name} is in use on this node by {', '.join(users)}, so its data cannot be replaced"
             )
@@ -324,14 +330,19 @@ class VolumeMoves:
                 await stack.enter_async_context(self._receive_locks[name])
             for name in labels:
                 home = self._root / check_name(name)
-                if users := self._users(name):
+                if users := await in_thread(self._users, name):
                     raise Conflict(
                         f"volume {name} is in use on this node by {', '.join(users)}, so its data cannot "
                         "be replaced"
                     )
-                if not (home / RECEIVED).exists() or not (home / "arriving").exists():
+                if not await in_thread((home / RECEIVED).exists) or not await in_thread(
+                    (home / "arriving").exists
+                ):
                     raise Conflict(f"volume {name}: the new replica has not arrived on this node")
-                entries[name] = {"labels": labels[name], "inode": (home / "arriving").stat().st_ino}
+                entries[name] = {
+                    "labels": labels[name],
+                    "inode": (await in_thread((home / "arriving").stat)).st_ino,
+                }
             journal = self._root / f".settling-{RandomIds().new_id()}"
             plan = json.dumps({"copied": copied, "volumes": entries}).encode()
 
@@ -429,6 +440,10 @@ class VolumeMoves:
         async with self._receive_locks[name]:
             await asyncio.to_thread(remove_tree, self._root / check_name(name) / "sent")
             await asyncio.to_thread(self._remove_incoming, name)
+
+
+def _read_mark(path: Path) -> str:
+    return path.read_text(errors="replace") if path.exists() else ""
 
 
 async def _prepend(first: Piece, rest: AsyncIterator[Piece]) -> AsyncGenerator[Piece]:

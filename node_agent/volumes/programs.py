@@ -14,6 +14,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import IO
 
+from node_agent.threads import in_thread
 from node_agent.volumes import blocks
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host.subprocesses import spawn
@@ -72,7 +73,7 @@ async def jailed(
     `block_program`), which does its work outside the chroot and then executes `argv` in the chroot.
     """
     root = notes / "root"
-    root.mkdir(exist_ok=True)
+    await in_thread(root.mkdir, exist_ok=True)
     unshared = ("unshare", "--mount", "--propagation", "private", "--")
     command = (*after, *unshared, "sh", "-e", "-c", _JAIL, "sh", str(root), str(data), *argv)
     async with running(command, stdin, stdout) as process:

@@ -73,6 +73,7 @@ class Bench:
         """Whether container and namespace were still there when a task's end was reported."""
         self._changed = asyncio.Event()
         self.managers: ManagerLink | None = None
+        self.disk_stalled = False
         self.worker = self.make()
 
     def make(self) -> Worker:
@@ -88,6 +89,7 @@ class Bench:
             report=self._report,
             options=self.options,
             managers=self.managers,
+            disk_stalled=lambda _: asyncio.sleep(0, self.disk_stalled),
         )
         return self.worker
 
@@ -464,6 +466,17 @@ async def test_starting_until_healthy(bench: Bench) -> None:
         waiting = [s for s in bench.reports["t1"] if s.state == S.STARTING and "not yet" in s.message]
         assert waiting
         assert waiting[0].health == "starting"
+
+
+async def test_failed_checks_count_only_after_a_disk_stall(bench: Bench) -> None:
+    bench.disk_stalled = True
+    bench.machine.probes["t1"] = [(0, "ok"), (124, "timeout")]
+    async with bench.agent() as worker:
+        await worker.apply(full(task(healthcheck=Healthcheck(test=("CMD", "x"), interval=0.01, retries=2))))
+        await bench.until(lambda: worker.outcomes("t1")[1] > 4)
+        assert bench.last("t1").health == "healthy"
+        bench.disk_stalled = False
+        await bench.reaches("t1", S.FAILED)
 
 
 async def test_an_unhealthy_container_is_stopped(bench: Bench) -> None:
