@@ -493,6 +493,7 @@ class Agent:
         await asyncio.to_thread(clean_sandboxes, self._paths)
         try:
             await self._images.repair()
+            await self._images.keep_in_memory()
             async with self._worker:
                 gc.freeze()
                 self._storage.moves.freezer = self._new_freezer()
@@ -655,6 +656,7 @@ class Agent:
     async def leave(self, *, purge: bool) -> None:
         """Remove every container and its resources. With `purge`, also remove volumes and images."""
         await asyncio.to_thread(self._reserve.files.remove)
+        await self._images.keep_in_memory()
         async with self._worker:
             await self._worker.remove_all()
         self._fence.disarm()

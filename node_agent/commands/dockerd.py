@@ -5,6 +5,8 @@ Only administrators may send them.
 
 from __future__ import annotations
 
+from node_agent.threads import entered
+from node_agent.threads import in_thread
 import asyncio
 import json
 import os
@@ -51,14 +53,14 @@ class DockerCommands:
         return {}
 
     async def _import_image(self, request: ask.ImportDockerImage, exchange: Exchange) -> ask.Nothing:
-        self._scratch.mkdir(parents=True, exist_ok=True)
+        await in_thread(self._scratch.mkdir, parents=True, exist_ok=True)
         saved = dockerd.stream(request.socket, "GET", f"/images/{quote(request.id, safe=':')}/get")
         try:
-            with tempfile.NamedTemporaryFile(dir=self._scratch, prefix="docker-", suffix=".tar") as file:
+            async with entered(lambda: tempfile.NamedTemporaryFile(dir=self._scratch, prefix="docker-", suffix=".tar")) as file:
                 async with aclosing(saved):
                     async for data in saved:
                         await asyncio.to_thread(file.write, data)
-                file.flush()
+                await in_thread(file.flush)
                 async with self._images.ownership.adding():
                     loaded = await self._images.load(Path(file.name), ())
                     await self._images.ownership.give_to_user(loaded)

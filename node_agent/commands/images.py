@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from node_agent.threads import entered
+from node_agent.threads import in_thread
 import asyncio
 import shutil
 import tempfile
@@ -124,7 +126,7 @@ class ImageCommands:
         digest = await self._images.push(
             request.reference, auth=request.auth, progress=exchange.progress, bars=request.bars
         )
-        return {"digest": digest, "size": self._images.manifest_size(digest)}
+        return {"digest": digest, "size": await in_thread(self._images.manifest_size, digest)}
 
     async def _ensure(self, request: ask.EnsureImage, exchange: Exchange) -> ask.Identified:
         return {"id": (await self._images.ensure(request.reference, request.policy, request.auth)).id}
@@ -132,7 +134,7 @@ class ImageCommands:
     async def _resolve(self, request: ask.ResolveImage, exchange: Exchange) -> ask.Resolved:
         reference = request.reference
         if request.built:
-            found = self._images.built_here(reference)
+            found = await in_thread(self._images.built_here, reference)
             if found is None:
                 raise NotFound(f"no image {reference} was built on this node")
             pin, created = Pin(found[0]), found[1]
@@ -241,10 +243,10 @@ class ImageCommands:
     async def _build_archive(self, request: ask.BuildImage, archive: Path, exchange: Exchange) -> str:
         async with self._temporary_directory("context-") as work:
             context = work / MAIN
-            context.mkdir()
+            await in_thread(context.mkdir)
             await unbroken(asyncio.to_thread(unpack_context, archive, context))
-            if (context / PACKED).is_dir():
-                (context / PACKED).rename(work / PACKED)
+            if await in_thread((context / PACKED).is_dir):
+                await in_thread((context / PACKED).rename, work / PACKED)
             return await self._images.build(
                 _with_context_root(request, work), exchange.progress, own_context=True
             )
@@ -275,7 +277,7 @@ class ImageCommands:
     async def _save(self, request: ask.SaveImages, exchange: Exchange) -> ask.Nothing:
         async with self._temporary_directory("save-") as work:
             await self._images.save(request.references, work / "images.tar")
-            with (work / "images.tar").open("rb") as file:
+            async with entered(lambda: (work / "images.tar").open("rb")) as file:
                 while data := await asyncio.to_thread(file.read, CHUNK):
                     await exchange.send(data)
         return {}
@@ -308,7 +310,7 @@ class ImageCommands:
     @asynccontextmanager
     async def _temporary_directory(self, prefix: str) -> AsyncGenerator[Path]:
         """Provide a temporary directory for the duration of one command."""
-        self._scratch.mkdir(parents=True, exist_ok=True)
+        await in_thread(self._scratch.mkdir, parents=True, exist_ok=True)
         work = Path(await asyncio.to_thread(tempfile.mkdtemp, dir=self._scratch, prefix=prefix))
         try:
             yield work

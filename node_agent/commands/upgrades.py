@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from node_agent.threads import entered
+from node_agent.threads import in_thread
 import asyncio
 import hashlib
 import json
@@ -63,11 +65,11 @@ class Upgrades:
         """Handle `node.take`: store an uploaded package if its digest matches."""
         if Path(name).name != name or not name.endswith((".deb", ".whl")):
             raise Invalid(f"invalid package name {name!r}: use a file name that ends in .deb or .whl")
-        self._incoming.mkdir(parents=True, exist_ok=True, mode=0o700)
+        await in_thread(self._incoming.mkdir, parents=True, exist_ok=True, mode=0o700)
         await asyncio.to_thread(self._remove_old_packages)
         found, size = hashlib.sha256(), 0
         target = self._incoming / name
-        with target.open("wb") as file:
+        async with entered(lambda: target.open("wb")) as file:
             async for piece in pieces:
                 size += len(piece)
                 if size > MAX_PACKAGE_SIZE:
@@ -75,7 +77,7 @@ class Upgrades:
                 found.update(piece)
                 await asyncio.to_thread(file.write, piece)
         if size > MAX_PACKAGE_SIZE or found.hexdigest() != digest:
-            target.unlink()
+            await in_thread(target.unlink)
             if size > MAX_PACKAGE_SIZE:
                 raise Invalid(f"package {name} is larger than {MAX_PACKAGE_SIZE >> 20} MiB")
             raise Invalid(f"package {name} was damaged in transfer (checksum mismatch): try again")

@@ -6,6 +6,7 @@ digest, so pyswarm also stores the image's original manifests in the archive, in
 
 from __future__ import annotations
 
+from node_agent.threads import in_thread
 import asyncio
 import bz2
 import gzip
@@ -54,7 +55,7 @@ class Archives:
         the archive.
         """
         known: dict[str, Any] = {}
-        with self._buildah.scratch("save") as work:
+        async with self._buildah.scratch("save") as work:
             written: list[Path] = []
             for number, reference in enumerate(references):
                 image = self._library.get(reference)
@@ -62,7 +63,7 @@ class Archives:
                 await self._buildah.run(
                     "push", image.id, f"docker-archive:{written[-1]}{_name_suffix(image, reference)}"
                 )
-                known[image.id] = self._origin_entry(image)
+                known[image.id] = await in_thread(self._origin_entry, image)
             archives = {path: await asyncio.to_thread(_index, path) for path in written}
             await asyncio.to_thread(oci_layout.merge, archives, target, {ORIGINS_FILE: known})
 
@@ -76,7 +77,7 @@ class Archives:
     async def load(self, source: Path, platforms: Sequence[str] = ()) -> Sequence[str]:
         """Load the images of a Docker archive, or only those for `platforms`. Returns their names, or the ids of
         unnamed ones."""
-        with self._buildah.scratch("load") as work:
+        async with self._buildah.scratch("load") as work:
             return await self._load(
                 await asyncio.to_thread(_decompress, source, work / "images.tar"), platforms
             )

@@ -6,6 +6,7 @@ same store, so the node's tasks can use it without a registry.
 
 from __future__ import annotations
 
+from node_agent.threads import in_thread
 import asyncio
 import logging
 import shutil
@@ -61,7 +62,7 @@ class Images:
         listing = Listing(library, self._holders)
         self.list, self.inspect, self.history = listing.list, listing.inspect, listing.history
         self.tag, self.disk_use, self.manifest_size = library.tag, library.disk_use, library.manifest_size
-        self.find = library.store.find
+        self.find, self.keep_in_memory = library.store.find, library.store.keep_in_memory
         self.remove, self.prune, self.ownership = cleaner.remove, cleaner.prune, library.ownership
         self.images_size, self.cache_size = cleaner.images_size, cleaner.cache_size
         builder = Builder(library)
@@ -89,8 +90,8 @@ class Images:
         await self._holders.end()
         with suppress(PyswarmError):
             await self.release(())
-        mounts.unmount_below(self._library.buildah.root)
-        mounts.unmount_below(self._library.buildah.runroot)
+        await in_thread(mounts.unmount_below, self._library.buildah.root)
+        await in_thread(mounts.unmount_below, self._library.buildah.runroot)
         if remove:
             for directory in (
                 self._library.buildah.root,

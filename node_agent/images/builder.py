@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from node_agent.threads import in_thread
 import asyncio
 import os
 import subprocess
@@ -118,7 +119,7 @@ class Builder:
         build_flags(request, {})  # refuses invalid options, even if every step is cached
         own_context = own_context or is_remote(request.context)
         async with self._local_context(request) as request:
-            text = request.dockerfile_inline or dockerfile_text(Path(request.context), request.dockerfile)
+            text = request.dockerfile_inline or await in_thread(dockerfile_text, Path(request.context), request.dockerfile)
             if own_context:
                 await asyncio.to_thread(_remove_ignored, Path(request.context), request.dockerfile)
                 files = ContextFiles(Path(request.context))
@@ -138,7 +139,7 @@ class Builder:
         if not is_remote(request.context):
             yield request
             return
-        with self._buildah.scratch("context") as work:
+        async with self._buildah.scratch("context") as work:
             yield replace(
                 request, context=str(await fetch_context(request.context, work, self._library.access))
             )
@@ -147,13 +148,16 @@ class Builder:
         self, progress: Progress, ignore: bool, request: BuildImage, translation: dockerfile.Translation
     ) -> str:
         """Run buildah once. With `ignore`, it applies the context's `.dockerignore`."""
+        async with self._buildah.scratch("build") as work:
+            return await self._build_in(work, progress, ignore, request, translation)
+
+    async def _build_in(self, work: Path, progress: Progress, ignore: bool, request: BuildImage, translation: dockerfile.Translation) -> str:
         with (
-            self._buildah.scratch("build") as work,
             self._tmpfs_dir() as private,
             auths_file(private, request.auths) as logins,
             _short_path(self._buildah.tmp) if request.ssh else nullcontext(self._buildah.tmp) as tmp,
         ):
-            environment = self._buildah.trusting(self._insecure_names(request, translation.text), work)
+            environment = await in_thread(self._buildah.trusting, self._insecure_names(request, translation.text), work)
             environment["TMPDIR"] = str(tmp)
             id_file = work / "iid"
             argv = [
@@ -167,8 +171,8 @@ class Builder:
                     default_ulimits(),
                 ),
                 *_secrets(request, private),
-                *_files(translation, work),
-                f"--ignorefile={_ignore_file(request if ignore else None, work)}",
+                *await in_thread(list[str], _files(translation, work)),
+                f"--ignorefile={await in_thread(_ignore_file, request if ignore else None, work)}",
                 request.context,
             ]
             output = _Output(translation, progress, mark_errors=request.mark_errors)
@@ -185,7 +189,7 @@ class Builder:
                 hint = ": this node's buildah lacks the flag" if " only supports the --" in str(error) else ""
                 raise Invalid(translation.restore_error(str(error)) + hint) from error
             await self._names.given(*(parse(tag).made_name for tag in request.tags))
-            return id_file.read_text().strip().removeprefix("sha256:")
+            return (await in_thread(id_file.read_text)).strip().removeprefix("sha256:")
 
     @contextmanager
     def _tmpfs_dir(self) -> Generator[Path]:
@@ -207,7 +211,7 @@ class Builder:
         """Create an image from a container's image and its changes, and return the id."""
 
         async def fill(container: str) -> None:
-            await asyncio.to_thread(_copy_layer, request, self._store.written(container))
+            await asyncio.to_thread(_copy_layer, request, await in_thread(self._store.written, container))
 
         return await self._create_from(
             image_id, fill, request, f"{COMMIT_PREFIX}{request.container}; on sha256:{image_id}; "
@@ -285,7 +289,7 @@ class Builder:
         for instruction in instructions("\n".join(changes)):
             if instruction.keyword not in _CHANGES and not instruction.onbuild:
                 raise Invalid(f"{instruction.keyword} is not a valid change command")
-        with self._buildah.scratch("commit") as empty:
+        async with self._buildah.scratch("commit") as empty:
             text = "\n".join((f"FROM {base}", *changes, ""))
             return await self.build(BuildImage(context=str(empty), dockerfile_inline=text), lambda line: None)
 

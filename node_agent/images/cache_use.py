@@ -24,6 +24,8 @@ KEPT_BUILDS = 3
 class CacheUse:
     def __init__(self, file: Path, store: ImageStore, clock: Clock) -> None:
         self._file = file
+        self._series = json_records.read(file, dict[str, dict[str, float]]) or {}
+        """The time of the last use, by repository and image id."""
         self._store = store
         self._clock = clock
         self._writing = asyncio.Lock()
@@ -53,8 +55,3 @@ class CacheUse:
             since = max(sorted(set(times.values()))[-builds:][0], self._clock.now() - CACHE_LIFETIME)
             ids.update(id for id, used in times.items() if used >= since)
         return ids
-
-    @cached_property
-    def _series(self) -> dict[str, dict[str, float]]:
-        """The time of the last use, by repository and image id."""
-        return json_records.read(self._file, dict[str, dict[str, float]]) or {}

@@ -222,7 +222,7 @@ class Collector:
     def _pulled(self) -> dict[str, tuple[str, float]]:
         """Return the repository and the time of the last use of each image that can be pulled again, by id."""
         pulled: dict[str, tuple[str, float]] = {}
-        times = self._library.pull_times()
+        times = self._library.pull_times
         sources = {parse(reference).repository for reference in times}
         for reference, time in sorted(times.items(), key=lambda pull: pull[1]):
             image, repository = self._store.find(reference), parse(reference).repository

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from node_agent.threads import in_thread
 import asyncio
 import base64
 import gzip
@@ -40,9 +41,9 @@ class Copies:
         store, image = self._library.store, self._library.get(reference)
         layers, offsets = store.layers_of(image), partial_layers(have)
         marks = [FROM_DEPLOY] if self._library.ownership.is_from_deploy(image.id) else []
-        for number, manifest in enumerate([*store.manifests(image).values(), *marks]):
+        for number, manifest in enumerate([*(await in_thread(store.manifests, image)).values(), *marks]):
             yield f"{PROOF}{number}", manifest
-        for name, data in directory_files(store.config_bytes(image), layers).items():
+        for name, data in directory_files(await in_thread(store.config_bytes, image), layers).items():
             for start in range(0, len(data), CHUNK):
                 yield name, data[start : start + CHUNK]
         for layer in {layer.digest: layer for layer in layers if layer.digest not in have}.values():

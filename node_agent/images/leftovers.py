@@ -63,7 +63,7 @@ async def _remove_layers(library: Library) -> None:
             continue
         rootfs = {"type": "layers", "diff_ids": [layer.digest for layer in layers]}
         config = json.dumps({"os": "linux", "architecture": node_architecture(), "rootfs": rootfs}).encode()
-        with buildah.scratch("orphan") as work:
+        async with buildah.scratch("orphan") as work:
             for name, content in directory_files(config, layers).items():
                 await asyncio.to_thread((work / name).write_bytes, content)
             image_id = await buildah.make_image("pull", "--policy=always", f"dir:{work}")

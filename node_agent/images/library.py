@@ -29,9 +29,12 @@ class Library:
         self.access = access
         self.clock = clock
         self.store = ImageStore(self.buildah.root, self.buildah.conf / "manifests")
+        self.buildah.after_command = self.store.refresh
         self.names = Names(self.buildah, self.store, clock, self.buildah.conf / "named.json")
         self.origins = Origins(self.buildah.conf / "origins.json", self.store)
         self.pulled_file = self.buildah.conf / "pulled.json"
+        self.pull_times = json_records.read(self.pulled_file, dict[str, float]) or {}
+        """The Unix time of the last pull of each reference."""
         self.cache_use = CacheUse(self.buildah.conf / "cache-use.json", self.store, clock)
         self.ownership = Ownership(self.buildah.conf / "owners.json", self.store, clock)
 
@@ -41,10 +44,6 @@ class Library:
         if image is None:
             raise NoSuchObject("image", reference)
         return image
-
-    def pull_times(self) -> dict[str, float]:
-        """Return the Unix time of the last pull of each reference."""
-        return json_records.read(self.pulled_file, dict[str, float]) or {}
 
     def registry(self, reference: Reference, credentials: Credentials) -> Registry:
         return Registry(reference.registry_host, credentials, access=self.access)

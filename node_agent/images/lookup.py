@@ -3,6 +3,7 @@ and searches registries."""
 
 from __future__ import annotations
 
+from node_agent.threads import in_thread
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -54,7 +55,7 @@ class Lookups:
         if wanted.digest:
             return Pin(wanted.digest)
         local = self._library.store.find(reference)
-        if local is not None and self.built_here(reference):
+        if local is not None and await in_thread(self.built_here, reference):
             return Pin(self._library.origins.digest(local, wanted))
         try:
             return Pin(
@@ -64,7 +65,7 @@ class Lookups:
             if local is None:
                 raise
             digest = self._library.origins.digest(local, wanted)
-            if not is_from_registry(self._library.store.manifests(local).get(digest, b"")):
+            if not is_from_registry((await in_thread(self._library.store.manifests, local)).get(digest, b"")):
                 return Pin(digest)
             return Pin(
                 digest, f"image {reference} may be out of date: the copy on the node is used, because {error}"
@@ -102,7 +103,7 @@ class Lookups:
         """
         store = self._library.store
         image = store.find(digest)
-        if image is not None and (data := store.manifests(image).get(digest)):
+        if image is not None and (data := (await in_thread(store.manifests, image)).get(digest)):
             default = MANIFEST_TYPES[0 if members_of(data) else 2]
             media_type = str(Manifest(digest, "", data).document.get("mediaType") or default)
             platforms = known_platforms(members_of(data).values() or [store.raw_config(image)])
@@ -138,7 +139,7 @@ class Lookups:
             for reference, image in present.items()
             if ownership.has_owner(image.id)
             or made_here(image, parse(reference))
-            or self.built_here(reference)
+            or await in_thread(self.built_here, reference)
         ]
         with suppress(OSError):  # a node with a full disk can still supply its images
             await ownership.end_grace(image.id for image in present.values())

@@ -6,6 +6,8 @@ files that have already arrived are not sent twice."""
 
 from __future__ import annotations
 
+from node_agent.threads import in_thread
+from contextlib import suppress
 import asyncio
 import json
 import os
@@ -75,14 +77,14 @@ class Mirrors:
             raise Invalid(
                 f"invalid build context id {name!r} in the argument `mirror`: use 32 hexadecimal digits"
             )
-        self.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        await in_thread(self.directory.mkdir, parents=True, exist_ok=True, mode=0o700)
         async with self._using(name) as mirror:
             async with mirror.changing:
                 try:
                     listing = await self._update(mirror, send, messages)
                 except OSError as error:
                     raise Unavailable(f"cannot store the build context on the node: {error}") from error
-                os.utime(mirror.root, (self._clock.now(), self._clock.now()))
+                await in_thread(os.utime, mirror.root, (self._clock.now(), self._clock.now()))
                 mirror.builds += 1
             try:
                 yield ContextFiles(mirror.root, listing)
@@ -157,14 +159,21 @@ class Mirrors:
         Older mirrors are also deleted if there are more than MAX_MIRRORS. Mirrors in use are neither counted nor
         deleted.
         """
-        roots = self.directory.iterdir() if self.directory.is_dir() else ()
-        idle = [
-            root for root in roots if root.name not in self._mirrors or not self._mirrors[root.name].users
+        newest_first = [
+            (used, name)
+            for used, name in sorted(await in_thread(self._last_uses), reverse=True)
+            if name not in self._mirrors or not self._mirrors[name].users
         ]
-        newest_first = sorted(((root.stat().st_mtime, root.name) for root in idle), reverse=True)
         for number, (used, name) in enumerate(newest_first):
             if used < before or number >= MAX_MIRRORS:
                 await self.remove(name)
+
+    def _last_uses(self) -> list[tuple[float, str]]:
+        uses: list[tuple[float, str]] = []
+        for root in self.directory.glob("*"):
+            with suppress(FileNotFoundError):  # removed meanwhile
+                uses.append((root.stat().st_mtime, root.name))
+        return uses
 
     async def remove(self, name: str) -> bool:
         """Delete a mirror unless it is in use, and return whether it was deleted."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from node_agent.threads import in_thread
 import asyncio
 import json
 from collections.abc import Collection, Mapping, Sequence
@@ -48,7 +49,7 @@ class Holders:
         for kept in self._kept.values():
             kept.add(image.id)
         known = self._mounted.get(image.id)
-        if known is not None and mounts.is_mount(known):
+        if known is not None and await in_thread(mounts.is_mount, known) and image.id in self._mounted:
             return known
         return await self._mounting.do(image.id, lambda: self._mount(image.id))
 
@@ -62,7 +63,7 @@ class Holders:
             with suppress(PyswarmError):
                 await self._library.buildah.run("rm", name)
             path = await self._hold_and_mount(name, image_id)
-        mounts.mount("", path, "", mounts.MS_REMOUNT | mounts.MS_BIND | mounts.MS_RDONLY)
+        await in_thread(mounts.mount, "", path, "", mounts.MS_REMOUNT | mounts.MS_BIND | mounts.MS_RDONLY)
         self._mounted[image_id] = path
         return path
 

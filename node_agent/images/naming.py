@@ -7,6 +7,7 @@ forms at a time.
 
 from __future__ import annotations
 
+from node_agent.threads import in_thread
 import asyncio
 import json
 from collections.abc import Mapping, Sequence
@@ -48,7 +49,7 @@ class Names:
         async with self._writing:
             known = {
                 name: named_at
-                for name, named_at in self._times().items()
+                for name, named_at in (await in_thread(self._times)).items()
                 if self._store.named(name) is not None
             }
             await unbroken(

@@ -26,7 +26,7 @@ class Origins:
         self._file = file
         self._writing = asyncio.Lock()
         self._store = store
-        self._known = ParsedFile(file, _read)
+        self._known = json_records.read(file, dict[str, dict[str, str]]) or {}
 
     def digests(self, image: StoredImage) -> Mapping[str, str]:
         """Return the image's digest in each of its repositories.
@@ -34,24 +34,20 @@ class Origins:
         These are the repositories of its tags or, for an untagged image, those recorded for it by pulls and pushes. If
         no digest is recorded for a repository, the image's digest in the local store is used.
         """
-        known = self._known.get().get(image.id, {})
+        known = self._known.get(image.id, {})
         repositories = dict.fromkeys([parse(familiar(name)).repository for name in image.names] or known)
         return {each: digest for each in repositories if (digest := known.get(each, image.digest))}
 
     def digest(self, image: StoredImage, wanted: Reference) -> str:
         """Return the image's digest in the reference's repository."""
-        return self._known.get().get(image.id, {}).get(wanted.repository, image.digest)
+        return self._known.get(image.id, {}).get(wanted.repository, image.digest)
 
     async def note(self, image_id: str, repository: str, digest: str) -> None:
         """Record the digest that an image has in `repository`, after a pull or push. Also drop the records of deleted
         images."""
         async with self._writing:
             known = {image.id for image in self._store.images()}
-            found = {id: digests for id, digests in self._known.get().items() if id in known}
+            found = {id: digests for id, digests in self._known.items() if id in known}
             found[image_id] = {**found.get(image_id, {}), repository: digest}
+            self._known = found
             await unbroken(asyncio.to_thread(durable.write, self._file, json.dumps(found).encode()))
-        self._known = ParsedFile(self._file, _read)  # the file's timestamp may not have changed
-
-
-def _read(file: Path) -> dict[str, dict[str, str]]:
-    return json_records.read(file, dict[str, dict[str, str]]) or {}

@@ -37,6 +37,7 @@ class _Record:
 class Ownership:
     def __init__(self, file: Path, store: ImageStore, clock: Clock) -> None:
         self._file = file
+        self._records = json_records.read(file, dict[str, _Record]) or {}
         self._store = store
         self._clock = clock
         self._writing = asyncio.Lock()
@@ -113,10 +114,6 @@ class Ownership:
             if not (record.by_user or (record.cache_for and record.built_at > expired) or id in needed)
             and self._store.has(id)
         ]
-
-    @cached_property
-    def _records(self) -> dict[str, _Record]:
-        return json_records.read(self._file, dict[str, _Record]) or {}
 
     async def _update(self, changes: Mapping[str, _Record]) -> None:
         if changes.items() <= self._records.items():

@@ -3,6 +3,12 @@ raises its errors as exceptions."""
 
 from __future__ import annotations
 
+import threading
+from node_agent.threads import in_thread
+from collections.abc import AsyncGenerator, Awaitable
+from contextlib import asynccontextmanager
+from pyswarm.concurrency import unbroken
+from pyswarm.clock import RandomIds
 import asyncio
 import json
 import os
@@ -50,14 +56,19 @@ class Buildah:
         self.commands = Busy()
         self.scratch_directories: set[Path] = set()
         """The directories in `tmp` that are in use."""
+        self.after_command: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0)
+        """Awaited after each command, even a failed one."""
+        self._preparing = threading.Lock()
         self._access = access
         self._sync = StoreSync(self.root)
         self._environment: dict[str, str] | None = None
 
     def prepare(self) -> dict[str, str]:
         """Write buildah's configuration files on the first call, and return its environment."""
-        if self._environment is not None:
-            return self._environment
+        with self._preparing:
+            return self._environment or self._configure()
+
+    def _configure(self) -> dict[str, str]:
         for directory in (self.root, self.conf, self.tmp, self.runroot):
             directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         storage, registries = self.conf / "storage.conf", self.conf / "registries.conf"
@@ -76,16 +87,20 @@ class Buildah:
         }
         return self._environment
 
-    @contextmanager
-    def scratch(self, purpose: str) -> Generator[Path]:
+    @asynccontextmanager
+    async def scratch(self, purpose: str) -> AsyncGenerator[Path]:
         """Yield a temporary directory next to the node's image store."""
-        self.prepare()
-        with tempfile.TemporaryDirectory(dir=self.tmp, prefix=f"{purpose}-") as path:
-            self.scratch_directories.add(Path(path))
+        path = self.tmp / f"{purpose}-{RandomIds().new_id()}"
+        self.scratch_directories.add(path)
+        try:
+            await in_thread(self.prepare)
+            await in_thread(path.mkdir, 0o700)
+            yield path
+        finally:
             try:
-                yield Path(path)
+                await in_thread(shutil.rmtree, path, ignore_errors=True)
             finally:
-                self.scratch_directories.remove(Path(path))
+                self.scratch_directories.remove(path)
 
     def trusting(self, insecure_registries: Sequence[str], directory: Path) -> dict[str, str]:
         """Return the environment variables that let one buildah command contact `insecure_registries` without verified
@@ -138,9 +153,9 @@ class Buildah:
         Lines of standard error go to `error_output`, or to `progress` if that is not given. With `bars`, they include
         buildah's progress bars, which show the number of bytes copied.
         """
-        environment = environment or self.prepare()
+        environment = environment or await in_thread(self.prepare)
         with self.commands, closing(_Terminal()) if bars else nullcontext() as terminal:
-            async with spawn(
+            async with self._reporting_end(), spawn(
                 *self._argv(command, arguments),
                 stderr=terminal.end if terminal is not None else asyncio.subprocess.PIPE,
                 env=environment,
@@ -162,6 +177,13 @@ class Buildah:
         if command in (*_ADD_LAYERS, "from", "tag", "rmi"):
             await asyncio.to_thread(self._sync.metadata)
         return "\n".join(output)
+
+    @asynccontextmanager
+    async def _reporting_end(self) -> AsyncGenerator[None]:
+        try:
+            yield
+        finally:
+            await unbroken(self.after_command())
 
     async def version(self) -> tuple[int, ...]:
         """Return buildah's major and minor version."""

@@ -6,6 +6,7 @@ Pulls from a private registry use the credentials that `--with-registry-auth` st
 
 from __future__ import annotations
 
+from node_agent.threads import in_thread
 import asyncio
 import json
 import re
@@ -80,6 +81,7 @@ class Pulls:
     async def ensure(self, reference: str, policy: str, auth: str) -> ImageConfig:
         """Return an image's configuration, first pulling the image if Compose's pull `policy` requires it. A reference
         with a digest is never pulled twice."""
+        await self._library.store.refresh()
         if policy in _LAZY:
             cached = self._configs.get(reference)
             if cached is not None and cached[0] == self._library.store.stamp():
@@ -88,19 +90,19 @@ class Pulls:
             return await self._obtain(reference, policy, auth)
         except Invalid as error:
             removed = await asyncio.to_thread(was_removed, self._library.buildah.root, reference)
-            if not removed or self._find(reference) is not None:
+            if not removed or await self._find(reference) is not None:
                 raise
             raise Invalid(f"{error} (this node's copy was damaged, and has been removed)") from error
 
     async def _obtain(self, reference: str, policy: str, auth: str) -> ImageConfig:
-        image = self._find(reference)
+        image = await self._find(reference)
         if image is None and _from_nodes_first(reference, policy):
             try:
                 await self._fetch_once(reference)
             except PyswarmError as error:
                 if isinstance(error, NoSpace):
                     raise
-            image = self._find(reference)
+            image = await self._find(reference)
         if self._wants_pull(reference, policy, image):
             await self._pull_or_fetch(reference, auth)
             image = self._library.store.find(reference)
@@ -112,7 +114,7 @@ class Pulls:
         self._configs[reference] = (stamp, config)
         return config
 
-    def _find(self, reference: str) -> StoredImage | None:
+    async def _find(self, reference: str) -> StoredImage | None:
         """Return the image for `reference` from this node's image store, or None.
 
         A reference may have the digest of a multi-platform index. In that case, a stored image counts only if it is for
@@ -124,7 +126,7 @@ class Pulls:
             and digest
             and self._library.store.config(image).architecture != node_architecture()
         ):
-            return None if members_of(self._library.store.manifests(image).get(digest, b"")) else image
+            return None if members_of((await in_thread(self._library.store.manifests, image)).get(digest, b"")) else image
         return image
 
     def _wants_pull(self, reference: str, policy: str, image: StoredImage | None) -> bool:
@@ -138,7 +140,7 @@ class Pulls:
             return True
         if policy in _LAZY:
             return False
-        return self._library.clock.now() - self._library.pull_times().get(reference, 0.0) >= max_age(policy)
+        return self._library.clock.now() - self._library.pull_times.get(reference, 0.0) >= max_age(policy)
 
     async def _pull_or_fetch(self, reference: str, auth: str) -> None:
         """Pull an image from its registry. If that fails and the reference includes a digest, copy the image from
@@ -148,7 +150,7 @@ class Pulls:
                 f"{reference} {auth}", lambda: self._pull(reference, decode_header(auth), None)
             )
         except Invalid as refusal:
-            if "@" not in reference or self._find(reference) is not None:
+            if "@" not in reference or await self._find(reference) is not None:
                 raise
             try:
                 await self._fetch_once(reference)
@@ -220,7 +222,7 @@ class Pulls:
     async def _fetch(self, reference: str) -> None:
         """Fetch an image from another node by its digest, and give it the requested name."""
         wanted = parse(reference)
-        with self._library.buildah.scratch("fetch") as work:
+        async with self._library.buildah.scratch("fetch") as work:
             manifests = await self._download(reference, Download(work))
             existing = {image.id for image in self._library.store.images()}
             image_id = await self._library.buildah.make_image("pull", "--policy=always", f"dir:{work}")
@@ -276,11 +278,12 @@ class Pulls:
 
     async def _note_pull(self, reference: str) -> None:
         async with self._writing:
-            store, earlier = self._library.store, await asyncio.to_thread(self._library.pull_times)
+            store, earlier = self._library.store, self._library.pull_times
             times = {name: time for name, time in earlier.items() if store.find(name)}
             times[reference] = self._library.clock.now()
             if (image := store.find(reference)) and image.digest:  # finds the image after its tag has moved
                 times[f"{parse(reference).repository}@{image.digest}"] = times[reference]
+            self._library.pull_times = times
             await unbroken(
                 asyncio.to_thread(durable.write, self._library.pulled_file, json.dumps(times).encode())
             )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from node_agent.threads import entered
+from node_agent.threads import in_thread
 import asyncio
 from contextlib import suppress
 
@@ -29,9 +31,9 @@ class Pushes:
         """Push an image and return its digest in the registry. From then on the store also finds it by that digest."""
         wanted, image = parse(reference), self._library.get(reference)
         credentials = decode_header(auth)
-        with (
+        async with (
             self._library.buildah.scratch("push") as work,
-            auth_file(self._library.auth_dir, wanted.domain, credentials) as path,
+            entered(lambda: auth_file(self._library.auth_dir, wanted.domain, credentials)) as path,
         ):
             digest_file = work / "digest"
             try:
@@ -45,7 +47,7 @@ class Pushes:
                     progress=progress,
                     bars=bars,
                 )
-                digest = digest_file.read_text().strip()
+                digest = (await in_thread(digest_file.read_text)).strip()
             except Invalid as error:
                 raise _not_pushed(wanted, reference, str(error)) from error
         with suppress(PyswarmError):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from node_agent.threads import in_thread
 import asyncio
 import base64
 import os
@@ -33,7 +34,7 @@ def is_remote(context: str) -> bool:
 async def fetch_context(url: str, work: Path, access: RegistryAccess) -> Path:
     """Fetch a context into the empty directory `work` and return its root. A git URL may end with `#REF:DIRECTORY`."""
     target = work / "context"
-    target.mkdir()
+    await in_thread(target.mkdir)
     repository, _, fragment = url.partition("#")
     if repository.startswith(_GIT) or repository.endswith(".git"):
         ref, _, directory = fragment.partition(":")
@@ -43,8 +44,8 @@ async def fetch_context(url: str, work: Path, access: RegistryAccess) -> Path:
             partial(_git, target, access),
         )
         await asyncio.to_thread(shutil.rmtree, target / ".git")  # as in BuildKit
-        root = (target / directory.lstrip("/")).resolve()
-        if not root.is_relative_to(target.resolve()) or not root.is_dir():
+        root = await in_thread((target / directory.lstrip("/")).resolve)
+        if not root.is_relative_to(await in_thread(target.resolve)) or not await in_thread(root.is_dir):
             raise Invalid(f"the repository of the build context has no directory {directory}")
         return root
     file = work / "download"
@@ -52,7 +53,7 @@ async def fetch_context(url: str, work: Path, access: RegistryAccess) -> Path:
     if await asyncio.to_thread(tarfile.is_tarfile, file):
         await asyncio.to_thread(unpack_context, file, target)
     else:
-        file.rename(target / "Dockerfile")
+        await in_thread(file.rename, target / "Dockerfile")
     return target
 
 

@@ -191,8 +191,7 @@ class StageBuilder:
         async with AsyncExitStack() as copies:
             for name, contents in rest.writable.items():
                 if name in rest.text:
-                    work = copies.enter_context(self._library.buildah.scratch("mount"))
-                    copies.push_async_callback(_remove_tree, work)
+                    work = await copies.enter_async_context(self._library.buildah.scratch("mount"))
                     await self.sources.copy_mounted(contents, work)
                     contexts[name] = str(work)
             return await self._build(replace(request, additional_contexts=contexts), rest)
@@ -223,7 +222,7 @@ class StageBuilder:
         if not request.privileged or files is None:
             yield request
             return
-        with self._library.buildah.scratch("writable") as work:
+        async with self._library.buildah.scratch("writable") as work:
             copy = work / "copy"
 
             def moved(location: str) -> str:

@@ -6,6 +6,7 @@ directory, an image keeps their owners. It is cached by its contents, so other f
 
 from __future__ import annotations
 
+from node_agent.threads import in_thread
 import asyncio
 import posixpath
 import re
@@ -55,7 +56,7 @@ class StepSources:
         """Copy the source of a writable bind mount into the directory `target`, under the name SELECTED."""
         async with self._open(contents.origin) as tree:
             try:
-                source = tree.get(contents.path)
+                source = await in_thread(tree.get, contents.path)
             except (Invalid, OSError) as error:
                 raise Invalid(f"RUN --mount: {error}") from error
             await unbroken(asyncio.to_thread(copy_tree, source, target / SELECTED))
@@ -64,7 +65,7 @@ class StepSources:
         """Return those of the paths that exist in an origin."""
         async with self._open(origin) as tree:
             try:
-                return [path for path in paths if tree.find(path)]
+                return [path for path in paths if await in_thread(tree.find, path)]
             except OSError as error:
                 raise Invalid(f"RUN --mount: {error}") from error
 
@@ -125,11 +126,11 @@ class StepSources:
             async with self._container(image) as (_, root):
                 yield SourceTree(root, keep_owners=True)
         elif is_remote(location):
-            with self._library.buildah.scratch("context") as work:
+            async with self._library.buildah.scratch("context") as work:
                 yield SourceTree(await fetch_context(location, work, self._library.access))
         else:
             root = await asyncio.to_thread(Path(location).resolve, strict=True)
-            ignore_file = None if origin or self._files else ignore_file_of(root, self._request.dockerfile)
+            ignore_file = None if origin or self._files else await in_thread(ignore_file_of, root, self._request.dockerfile)
             visible = await asyncio.to_thread(set[Path], included(root, ignore_file)) if ignore_file else None
             yield SourceTree(root, visible=visible)
 
@@ -147,10 +148,10 @@ class StepSources:
     async def _download(self, url: str, checksum: str) -> AsyncGenerator[SourceTree]:
         """Yield a directory with the downloaded file, which has the name and mode that BuildKit gives it."""
         name = posixpath.basename(unquote(urlsplit(url).path).rstrip("/"))
-        with self._library.buildah.scratch("download") as work:
+        async with self._library.buildah.scratch("download") as work:
             file = work / ("__unnamed__" if name in ("", ".", "..") else name)
             await asyncio.to_thread(download, url, file, self._library.access)
-            file.chmod(0o600)
+            await in_thread(file.chmod, 0o600)
             if checksum:
                 actual = await asyncio.to_thread(file_digest, file, checksum.partition(":")[0])
                 if actual != checksum:

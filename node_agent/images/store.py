@@ -5,6 +5,10 @@ manifest and configuration. They are replaced atomically, so reading needs no lo
 
 from __future__ import annotations
 
+from node_agent.threads import in_thread
+from pyswarm.concurrency import unbroken
+import copy
+from contextlib import suppress
 import asyncio
 import base64
 import json
@@ -123,9 +127,43 @@ class ImageStore:
         self._whole_ids: Mapping[str, StoredImage] = {}
         self._found: dict[str, StoredImage] = {}
         self._configs: dict[str, Mapping[str, Any]] = {}
+        self._refreshing: asyncio.Lock | None = None
+        self._layers_in_memory: Mapping[str, Mapping[str, Any]] | None = None
+        """While this is set, lookups do not check whether the files have changed."""
+
+    async def keep_in_memory(self) -> None:
+        """From now on, look up images, configurations and layers in memory, as of the last `refresh`."""
+        self._refreshing = asyncio.Lock()
+        await self.refresh()
+
+    async def refresh(self, *, force: bool = False) -> None:
+        """Read the files again if they have changed, or with `force`. Call this after each change of the store."""
+        if self._refreshing is None:
+            if force:
+                self._load(self.stamp())
+            return
+        async with self._refreshing:
+            fresh = copy.copy(self)  # lookups must not see a half-read store
+            await in_thread(fresh._read_all, force)
+            vars(self).update(vars(fresh))
+
+    def _read_all(self, force: bool) -> None:
+        self._layers_in_memory, self._configs = None, dict(self._configs)
+        with suppress(Fatal, OSError):  # lookups then read the files themselves, and raise the error
+            if force:
+                self._load(self.stamp())
+            for image in self.images():
+                with suppress(Fatal):
+                    self.raw_config(image)
+            self._layers_in_memory = self._layers.get()
+
+    def _layer_records(self) -> Mapping[str, Mapping[str, Any]]:
+        return self._layers.get() if self._layers_in_memory is None else self._layers_in_memory
 
     def stamp(self) -> tuple[int, int, int] | None:
         """Return a value that changes whenever the list of images does; None while there is no store."""
+        if self._layers_in_memory is not None:
+            return self._stamp
         try:
             found = self._images_file.stat()
         except FileNotFoundError:
@@ -134,8 +172,7 @@ class ImageStore:
 
     def images(self) -> Sequence[StoredImage]:
         """Return all images, newest first."""
-        stamp = self.stamp()
-        if stamp != self._stamp:
+        if self._layers_in_memory is None and (stamp := self.stamp()) != self._stamp:
             self._load(stamp)
         return self._images
 
@@ -185,14 +222,15 @@ class ImageStore:
     async def keep(self, image_id: str, manifests: Mapping[str, bytes]) -> None:
         """Save `manifests` for an image, so that the image can also be looked up by their digests. Also remove the
         saved manifests of images that no longer exist."""
-        self._kept.mkdir(mode=0o700, exist_ok=True)
+        await in_thread(self._kept.mkdir, mode=0o700, exist_ok=True)
         for digest, data in manifests.items():
             await asyncio.to_thread(durable.write, self._kept_file(image_id, digest), data)
+        paths = await in_thread(lambda: list(self._kept.iterdir()))
         known = {image.id for image in self.images()}
-        for path in self._kept.iterdir():
+        for path in paths:
             if path.name.partition("-")[0].removeprefix(".") not in known:
-                path.unlink(missing_ok=True)
-        self._load(self.stamp())
+                await in_thread(path.unlink, missing_ok=True)
+        await unbroken(self.refresh(force=True))
 
     def _kept_file(self, image_id: str, digest: str) -> Path:
         return self._kept / f"{image_id}-{digest.removeprefix('sha256:')}"
@@ -219,12 +257,13 @@ class ImageStore:
     def find(self, text: str) -> StoredImage | None:
         """Return the image with this reference, digest, id or id prefix."""
         self.images()
-        if text not in self._found:
+        found = self._found  # `refresh` may replace it while a thread is here
+        if text not in found:
             image = self._search(text)
             if image is None:
                 return None
-            self._found[text] = image
-        return self._found[text]
+            found[text] = image
+        return found[text]
 
     def _search(self, text: str) -> StoredImage | None:
         if text.startswith("sha256:") and text in self._by_digest:
@@ -269,7 +308,7 @@ class ImageStore:
 
     def layers_up_to(self, layer_id: str) -> Sequence[Layer]:
         """Return a layer and those below it, lowest first."""
-        records = self._layers.get()
+        records = self._layer_records()
         return [
             Layer.from_record(self._root, records[id]) for id in reversed(list(_lower(layer_id, records)))
         ]
@@ -277,7 +316,7 @@ class ImageStore:
     def layer_digests(self) -> Sequence[str]:
         """Return the digests of the uncompressed archives of all complete layers, newest first."""
         complete = (
-            each for each in self._layers.get().values() if not (each.get("flags") or {}).get("incomplete")
+            each for each in self._layer_records().values() if not (each.get("flags") or {}).get("incomplete")
         )
         return list(
             dict.fromkeys(
@@ -301,7 +340,7 @@ class ImageStore:
     def layers(self, images: Iterable[StoredImage]) -> Mapping[str, int]:
         """Return the size in bytes of each layer of these images, by layer id. A shared layer appears once, and an
         image's topmost layer comes first."""
-        layers = self._layers.get()
+        layers = self._layer_records()
         return {
             layer: int(layers[layer].get("diff-size") or 0)
             for image in images

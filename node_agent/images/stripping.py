@@ -7,6 +7,7 @@ build cache.
 
 from __future__ import annotations
 
+from node_agent.threads import in_thread
 import hashlib
 import json
 from collections.abc import Sequence
@@ -40,9 +41,9 @@ async def stripped(library: Library, image_id: str, *, volumes: bool = False) ->
     data = json.dumps({**raw, "config": kept, "history": history, "parent": f"sha256:{image.id}"}).encode()
     variant = hashlib.sha256(data).hexdigest()
     if library.store.find(variant) is None:
-        with library.buildah.scratch("variant") as work:
+        async with library.buildah.scratch("variant") as work:
             for name, content in directory_files(data, library.store.layers_of(image)).items():
-                (work / name).write_bytes(content)
+                await in_thread((work / name).write_bytes, content)
             await library.buildah.run("pull", "--policy=always", f"dir:{work}")
         await library.buildah.run("tag", variant, f"{VARIANT}{variant}")
     return variant

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from node_agent.threads import in_thread
 import asyncio
 import contextlib
 import json
@@ -126,22 +127,27 @@ class SandboxedBuilds:
         Returns the ids, by name, of all of the node's images that the build needs, including those that the sandbox
         already has.
         """
-        work, known = directory / "work", bases.copied(directory / _COPIED)
+        work, known = directory / "work", await in_thread(bases.copied, directory / _COPIED)
         needed = bases.local(
             self._images, await asyncio.to_thread(bases.referenced_images, request, work / CONTEXT)
         )
         if missing := [name for name, id in needed.items() if known.get(name) != id]:
             await self._images.save(missing, work / BASES)
-            os.chown(work / BASES, jail.FIRST_ID, jail.FIRST_ID)
+            await in_thread(os.chown, work / BASES, jail.FIRST_ID, jail.FIRST_ID)
         return needed
 
     async def _delete_old(self) -> None:
         """Delete the idle sandboxes that are older than `LIFETIME`."""
-        for mark in self._directory.glob("*/root"):
+
+        def delete_if_old(mark: Path) -> None:
+            if mark.exists() and self._clock.now() - mark.stat().st_mtime > LIFETIME:
+                remove_tree(mark.parent)
+
+        for mark in await in_thread(lambda: list(self._directory.glob("*/root"))):
             lock = self._images.cache_directories.lock(mark.parent)
-            if not lock.locked() and mark.exists() and self._clock.now() - mark.stat().st_mtime > LIFETIME:
+            if not lock.locked():
                 async with lock:
-                    await asyncio.to_thread(remove_tree, mark.parent)
+                    await in_thread(delete_if_old, mark)
 
     @contextlib.asynccontextmanager
     async def _own_network(self, *, connected: bool) -> AsyncGenerator[str]:
@@ -177,10 +183,10 @@ class SandboxedBuilds:
         """
         if request.context == "-":
             await asyncio.to_thread(os.link, directory / CONTEXT, directory / "work" / CONTEXT)
-            os.chown(directory / "work" / CONTEXT, jail.FIRST_ID, jail.FIRST_ID)
+            await in_thread(os.chown, directory / "work" / CONTEXT, jail.FIRST_ID, jail.FIRST_ID)
         copied = await self._copy_bases(request, directory) if request.local_bases else {}
         request = with_host_gateway(request, self._network.host_address())
-        inner_ids = bases.copied(directory / _BUILT)
+        inner_ids = await in_thread(bases.copied, directory / _BUILT)
         pins = {name: inner_ids.get(id, id) for name, id in request.pinned_images.items()}
         request = replace(request, pinned_images=pins)
         job = json.dumps({"request": request.arguments(), "access": asdict(self._images.access)})
