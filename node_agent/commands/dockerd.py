@@ -5,8 +5,6 @@ Only administrators may send them.
 
 from __future__ import annotations
 
-from node_agent.threads import entered
-from node_agent.threads import in_thread
 import asyncio
 import json
 import os
@@ -20,6 +18,7 @@ from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.images.buildah import Images
 from node_agent.storage import mounts
 from node_agent.storage.task_storage import Storage
+from node_agent.threads import entered, in_thread
 from node_agent.volumes.docker_volumes import DockerVolumes
 from pyswarm.api import node_commands as ask
 from pyswarm.errors import Conflict, Invalid
@@ -56,7 +55,9 @@ class DockerCommands:
         await in_thread(self._scratch.mkdir, parents=True, exist_ok=True)
         saved = dockerd.stream(request.socket, "GET", f"/images/{quote(request.id, safe=':')}/get")
         try:
-            async with entered(lambda: tempfile.NamedTemporaryFile(dir=self._scratch, prefix="docker-", suffix=".tar")) as file:
+            async with entered(
+                lambda: tempfile.NamedTemporaryFile(dir=self._scratch, prefix="docker-", suffix=".tar")
+            ) as file:
                 async with aclosing(saved):
                     async for data in saved:
                         await asyncio.to_thread(file.write, data)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from node_agent.threads import entered
-from node_agent.threads import in_thread
 import asyncio
 import shutil
 import tempfile
@@ -26,6 +24,7 @@ from node_agent.images.room import BUILD, DOWNLOAD
 from node_agent.images.space import NoSpace
 from node_agent.images.transfer import CHUNK
 from node_agent.peer_transfer import Target
+from node_agent.threads import entered, in_thread
 from pyswarm.api import node_commands as ask
 from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid, NotFound

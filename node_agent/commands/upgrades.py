@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from node_agent.threads import entered
-from node_agent.threads import in_thread
 import asyncio
 import hashlib
 import json
@@ -18,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from node_agent.self_update import installing, packing, standalone
+from node_agent.threads import entered, in_thread
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host import durable

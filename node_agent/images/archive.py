@@ -6,7 +6,6 @@ digest, so pyswarm also stores the image's original manifests in the archive, in
 
 from __future__ import annotations
 
-from node_agent.threads import in_thread
 import asyncio
 import bz2
 import gzip
@@ -26,6 +25,7 @@ from node_agent.images.library import Library
 from node_agent.images.manifests import proven
 from node_agent.images.naming import matching_names
 from node_agent.images.store import MANIFEST_LIMIT, StoredImage
+from node_agent.threads import in_thread
 from pyswarm.errors import Invalid
 from pyswarm.images.references import familiar, parse
 

@@ -6,7 +6,6 @@ same store, so the node's tasks can use it without a registry.
 
 from __future__ import annotations
 
-from node_agent.threads import in_thread
 import asyncio
 import logging
 import shutil
@@ -29,6 +28,7 @@ from node_agent.images.repair import repair
 from node_agent.images.room import Room
 from node_agent.interfaces import Paths
 from node_agent.storage import mounts
+from node_agent.threads import in_thread
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.errors import PyswarmError
 from pyswarm.images.access import RegistryAccess

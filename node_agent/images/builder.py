@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from node_agent.threads import in_thread
 import asyncio
 import os
 import subprocess
@@ -28,6 +27,7 @@ from node_agent.images.remote_context import fetch_context, is_remote
 from node_agent.images.stages import StageBuilder
 from node_agent.images.step_cache import StepCache
 from node_agent.images.stripping import stripped, triggers
+from node_agent.threads import in_thread
 from pyswarm.api.node_commands import RED, BuildImage
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Invalid
@@ -119,7 +119,9 @@ class Builder:
         build_flags(request, {})  # refuses invalid options, even if every step is cached
         own_context = own_context or is_remote(request.context)
         async with self._local_context(request) as request:
-            text = request.dockerfile_inline or await in_thread(dockerfile_text, Path(request.context), request.dockerfile)
+            text = request.dockerfile_inline or await in_thread(
+                dockerfile_text, Path(request.context), request.dockerfile
+            )
             if own_context:
                 await asyncio.to_thread(_remove_ignored, Path(request.context), request.dockerfile)
                 files = ContextFiles(Path(request.context))
@@ -151,13 +153,22 @@ class Builder:
         async with self._buildah.scratch("build") as work:
             return await self._build_in(work, progress, ignore, request, translation)
 
-    async def _build_in(self, work: Path, progress: Progress, ignore: bool, request: BuildImage, translation: dockerfile.Translation) -> str:
+    async def _build_in(
+        self,
+        work: Path,
+        progress: Progress,
+        ignore: bool,
+        request: BuildImage,
+        translation: dockerfile.Translation,
+    ) -> str:
         with (
             self._tmpfs_dir() as private,
             auths_file(private, request.auths) as logins,
             _short_path(self._buildah.tmp) if request.ssh else nullcontext(self._buildah.tmp) as tmp,
         ):
-            environment = await in_thread(self._buildah.trusting, self._insecure_names(request, translation.text), work)
+            environment = await in_thread(
+                self._buildah.trusting, self._insecure_names(request, translation.text), work
+            )
             environment["TMPDIR"] = str(tmp)
             id_file = work / "iid"
             argv = [

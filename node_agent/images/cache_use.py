@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Iterable
-from functools import cached_property
 from pathlib import Path
 
 from node_agent.images.store import ImageStore

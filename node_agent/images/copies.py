@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from node_agent.threads import in_thread
 import asyncio
 import base64
 import gzip
@@ -16,6 +15,7 @@ from functools import cache
 from node_agent.images.library import Library
 from node_agent.images.store import Layer
 from node_agent.images.transfer import CHUNK, FROM_DEPLOY, PROOF, Piece, directory_files, partial_layers
+from node_agent.threads import in_thread
 from pyswarm.errors import Fatal
 
 FILE_ENTRY = 1

@@ -3,7 +3,6 @@ and searches registries."""
 
 from __future__ import annotations
 
-from node_agent.threads import in_thread
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -16,6 +15,7 @@ from node_agent.images.manifests import is_from_registry, members_of
 from node_agent.images.naming import made_here
 from node_agent.images.platforms import known_platforms, node_platforms
 from node_agent.images.registry import MANIFEST_TYPES, Manifest, Registry
+from node_agent.threads import in_thread
 from pyswarm.api.node_commands import Located
 from pyswarm.errors import NoSuchObject, PyswarmError
 from pyswarm.images.references import HUB_INDEX, Reference, parse, tagged

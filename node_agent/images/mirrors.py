@@ -6,20 +6,19 @@ files that have already arrived are not sent twice."""
 
 from __future__ import annotations
 
-from node_agent.threads import in_thread
-from contextlib import suppress
 import asyncio
 import json
 import os
 import re
 import shutil
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager, closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from node_agent.images.context_files import ContextFiles, read_listing
 from node_agent.images.mirror_update import MirrorUpdate, read_part
+from node_agent.threads import in_thread
 from pyswarm.clock import Clock
 from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid, Unavailable

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from node_agent.threads import in_thread
 import asyncio
 import json
 from collections.abc import Collection, Mapping, Sequence
@@ -14,6 +13,7 @@ from node_agent.images.store import HOLDER
 from node_agent.images.stripping import stripped
 from node_agent.interfaces import ImageConfig
 from node_agent.storage import mounts
+from node_agent.threads import in_thread
 from pyswarm.concurrency import SingleFlight
 from pyswarm.errors import Invalid, PyswarmError
 

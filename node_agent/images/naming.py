@@ -7,7 +7,6 @@ forms at a time.
 
 from __future__ import annotations
 
-from node_agent.threads import in_thread
 import asyncio
 import json
 from collections.abc import Mapping, Sequence
@@ -16,6 +15,7 @@ from pathlib import Path
 from node_agent.images.manifests import is_from_registry
 from node_agent.images.program import Buildah
 from node_agent.images.store import ImageStore, StoredImage
+from node_agent.threads import in_thread
 from pyswarm.clock import Clock
 from pyswarm.concurrency import unbroken
 from pyswarm.host import durable, json_records

@@ -12,7 +12,6 @@ import json
 from collections.abc import Mapping
 from pathlib import Path
 
-from node_agent.images.parsed_file import ParsedFile
 from node_agent.images.store import ImageStore, StoredImage
 from pyswarm.concurrency import unbroken
 from pyswarm.host import durable, json_records

@@ -3,12 +3,6 @@ raises its errors as exceptions."""
 
 from __future__ import annotations
 
-import threading
-from node_agent.threads import in_thread
-from collections.abc import AsyncGenerator, Awaitable
-from contextlib import asynccontextmanager
-from pyswarm.concurrency import unbroken
-from pyswarm.clock import RandomIds
 import asyncio
 import json
 import os
@@ -16,17 +10,19 @@ import pty
 import re
 import shutil
 import signal
-import tempfile
 import termios
+import threading
 import urllib.parse
-from collections.abc import Callable, Generator, Mapping, Sequence
-from contextlib import closing, contextmanager, nullcontext, suppress
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager, closing, nullcontext, suppress
 from pathlib import Path
 
 from node_agent.images.busy import Busy
 from node_agent.images.syncing import StoreSync, copy_indexes
 from node_agent.interfaces import Paths
-from pyswarm.concurrency import both, within
+from node_agent.threads import in_thread
+from pyswarm.clock import RandomIds
+from pyswarm.concurrency import both, unbroken, within
 from pyswarm.errors import Fatal, Invalid, MissingProgram, PyswarmError
 from pyswarm.host import oom_score
 from pyswarm.host.subprocesses import spawn
@@ -155,11 +151,14 @@ class Buildah:
         """
         environment = environment or await in_thread(self.prepare)
         with self.commands, closing(_Terminal()) if bars else nullcontext() as terminal:
-            async with self._reporting_end(), spawn(
-                *self._argv(command, arguments),
-                stderr=terminal.end if terminal is not None else asyncio.subprocess.PIPE,
-                env=environment,
-            ) as process:
+            async with (
+                self._reporting_end(),
+                spawn(
+                    *self._argv(command, arguments),
+                    stderr=terminal.end if terminal is not None else asyncio.subprocess.PIPE,
+                    env=environment,
+                ) as process,
+            ):
                 try:
                     errors = await terminal.output() if terminal is not None else process.stderr
                     assert process.stdout is not None and errors is not None

@@ -6,7 +6,6 @@ Pulls from a private registry use the credentials that `--with-registry-auth` st
 
 from __future__ import annotations
 
-from node_agent.threads import in_thread
 import asyncio
 import json
 import re
@@ -26,6 +25,7 @@ from node_agent.images.space import NoSpace
 from node_agent.images.store import StoredImage
 from node_agent.images.transfer import FROM_DEPLOY, Download, Piece
 from node_agent.interfaces import ImageConfig
+from node_agent.threads import in_thread
 from pyswarm.concurrency import SingleFlight, unbroken
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.host import durable
@@ -126,7 +126,11 @@ class Pulls:
             and digest
             and self._library.store.config(image).architecture != node_architecture()
         ):
-            return None if members_of((await in_thread(self._library.store.manifests, image)).get(digest, b"")) else image
+            return (
+                None
+                if members_of((await in_thread(self._library.store.manifests, image)).get(digest, b""))
+                else image
+            )
         return image
 
     def _wants_pull(self, reference: str, policy: str, image: StoredImage | None) -> bool:

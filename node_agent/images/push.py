@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from node_agent.threads import entered
-from node_agent.threads import in_thread
 import asyncio
 from contextlib import suppress
 
@@ -11,6 +9,7 @@ from node_agent.images.auth import auth_file, decode_header
 from node_agent.images.library import Library
 from node_agent.images.program import Progress
 from node_agent.images.registry import access_refused
+from node_agent.threads import entered, in_thread
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.references import Reference, parse
 from pyswarm.status import external

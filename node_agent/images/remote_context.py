@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from node_agent.threads import in_thread
 import asyncio
 import base64
 import os
@@ -15,6 +14,7 @@ from functools import partial
 from http.client import HTTPException
 from pathlib import Path
 
+from node_agent.threads import in_thread
 from pyswarm.errors import Invalid, MissingProgram, Unavailable
 from pyswarm.host.subprocesses import spawn
 from pyswarm.host.unpacking import unpack

@@ -6,7 +6,6 @@ directory, an image keeps their owners. It is cached by its contents, so other f
 
 from __future__ import annotations
 
-from node_agent.threads import in_thread
 import asyncio
 import posixpath
 import re
@@ -24,6 +23,7 @@ from node_agent.images.remote_context import download, fetch_context, is_remote
 from node_agent.images.source_tree import Layout, SourceTree, file_digest
 from node_agent.images.step_cache import StepCache
 from node_agent.images.stripping import stripped
+from node_agent.threads import in_thread
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import unbroken
@@ -130,7 +130,11 @@ class StepSources:
                 yield SourceTree(await fetch_context(location, work, self._library.access))
         else:
             root = await asyncio.to_thread(Path(location).resolve, strict=True)
-            ignore_file = None if origin or self._files else await in_thread(ignore_file_of, root, self._request.dockerfile)
+            ignore_file = (
+                None
+                if origin or self._files
+                else await in_thread(ignore_file_of, root, self._request.dockerfile)
+            )
             visible = await asyncio.to_thread(set[Path], included(root, ignore_file)) if ignore_file else None
             yield SourceTree(root, visible=visible)
 

@@ -5,15 +5,13 @@ manifest and configuration. They are replaced atomically, so reading needs no lo
 
 from __future__ import annotations
 
-from node_agent.threads import in_thread
-from pyswarm.concurrency import unbroken
-import copy
-from contextlib import suppress
 import asyncio
 import base64
+import copy
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, cast
@@ -21,6 +19,8 @@ from typing import Any, cast
 from node_agent.images.parsed_file import ParsedFile
 from node_agent.images.platforms import node_architecture
 from node_agent.interfaces import ImageConfig
+from node_agent.threads import in_thread
+from pyswarm.concurrency import unbroken
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Conflict, Fatal, Invalid
 from pyswarm.host import durable
@@ -289,6 +289,8 @@ class ImageStore:
     def raw_config(self, image: StoredImage) -> Mapping[str, Any]:
         """Return the image's OCI configuration as parsed JSON."""
         if image.id not in self._configs:
+            if self._layers_in_memory is not None:
+                raise Fatal(f"image {image.id[:12]} was removed or is damaged: it has no configuration")
             try:
                 data: Any = json.loads(self.config_bytes(image))
             except (OSError, ValueError) as error:

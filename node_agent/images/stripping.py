@@ -7,7 +7,6 @@ build cache.
 
 from __future__ import annotations
 
-from node_agent.threads import in_thread
 import hashlib
 import json
 from collections.abc import Sequence
@@ -15,6 +14,7 @@ from collections.abc import Sequence
 from node_agent.images.library import Library
 from node_agent.images.store import VARIANT
 from node_agent.images.transfer import directory_files
+from node_agent.threads import in_thread
 
 
 def triggers(library: Library, image_id: str) -> Sequence[str]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from node_agent.threads import in_thread
 import asyncio
 import contextlib
 import json
@@ -25,6 +24,7 @@ from node_agent.interfaces import NetworkPort, Paths
 from node_agent.sandbox import bases, jail, result
 from node_agent.sandbox.build_process import BASES, CONTEXT, RESULT
 from node_agent.sandbox.limits import BuildCgroups, Limits
+from node_agent.threads import in_thread
 from node_agent.volumes.store import remove_tree
 from pyswarm.api.node_commands import BuildInSandbox, Built
 from pyswarm.clock import Clock, RandomIds
