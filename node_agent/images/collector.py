@@ -101,7 +101,9 @@ class Collector:
             if needs != previous:
                 data = json.dumps({"keep": needs.keep, "expendable": needs.expendable}).encode()
                 await asyncio.to_thread(durable.write, self._needs_file, data)
-            await self._ownership.end_grace(self._ids([name for name in needs.keep if "sha256:" in name]))
+            # `compose up` does not pin its images, so only a task shows that one was deployed.
+            pinned = self._ids([name for name in needs.keep if "sha256:" in name])
+            await self._ownership.end_grace(pinned.union(self._holders.released))
         kept = self._ids(needs.keep)
         self._unreferenced = self._ownership.obsolete(kept, cache_lifetime=MIN_AGE)
         obsolete = (*self._ownership.obsolete(kept), *self._superseded_pulls() - kept)

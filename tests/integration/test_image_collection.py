@@ -145,3 +145,12 @@ async def test_the_next_agent_removes_leftovers(node: Node) -> None:
     await asyncio.to_thread(shutil.copytree, node.lab.context, buildah.tmp / "buildah123")
     await Images(node.lab.paths).collector.remove_leftovers()
     assert node.free > free - MIB and (root / "data").exists()
+
+
+async def test_an_unpinned_build_is_removed_once_its_tasks_are_replaced(node: Node) -> None:
+    first = await node.build(DATA)
+    await node.images.mount(await node.images.ensure("app", "never", ""))
+    second = await node.build(DATA)
+    await node.images.release(())
+    await node.keep("app")
+    assert node.images.find(second) and not node.images.find(first)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import json
 import subprocess
 import tarfile
 from collections.abc import AsyncIterator
@@ -132,3 +133,13 @@ async def test_a_build_cannot_fill_the_disk(lab: Lab, small_disk: None, images: 
     script = "while true; do /busybox head -c 1000000 /dev/zero >>/big; done"
     assert "not enough space" in await failure_of(lab, images, script, Limits(memory=MEMORY))
     assert (await images.cache_size())[1] < 100_000
+
+
+async def test_a_sandbox_keeps_only_its_recent_builds(lab: Lab, images: Images) -> None:
+    index, counts = lab.paths.state / "sandboxes/ci/store/images/overlay-images/images.json", []
+    for number in range(4):
+        (lab.context / "Dockerfile").write_text(f"FROM scratch\nCOPY Dockerfile /\nENV n={number}")
+        request = BuildInSandbox(context="-", owner="ci", tags=("app",))
+        (await build_in_sandbox(lab, images, request, Limits(memory=MEMORY)))[1].result()
+        counts.append(len(json.loads(index.read_text())))
+    assert counts == [2, 4, 6, 6]

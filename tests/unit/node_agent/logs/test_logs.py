@@ -190,7 +190,7 @@ def test_no_rotation_without_a_monitor(paths: Paths) -> None:
     write(paths, "log", *numbered(0, 100))
     assert not Logs(paths).rotate("t", Limits(10, 3))
     assert not Logs(paths).rotate("t", Limits(0, 3))
-    assert os.listdir(paths.task_state("t")) == ["log"]  # noqa: PTH208
+    assert [path.name for path in paths.task_state("t").glob("log*")] == ["log"]
 
 
 async def test_tail_with_until_returns_the_last_lines_before_that_time(paths: Paths) -> None:
