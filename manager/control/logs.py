@@ -46,15 +46,11 @@ async def stream_logs(
     """Yield the requested log lines of the tasks that pass `visible`. Raises NotFound if a service or task does not
     exist. `stored` has the logs of requested tasks that are no longer on record."""
     deleted = {failure.task.id for failure in stored}
-    request = replace(request, tasks=tuple(id for id in request.tasks if id not in deleted))
-    await controller.read(lambda view: _check(view, request, visible(view)))
+    on_record = replace(request, tasks=tuple(id for id in request.tasks if id not in deleted))
+    await controller.read(lambda view: _check(view, on_record, visible(view)))
     source = Source(controller, broker, request, visible)
     logs = [_stored_lines(failure, request) for failure in stored]
-    live = not stored or request.services or request.tasks or request.nodes
-    if live and request.follow:
-        parts = [merged(logs), source.follow()]
-    else:
-        parts = [merged([*logs, source.once()] if live else logs)]
+    parts = [merged(logs), source.follow()] if request.follow else [merged([*logs, source.once()])]
     for part in parts:
         async with contextlib.aclosing(part) as lines:
             async for line in lines:

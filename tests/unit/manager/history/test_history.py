@@ -28,7 +28,7 @@ from pyswarm.api import (
     SpecBox,
     Use,
 )
-from pyswarm.concurrency import run_concurrently
+from pyswarm.concurrency import run_concurrently, within
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.objects import Grant, Service, Task, TaskState
 from pyswarm.specs import STACK_LABEL, ConfigSpec, ContainerSpec, SecretSpec, ServiceSpec, TaskSpec
@@ -158,6 +158,9 @@ async def test_the_next_leader_shows_the_past_to_those_who_may_see_it(caplog):
         assert [task.id for task in (await control.failures(failures, viewers["shop"])).tasks] == ["t1"]
         (line,) = [line async for line in control.logs(logs, viewers["shop"])]
         assert "cannot get the logs" in line.warning
+        async with aclosing(control.logs(replace(logs, follow=True), ROOT)) as followed:
+            assert await anext(followed) == line
+            assert not await within(0.05, anext(followed)), "it stays open, as for any stopped task"
         assert (await control.past_usage(usage, viewers["shop"])).periods[0].memory == 64
         assert (await control.failures(failures, viewers["blog"])).tasks == ()
         with pytest.raises(NotFound):
