@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
-from contextlib import aclosing, asynccontextmanager, suppress
+from contextlib import aclosing, asynccontextmanager
 from pathlib import Path
 
 from pyswarm.api import NodeCommand
@@ -21,16 +21,24 @@ BUSY_WAIT = 15.0
 """Seconds to wait for the manager if the agent still has a session."""
 RESTART_WAIT = 25.0
 """Seconds to wait for the manager once it has the reserve."""
+AGENT_WAIT = 20.0
+"""Seconds to wait for an agent that is starting on a full disk."""
 SETTLE = 1.0
 """Seconds for the manager and the agent to exchange their news, before and after a command that has the reserve."""
 
 
 def node_config(state: Path, run: Path) -> NodeConfig | None:
     """Return this node's settings if this user can reach its agent, and otherwise None."""
-    if os.access(run / AGENT_SOCKET, os.W_OK) and supervisor.holder(run / "agent.lock"):
-        with suppress(PyswarmError, OSError):
-            return nodeconfig.load(state)
-    return None
+    try:
+        config = nodeconfig.load(state)
+    except (PyswarmError, OSError):
+        return None
+    deadline = time.monotonic() + AGENT_WAIT
+    while not (os.access(run / AGENT_SOCKET, os.W_OK) and supervisor.holder(run / "agent.lock")):
+        if time.monotonic() > deadline or not full_disk.is_full(state):
+            return None
+        time.sleep(0.2)
+    return config
 
 
 def connect(config: NodeConfig, *, synchronous: bool = False) -> Client:

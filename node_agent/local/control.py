@@ -13,7 +13,7 @@ import grpc.aio
 from node_agent.commands.exchange import Exchange, on
 from node_agent.commands.run import Commands
 from node_agent.local import objects
-from node_agent.local.reserve import Reserve
+from node_agent.local.reserve import KEPT_FROM_MANAGER, Reserve
 from node_agent.storage.task_storage import Storage
 from node_agent.stream_handlers import StreamHandlers
 from node_agent.task.lifecycle import StopOverrides
@@ -203,7 +203,7 @@ class LocalControl:
         return {}
 
     async def _lend(self, request: BorrowReserve, exchange: Exchange) -> ask.Nothing:
-        async with self.reserve.lent():
+        async with self.reserve.lent(KEPT_FROM_MANAGER):
             await exchange.send(b"lent")
             await asyncio.sleep(LONGEST_LOAN)
         return {}

@@ -31,6 +31,8 @@ log = logging.getLogger(__name__)
 MIB = 1 << 20
 SIZES = {"worker": 16 * MIB, "manager": 80 * MIB}
 """The reserve by role. etcd allocates a log file of 61 MiB when it starts."""
+KEPT_FROM_MANAGER = 8 * MIB
+"""The part that only the agent's own deletions borrow, because etcd keeps what it allocates."""
 INODES = 128
 PERIOD = 5.0
 DELETIONS = (ask.RemoveImages, ask.PruneImages, ask.RemoveVolume, ask.PruneVolumes, ask.DeleteTrash)
@@ -66,14 +68,14 @@ class ReserveFiles:
                 for number in range(INODES):
                     (self._directory / f"inode-{number}").touch()
 
-    def release(self) -> int:
-        """Free the space and the inodes. Returns the bytes that were held."""
+    def release(self, keep: int = 0) -> int:
+        """Free the inodes, and all space except `keep` bytes. Returns the bytes that were held."""
         with self._lock:
             size = self.size()
             for path in self._directory.glob("inode-*"):
                 path.unlink()
-            if size:
-                os.truncate(self._space, 0)
+            if size > keep:
+                os.truncate(self._space, keep)
                 durable.sync(self._space)  # ext4 reuses freed blocks only after a journal commit
             return size
 
@@ -134,17 +136,17 @@ class Reserve:
         }
 
     @asynccontextmanager
-    async def lent(self) -> AsyncGenerator[None]:
-        """If the disk is full, freeze the containers and release the reserve for the duration of the block."""
+    async def lent(self, keep: int = 0) -> AsyncGenerator[None]:
+        """If the disk is full, freeze the containers and release all but `keep` bytes for the block."""
         self._borrowers += 1
         try:
-            await unbroken(self._lend())
+            await unbroken(self._lend(keep))
             yield
         finally:
             self._borrowers -= 1
             await unbroken(self._end_loan())
 
-    async def _lend(self) -> None:
+    async def _lend(self, keep: int) -> None:
         async with self._turn:
             if not await asyncio.to_thread(full_disk.is_full, self._state):
                 return
@@ -154,7 +156,7 @@ class Reserve:
             running = {task.id for task in tasks if task.status.pid and not task.status.paused}
             self._record.write_text(" ".join(running))
             await asyncio.gather(*map(self._freeze, sorted(running.difference(self._frozen))))
-            self._lent_bytes = max(self._lent_bytes, await asyncio.to_thread(self.files.release))
+            self._lent_bytes = max(self._lent_bytes, await asyncio.to_thread(self.files.release, keep))
             self._worker.run_watchers.add(self._before_run)
 
     async def _freeze(self, task_id: str) -> None:
