@@ -101,7 +101,7 @@ class Collector:
             if needs != previous:
                 data = json.dumps({"keep": needs.keep, "expendable": needs.expendable}).encode()
                 await asyncio.to_thread(durable.write, self._needs_file, data)
-            # `compose up` does not pin its images, so only a task shows that one was deployed.
+            # An image that a task has used was deployed, even if it was replaced before the leader listed it.
             pinned = self._ids([name for name in needs.keep if "sha256:" in name])
             await self._ownership.end_grace(pinned.union(self._holders.released))
         kept = self._ids(needs.keep)

@@ -147,7 +147,7 @@ async def test_the_next_agent_removes_leftovers(node: Node) -> None:
     assert node.free > free - MIB and (root / "data").exists()
 
 
-async def test_an_unpinned_build_is_removed_once_its_tasks_are_replaced(node: Node) -> None:
+async def test_an_unlisted_build_is_removed_once_its_tasks_are_replaced(node: Node) -> None:
     first = await node.build(DATA)
     await node.images.mount(await node.images.ensure("app", "never", ""))
     second = await node.build(DATA)
