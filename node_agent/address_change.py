@@ -62,15 +62,18 @@ def source_address_towards(managers: Iterable[str]) -> str:
     return ""
 
 
+def moved_to(config: NodeConfig) -> str:
+    """Return the machine's address towards the managers if it has lost its data path address, otherwise ""."""
+    return "" if is_local_address(config.data_path_addr) else source_address_towards(config.managers)
+
+
 def other_addresses(config: NodeConfig) -> Mapping[str, Any]:
     """Return new values for the node's address settings, by setting name, if the machine's IP address has changed.
 
     The result is empty if the machine still has its data path address (the one for overlay traffic), or has no usable
     new address. Looking for a new address may block for a while.
     """
-    if is_local_address(config.data_path_addr):
-        return {}
-    now = source_address_towards(config.managers)
+    now = moved_to(config)
     if not now or ipaddress.ip_address(now).is_loopback:
         return {}
     if config.role == "manager" and not _usable_by_manager(config, now):

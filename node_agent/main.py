@@ -317,6 +317,7 @@ class Agent:
             refused=self._record_registration_error,
             on_contact=self._on_manager_contact,
             boot_id=clones.ensure_boot_id(self._config.run),
+            moved_to=lambda: address_change.moved_to(self._config),
             is_clone=partial(clones.is_clone, self._config.run),
         )
         self._identity = Identity(

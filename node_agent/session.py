@@ -168,6 +168,7 @@ class Session:
         refresh: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0),
         proxy_reports: Callable[[], AsyncIterator[ProxyReport]] | None = None,
         boot_id: str = "",
+        moved_to: Callable[[], str] = lambda: "",
         is_clone: Callable[[], bool] = lambda: False,
     ) -> None:
         """Set up the agent's session with the managers. The callbacks include:
@@ -193,6 +194,7 @@ class Session:
         self._clock = clock
         self._addr = addr
         self._boot_id = boot_id
+        self._moved_to = moved_to
         self._is_clone = is_clone
         self._data_path_addr = data_path_addr
         self._remember_managers = remember_managers
@@ -299,6 +301,7 @@ class Session:
                 going_down=self._shutting_down,
                 boot_id=self._boot_id,
                 clone=self._is_clone(),
+                moved_to=self._moved_to(),
                 running_tasks=tuple(self._worker.running_tasks()),
             )
             stream = cast("AsyncGenerator[SessionMessage, None]", stub.stream("Dispatcher.Session", request))

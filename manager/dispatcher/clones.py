@@ -62,15 +62,16 @@ class CloneGuard:
 
     async def admit(self, node_id: str, request: SessionRequest) -> None:
         """Return once the machine may register as the node. Raises Cloned or Contested."""
+        address = request.moved_to or request.addr
         deadline = self.clock.monotonic() + MAX_WAIT
         while node := await self.controller.read(lambda view: view.get(Node, node_id)):
             verdict = self._judge(node, request)
             if verdict == "accept":
                 return
             if verdict == "refuse":
-                await self._report(node, request.addr)
+                await self._report(node, address)
                 raise Cloned(
-                    f"this machine ({request.addr}) runs nothing, because it is a clone of node "
+                    f"this machine ({address}) runs nothing, because it is a clone of node "
                     f"{node.description.hostname} ({node.status.addr}). {REMEDY}"
                 )
             if self.clock.monotonic() >= deadline:
@@ -91,7 +92,8 @@ class CloneGuard:
         if session and _heartbeats_since(session, request.boot_id) >= PROOF_OF_LIFE:
             return "refuse"
         # A rebooted machine answers the probes of its old address, which keeps the node from being marked down.
-        return "accept" if request.addr == node.status.addr and self._is_silent(session) else "wait"
+        same_address = request.addr == node.status.addr and not request.moved_to
+        return "accept" if same_address and self._is_silent(session) else "wait"
 
     def _is_silent(self, session: Holder | None) -> bool:
         settings = self.controller.state.view.settings

@@ -34,6 +34,7 @@ def check(request: SessionRequest) -> None:
     description = request.description
     problems = [
         *(_address("addr", request.addr)),
+        *(_address("moved_to", request.moved_to)),
         *(_address("data_path_addr", request.data_path_addr)),
         *(_host_port("join_addr", request.join_addr)),
         *(_host_port("api_addr", request.api_addr)),

@@ -24,7 +24,7 @@ async def explaining_oom_kills() -> AsyncGenerator[None]:
     try:
         yield
     except (Invalid, Fatal) as error:
-        for kill in await asyncio.to_thread(kernel_log.oom_kills):
+        for kill in reversed(await asyncio.to_thread(kernel_log.oom_kills)):
             if kill.score == oom_score.BUILD and kill not in earlier:
                 cause = NODE_RAN_OUT if kill.came_from_above(kill.cgroup) else _AT_LIMIT
                 raise Invalid(f"{error}\n{cause}") from error

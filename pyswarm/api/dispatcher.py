@@ -41,6 +41,8 @@ class SessionRequest(Message):
     """See `pyswarm.host.clones`. Agents before 0.4.0 send none."""
     clone: bool = False
     """Whether a leader has refused this machine as a clone since it booted."""
+    moved_to: str = ""
+    """The machine's actual address, if it does not have `data_path_addr`. A clone starts with the original's."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1140,7 +1140,7 @@ class RenewCertificateRequest(_message.Message):
     def __init__(self, host: _Optional[str] = ...) -> None: ...
 
 class SessionRequest(_message.Message):
-    __slots__ = ("description", "session_id", "data_path_addr", "addr", "join_addr", "api_addr", "going_down", "running_tasks", "boot_id", "clone")
+    __slots__ = ("description", "session_id", "data_path_addr", "addr", "join_addr", "api_addr", "going_down", "running_tasks", "boot_id", "clone", "moved_to")
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_PATH_ADDR_FIELD_NUMBER: _ClassVar[int]
@@ -1151,6 +1151,7 @@ class SessionRequest(_message.Message):
     RUNNING_TASKS_FIELD_NUMBER: _ClassVar[int]
     BOOT_ID_FIELD_NUMBER: _ClassVar[int]
     CLONE_FIELD_NUMBER: _ClassVar[int]
+    MOVED_TO_FIELD_NUMBER: _ClassVar[int]
     description: _objects_pb2.NodeDescription
     session_id: str
     data_path_addr: str
@@ -1161,7 +1162,8 @@ class SessionRequest(_message.Message):
     running_tasks: _containers.RepeatedScalarFieldContainer[str]
     boot_id: str
     clone: bool
-    def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., session_id: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., addr: _Optional[str] = ..., join_addr: _Optional[str] = ..., api_addr: _Optional[str] = ..., going_down: _Optional[bool] = ..., running_tasks: _Optional[_Iterable[str]] = ..., boot_id: _Optional[str] = ..., clone: _Optional[bool] = ...) -> None: ...
+    moved_to: str
+    def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., session_id: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., addr: _Optional[str] = ..., join_addr: _Optional[str] = ..., api_addr: _Optional[str] = ..., going_down: _Optional[bool] = ..., running_tasks: _Optional[_Iterable[str]] = ..., boot_id: _Optional[str] = ..., clone: _Optional[bool] = ..., moved_to: _Optional[str] = ...) -> None: ...
 
 class SessionMessage(_message.Message):
     __slots__ = ("session_id", "node", "managers", "heartbeat_period", "data_path_port", "takes_descriptions", "root_ca")

@@ -27,10 +27,10 @@ async def test_a_clone_is_refused_and_reported_until_it_is_gone(address, monkeyp
         beat = await register(leader, "original")
         for _ in range(2):
             with pytest.raises(Contested):
-                await register(leader, "copy", addr=address)
+                await register(leader, "copy", moved_to=address)
             await leader.dispatcher.heartbeat(beat, peer("n1"))
         with pytest.raises(Cloned):
-            await register(leader, "copy", addr=address)
+            await register(leader, "copy", moved_to=address)
         beat = await register(leader, "original")
         text = (await leader.node("n1")).clone_finding.text
         assert address in text and REQUEST.addr in text
@@ -43,7 +43,7 @@ async def test_a_clone_takes_over_only_by_booting_while_the_original_is_down(mon
     monkeypatch.setattr(clones, "MAX_WAIT", 0.3)
     async with leading(objects=[KNOWN]) as leader:
         with pytest.raises(Contested):  # the original has not found this new leader yet
-            await register(leader, "copy", addr="10.0.0.9")
+            await register(leader, "copy", moved_to="10.0.0.9")
         await leader.dispatcher.leave(Empty(), peer("n1"))
         with pytest.raises(Cloned):
             await register(leader, "copy", addr="10.0.0.9", clone=True)
