@@ -185,11 +185,16 @@ def load_environment(
     if not paths and environ.get("COMPOSE_DISABLE_ENV_FILE", "").lower() not in ("1", "t", "true"):
         default = Path(directory) / ".env"
         paths = [str(default)] if disk.is_file(str(default)) else []
-    found: dict[str, str] = {}
-    for path in paths:
+    return {**read_variables(paths, environ, disk), "PWD": str(Path.cwd()), **environ}
+
+
+def read_variables(paths: Sequence[Path | str], environ: Mapping[str, str], disk: Files) -> dict[str, str]:
+    """Return the variables that env files set. Their values can refer to `environ` and to earlier files."""
+    variables: dict[str, str] = {}
+    for path in map(str, paths):
         if path != "/dev/null":
-            found.update(dotenv.parse(read_env_file(path, None, disk), environ.get, found))
-    return {**found, "PWD": str(Path.cwd()), **environ}
+            variables |= dotenv.parse(read_env_file(path, None, disk), environ.get, variables)
+    return variables
 
 
 def read_file(path: str, asked_at: Position | None, disk: Files = DISK) -> Source:

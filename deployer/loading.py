@@ -10,7 +10,6 @@ from functools import cache, cached_property
 from pathlib import Path
 from typing import Literal
 
-from compose import dotenv
 from compose.convert import StackSpecs
 from compose.deployment import specs_of
 from compose.errors import ComposeErrors, refusal
@@ -24,7 +23,7 @@ from compose.start import (
     Files,
     find_files,
     load_environment,
-    read_env_file,
+    read_variables,
 )
 from deployer.binds.content import DiskReader, Reader
 from deployer.events import Notice
@@ -148,7 +147,7 @@ class Loader:
         if not stored:
             return replace(self._without_stored, loader=self if stored is None else None)
         usable = {name: value for name, value in stored.items() if not _locates_project(name)}
-        explicit = self._read_variables(self._env_files, usable | self._environ) | self._environ
+        explicit = read_variables(self._env_files, usable | self._environ, self._disk) | self._environ
         winning = {name: value for name, value in usable.items() if explicit.get(name, value) == value}
         overrides = {
             name: explicit.get(name, usable[name]) for name in sorted(usable) if name not in interpolate_only
@@ -182,14 +181,8 @@ class Loader:
         path = Path(project.directory, ".env")
         if not self._env_files and self._disk.is_file(str(path)):
             with suppress(ComposeErrors):  # COMPOSE_DISABLE_ENV_FILE lets a project load despite a broken one
-                return self._read_variables([path], project.environment)
+                return read_variables([path], project.environment, self._disk)
         return {}
-
-    def _read_variables(self, paths: Sequence[Path], environ: Mapping[str, str]) -> dict[str, str]:
-        values: dict[str, str] = {}
-        for path in paths:
-            values |= dotenv.parse(read_env_file(str(path), None, self._disk), environ.get, values)
-        return values
 
     def _load(
         self, environ: Mapping[str, str], name: str | None, dotenv_overrides: Mapping[str, str]
