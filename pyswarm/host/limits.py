@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import errno
 import logging
 import os
@@ -86,6 +85,8 @@ async def restart_after_thread_exhaustion() -> None:
     The restart is needed because gRPC does not recover from a failure to start a thread: its calls hang forever, even
     past their deadlines. A daemon loses no state by restarting.
     """
+    import asyncio  # slow to import, and `ps` loads this module
+
     refused = False
     while True:
         await asyncio.sleep(in_step(THREAD_CHECK_PERIOD))
