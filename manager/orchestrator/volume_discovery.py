@@ -3,7 +3,7 @@
 No data is moved. The home node is inferred from the tasks that write to the volume: it is the node where they run, or
 last ran. If they are on several nodes, each node keeps its own separate volume, unless the volume's spec sets
 `per_node` to false. If there are no such tasks, the home is a node that reports having a volume of that name. A volume
-that was never used gets its home from the scheduler instead.
+that was never used gets its home from the scheduler instead. The same inference replaces a damaged record.
 """
 
 from __future__ import annotations
@@ -30,20 +30,37 @@ class HomeFinder:
         return ()
 
     def everything(self, view: View) -> Iterable[Key]:
-        return [
-            ("volume", name)
-            for name in dict.fromkeys(n for s in view.services() for n in _shared_volume_names(s))
-        ]
+        for name in dict.fromkeys(n for s in view.services() for n in _shared_volume_names(s)):
+            yield "volume", name
+        for service in view.services():
+            if service.spec.volumes_per_slot and not service.pending_delete:
+                yield "service", service.id
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan, homes = Plan(), Homes(view)
-        for _, name in keys:
+        for volume in _lost_slot_volumes(view, homes, [id for kind, id in keys if kind == "service"]):
+            plan.put(volume)
+        for name in (name for kind, name in keys if kind == "volume"):
             known = view.by_name(Volume, name)
             decided = known is not None and (known.node_id or known.anywhere)
             found = None if decided else _with_inferred_home(view, homes, name, known)
             if found is not None:
                 plan.put(found)
         return plan
+
+
+def _lost_slot_volumes(view: View, homes: Homes, service_ids: Sequence[str]) -> Iterable[Volume]:
+    """Return new records for the replicas' own volumes that have data on a node, but no record."""
+    records: dict[str, Volume] = {}
+    for task in sorted((t for id in service_ids for t in view.tasks_of_service(id)), key=age_order):
+        if not task.slot_volumes or (node := view.get(Node, task.node_id)) is None:
+            continue
+        for mount in task.spec.container.mounts:
+            name = volume_name(task, mount)
+            lost = name and homes.record(name) is None and (live(task) or name in node.description.volumes)
+            if lost and (record := homes.settled(task, name, mount)):
+                records[name] = record
+    return records.values()
 
 
 def _shared_volume_names(service: Service) -> Iterable[str]:

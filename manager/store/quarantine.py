@@ -11,6 +11,7 @@ from urllib.parse import quote
 from manager.store.etcd_client import MEMBER_LIST, RANGE, TXN, EtcdClient
 from manager.store.etcd_pb import rpc_pb2 as pb
 from manager.store.layout import Keys, prefix_end
+from pyswarm.errors import Unavailable
 from pyswarm.host import durable
 
 log = logging.getLogger(__name__)
@@ -44,7 +45,10 @@ class Quarantine:
         )
         for key in (record.key, witness, *name_keys):
             request.success.add().request_delete_range.key = key
-        await client.call(TXN, request, repeatable=True)
+        request.failure.add(request_range=pb.RangeRequest(key=record.key, keys_only=True))
+        answer = await client.call(TXN, request, repeatable=True)
+        if not answer.succeeded and answer.responses[0].response_range.kvs:
+            raise Unavailable(f"the damaged record of {subject} has just been replaced: try again")
         log.error("the record of %s was damaged, and has been moved to %s", subject, self._directory)
         return True
 

@@ -35,7 +35,7 @@ SEAL_KEY = Path("manager/seal.key")
 LOCKED_KEYS = Path("manager/keys.locked")
 """The file, in the state directory, that holds a manager's keys when autolock is on: the key that encrypts the cluster
 state at rest, and the node's private key. Both are encrypted with the unlock key."""
-DAMAGED_RECORDS = "damaged-records"
+DAMAGED_RECORDS = Path("manager/damaged-records")
 """The directory, in a manager's state directory, with the damaged records that it has taken out of the store."""
 FORCE_NEW_CLUSTER = Path("manager/force-new-cluster")
 """A marker file in the state directory. It makes the manager's next start form a one-member Raft group from its

@@ -10,11 +10,11 @@ import pytest
 from manager.keys.sealer import Sealer, new_key
 from manager.store import DamagedData, Put
 from manager.store.etcd import PREFIX, EtcdStore
-from manager.store.etcd_client import TXN
+from manager.store.etcd_client import RANGE, TXN
 from manager.store.etcd_pb import rpc_pb2 as pb
 from manager.store.layout import Keys
 from manager.store.quarantine import Quarantine
-from pyswarm.errors import Fatal
+from pyswarm.errors import Fatal, Unavailable
 from pyswarm.objects import Kind
 from tests.etcd_rig import Group, new_root
 from tests.store_contract import service
@@ -40,6 +40,12 @@ async def test_a_damaged_record_is_set_aside_unless_it_may_be_saved(tmp_path: Pa
             await _overwrite(store, "service", f"s{number}", value)
             assert [obj.id for obj in (await store.list()).objects] == ["intact"]
             assert (directory / f"service-s{number}").read_bytes() == value
+
+        request = pb.RangeRequest(key=Keys(PREFIX).object("service", "intact"))
+        (outdated,) = (await store.client.call(RANGE, request)).kvs
+        await _overwrite(store, "service", "intact", outdated.value)
+        with pytest.raises(Unavailable, match="replaced"):
+            await store.quarantine.take(store.client, Keys(PREFIX), outdated)
 
         await _overwrite(store, "secret", "s", Sealer(new_key()).seal(b"intact"))
         with pytest.raises(Fatal, match="another key"):

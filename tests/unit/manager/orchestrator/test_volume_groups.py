@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from manager.control.volumes import bind_volume, notes_on_protection, restore_volume
+from manager.orchestrator.volume_discovery import HomeFinder
 from manager.orchestrator.volume_replication import backups_due, consistency_group, due, replica_shortfall
 from pyswarm.errors import NotFound
 from pyswarm.objects import Node, Volume, VolumeBackups, VolumeCopy
@@ -153,3 +154,14 @@ def test_a_deploy_names_partial_protection_and_the_cost_of_a_freeze(reflinks: bo
     partial, *freeze = notes_on_protection(stage.view, [_volume(stage, "data").spec])
     assert partial.startswith("volume wal has no copies")
     assert ["ext4 cannot clone files" in note for note in freeze] == ([] if reflinks else [True])
+
+
+@pytest.mark.parametrize("name", ["data", "shard.2"])
+def test_a_lost_volume_record_is_rebuilt_on_the_node_with_the_data(name: str) -> None:
+    stage = _stage(
+        "create db image=a:1 volume=data", "create kv image=a:1 volume=shard replicas=2 volumes_per_slot=true"
+    )
+    lost, finder = _volume(stage, name), HomeFinder()
+    stage._change(lambda tx: tx.delete(lost))
+    (rebuilt,) = finder.plan(stage.view, list(finder.everything(stage.view)), stage.now).puts
+    assert (rebuilt.spec, rebuilt.node_id) == (lost.spec, lost.node_id)
