@@ -12,7 +12,7 @@ from pathlib import Path
 
 from manager.keys.sealer import Sealer
 from manager.state_backups import destination, files
-from manager.store import Compacted, backup
+from manager.store import Batch, Compacted, backup
 from manager.store.etcd import EtcdStore
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
@@ -20,7 +20,7 @@ from pyswarm.errors import NotFound, PyswarmError, Unavailable
 from pyswarm.host import durable, full_disk, manager_findings
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.host.restic import Repository
-from pyswarm.objects import Secret, StoredChunk
+from pyswarm.objects import Channel, Secret, StoredChunk
 from pyswarm.specs import BackupSpec
 from pyswarm.transport.wire import decode
 
@@ -36,6 +36,11 @@ PRUNE_PERIOD = 86_400.0
 RETRY = 30.0
 SEND_ATTEMPTS = 2
 """Consecutive failures after which a destination that has worked is reported. A volume's backup may have locked it."""
+
+
+def needs_backup(batch: Batch) -> bool:
+    """Return whether a commit does more than record a heartbeat, which even an idle cluster keeps doing."""
+    return not all(isinstance(event.obj, Channel) and event.obj.attempted_at for event in batch.events)
 
 
 class BackupKeeper:
@@ -77,7 +82,9 @@ class BackupKeeper:
 
     async def _until_changed(self, revision: int) -> None:
         async with self._store.watch(revision) as batches:
-            await anext(batches)
+            async for batch in batches:
+                if needs_backup(batch):
+                    return
 
     async def save(self) -> tuple[int, int]:
         """Write one backup, and return its revision and size."""

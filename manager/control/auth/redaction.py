@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 from pyswarm.api import (
@@ -35,6 +36,8 @@ def redacted(obj: Object) -> Object:
             new = RootRotation(cert=rotation.cert) if rotation is not None else None
             root = RootCA(cert=obj.root_ca.cert, rotation=new)
             spec = replace(obj.spec, ui_key=b"")
+            if spec.backup is not None and re.search("://[^/]*:.*@", spec.backup.to):
+                spec = replace(spec, backup=None)  # its URL has a password; an update without it keeps it
             return replace(obj, spec=spec, root_ca=root, unlock_key=b"", users=(), contexts=(), ui_link=None)
         case Service():
             spec, previous = without_auth(obj.spec), obj.previous_spec

@@ -2,12 +2,15 @@
 
 from pathlib import Path
 
+from manager.control.auth.redaction import redacted
 from manager.keys.sealer import Sealer, new_key
 from manager.raft.membership import MemberState
 from manager.raft.roles import Joiner, Remove, next_step
 from manager.state_backups import files
-from pyswarm.objects import Node
-from pyswarm.specs import NodeSpec
+from manager.state_backups.keeper import needs_backup
+from manager.store import Batch, Event
+from pyswarm.objects import Channel, Cluster, Node
+from pyswarm.specs import BackupSpec, ClusterSpec, NodeSpec
 
 DAY = 86_400
 
@@ -49,3 +52,16 @@ def test_a_second_damaged_manager_is_removed_before_the_first_is_added() -> None
     members = [MemberState(name, name, name, name, False, reachable=name != "b") for name in "bcde"]
     step = next_step(nodes, members, [Joiner("a", "a"), Joiner("b", "b")])
     assert isinstance(step, Remove) and step.member.name == "b"
+
+
+def test_a_heartbeat_alone_needs_no_backup() -> None:
+    added, sent = (Event("channel", "c", Channel(id="c", heartbeat=10, attempted_at=at)) for at in (0, 5))
+    assert not needs_backup(Batch(1, (sent,)))
+    assert needs_backup(Batch(1, (added,)))
+    assert needs_backup(Batch(1, (sent, Event("channel", "removed", None))))
+
+
+def test_a_destination_with_a_password_is_not_shown() -> None:
+    for to, shown in (("rest:https://ann:hunter2@host/", False), ("sftp://ann@host:22//backups", True)):
+        cluster = Cluster(id="c", spec=ClusterSpec(backup=BackupSpec(to=to, secret="restic")))
+        assert (to in repr(redacted(cluster))) == shown
