@@ -114,7 +114,7 @@ init_options = option_set(
         type=int,
         default=10_000,
         show_default=True,
-        help="Number of log entries between Raft snapshots.",
+        help="Number of log entries between Raft snapshots; Docker's default, 10000, means 1000.",
     ),
     click.option(
         "--docker-swarm",

@@ -59,7 +59,11 @@ def swarm() -> None:
     help="External CA that signs certificates: protocol=cfssl,url=https://...,cacert=FILE.",
 )
 @click.option("--max-snapshots", type=int, help="Number of additional Raft snapshots to retain.")
-@click.option("--snapshot-interval", type=int, help="Number of log entries between Raft snapshots.")
+@click.option(
+    "--snapshot-interval",
+    type=int,
+    help="Number of log entries between Raft snapshots; Docker's default, 10000, means 1000.",
+)
 @click.option(
     "--rebalance",
     type=click.Choice(("off", "gentle")),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections import Counter
 from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
@@ -18,6 +19,8 @@ from pyswarm.api import EventMessage, StoredEvents
 from pyswarm.concurrency import within
 from pyswarm.objects import Task
 from pyswarm.transport.wire import from_bytes, to_bytes
+
+log = logging.getLogger(__name__)
 
 BATCH_SECONDS = 2.0
 """The longest that an event waits for its batch. A user's action or a failure ends the batch at once."""
@@ -45,15 +48,18 @@ class EventHistory:
         self._batch: dict[tuple[str, str], list[tuple[int, Changed, int, float]]] = {}
         """The position, change, revision and time of the waiting changes, by series and owner."""
         self._counts = Counter[str]()
+        self._omitted = 0
         self._waiting, self._urgent = asyncio.Event(), asyncio.Event()
 
     def add(self, changed: Changed, revision: int, time: float) -> None:
         category = _class_of(changed)
         if self._counts[category] >= MAX_PER_BATCH[category]:
+            self._omitted += 1
             return
         owner = f"{changed.by or category}:{owner_of(changed.obj)}"
         entries = self._batch.setdefault(("actions" if changed.by else "events", owner), [])
         if isinstance(changed.obj, Task) and len(entries) >= MAX_PER_TASK_OWNER:
+            self._omitted += 1
             return
         entries.append((self._counts.total(), changed, revision, time))
         self._counts[category] += 1
@@ -71,6 +77,9 @@ class EventHistory:
     async def end_batch(self) -> None:
         """Archive the waiting changes. Their records are named after the batch's first revision and time."""
         batch, self._batch = self._batch, {}
+        if self._omitted:
+            log.warning("the history omits %d events of a burst", self._omitted)
+        self._omitted = 0
         self._counts.clear()
         self._waiting.clear()
         self._urgent.clear()

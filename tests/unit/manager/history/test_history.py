@@ -181,3 +181,12 @@ async def test_a_frequent_job_displaces_only_its_own_routine_events():
     ids = [event.id async for batch in history.read(0, math.inf, math.inf) for event in batch]
     assert (ids[:2], ids[-1]) == (["s1", "crash"], "run1999") and "run3" not in ids
     assert len(blobs.values) == len(ids)
+
+
+async def test_the_omitted_events_of_a_burst_are_counted(caplog):
+    history = EventHistory(open_archive(MemoryBlobs(), Clock()), events_of_change)
+    for number in range(203):
+        history.add(Changed(None, task(f"t{number}", "n1")), 1, 1.0)
+    await history.end_batch()
+    await history.end_batch()
+    assert caplog.messages == ["the history omits 3 events of a burst"]
