@@ -155,7 +155,9 @@ class Reserve:
             tasks = self._worker.tasks().values()
             running = {task.id for task in tasks if task.status.pid and not task.status.paused}
             self._record.write_text(" ".join(running))
-            await asyncio.gather(*map(self._freeze, sorted(running.difference(self._frozen))))
+            # One by one and in the order of volume snapshots, or the two could wait for each other forever.
+            for task_id in sorted(running.difference(self._frozen)):
+                await self._freeze(task_id)
             self._lent_bytes = max(self._lent_bytes, await asyncio.to_thread(self.files.release, keep))
             self._worker.run_watchers.add(self._before_run)
 
@@ -177,7 +179,7 @@ class Reserve:
             await asyncio.to_thread(self.files.take, self._lent_bytes)
             self._worker.run_watchers.discard(self._before_run)
             while self._frozen:
-                with suppress(PyswarmError):
+                with suppress(PyswarmError, OSError):  # the others must still resume
                     await self._worker.freeze(self._frozen.pop(), False)
             self._record.unlink(missing_ok=True)
             self.is_lent, self._lent_bytes = False, 0
