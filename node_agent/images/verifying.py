@@ -65,10 +65,12 @@ def _is_short(path: str, size: int) -> bool:
 
 
 def _digest_matches(layer: Layer) -> bool:
-    digest = hashlib.sha256()
+    digest, size = hashlib.sha256(), 0
     try:
         for piece in layer_archive(layer):
             digest.update(piece)
+            size += len(piece)
     except ValueError:  # the archive writes through a symbolic link, so it cannot be rebuilt
         return True
-    return layer.digest == f"sha256:{digest.hexdigest()}"
+    # Sparse files are rebuilt with their holes filled, which gives another archive.
+    return size != layer.size or layer.digest == f"sha256:{digest.hexdigest()}"

@@ -6,6 +6,7 @@ import hashlib
 import io
 import json
 import shutil
+import subprocess
 import tarfile
 from pathlib import Path
 
@@ -100,8 +101,19 @@ def _tar(*files: tuple[str, bytes]) -> bytes:
     return packed.getvalue()
 
 
-async def test_an_unusual_archive_is_not_taken_for_damage(lab: Lab, images: Images) -> None:
-    layer = _tar(("./page", b"x"), (".wh.gone", b"x"), ("caf\udce9", b"x"))
+def _sparse_tar(directory: Path) -> bytes:
+    (directory / "page").write_text("x")
+    with (directory / "hole").open("wb") as file:
+        file.truncate(1 << 20)
+    return subprocess.check_output(
+        ["tar", "--create", "--sparse", "--format=pax", "page", "hole"], cwd=directory
+    )
+
+
+@pytest.mark.parametrize("sparse", [False, True])
+async def test_an_unusual_archive_is_not_taken_for_damage(lab: Lab, images: Images, sparse: bool) -> None:
+    odd_names = _tar(("./page", b"x"), (".wh.gone", b"x"), ("caf\udce9", b"x"))
+    layer = _sparse_tar(lab.context) if sparse else odd_names
     rootfs = {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer).hexdigest()}"]}
     config = json.dumps({"os": "linux", "architecture": "amd64", "rootfs": rootfs}).encode()
     manifest = json.dumps([{"Config": "c.json", "RepoTags": ["odd:1"], "Layers": ["l.tar"]}]).encode()
