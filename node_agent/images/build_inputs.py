@@ -136,7 +136,10 @@ class BuildInputs:
             target="",
             platforms=(wanted.platform,) if wanted.platform else (),
         )
-        return self._library.get(await self._build(pull, Translation(stages=[[Step(text)]])))
+        pulled = self._library.get(await self._build(pull, Translation(stages=[[Step(text)]])))
+        if image is None or image.id != pulled.id:
+            await self._library.note_pull(name)
+        return pulled
 
 
 def digest(context: Path, path: str) -> str:

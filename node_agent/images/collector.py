@@ -209,22 +209,28 @@ class Collector:
                 yield _Candidate(Loss.IDLE_CACHE, used, image.id)
             elif image.id in expendable and self._ownership.is_from_deploy(image.id):
                 yield _Candidate(Loss.OLD_RELEASE, used, image.id)
+        parents = self._parents()  # removing one would free nothing
         for id, (_, used) in self._pulled().items():
-            if used < self._clock.now() - MIN_AGE or id in expendable:
+            if id not in parents and (used < self._clock.now() - MIN_AGE or id in expendable):
                 yield _Candidate(Loss.NEEDED_PULL if id in essential else Loss.UNUSED_PULL, used, id)
 
     def _spare_leaves(self) -> set[str]:
         """Return the images that have no owner and no child, and that the cluster does not refer to."""
         ids = {image.id for image in self._store.images() if not self._ownership.has_owner(image.id)}
+        return ids - self._parents() - self._ids(self._needs.keep)
+
+    def _parents(self) -> set[str]:
+        """Return the images that others are built on."""
+        ids: set[str] = set()
         for image in self._store.images():
             with suppress(Fatal):  # a damaged image
-                ids.discard(str(self._store.raw_config(image).get("parent")).removeprefix("sha256:"))
-        return ids - self._ids(self._needs.keep)
+                ids.add(str(self._store.raw_config(image).get("parent")).removeprefix("sha256:"))
+        return ids
 
     def _pulled(self) -> dict[str, tuple[str, float]]:
         """Return the repository and the time of the last use of each image that can be pulled again, by id."""
         pulled: dict[str, tuple[str, float]] = {}
-        times = self._library.pull_times
+        times, builds = self._library.pull_times, self._library.cache_use.last_used()
         sources = {parse(reference).repository for reference in times}
         for reference, time in sorted(times.items(), key=lambda pull: pull[1]):
             image, repository = self._store.find(reference), parse(reference).repository
@@ -232,7 +238,8 @@ class Collector:
                 continue
             # Before 0.4.0 owners were not recorded, so only its name shows that a user built or tagged an image.
             if all(parse(name).repository in sources for name in image.names):
-                pulled[image.id] = repository, max(time, self._holders.released.get(image.id, 0.0))
+                used = max(time, builds.get(image.id, 0.0), self._holders.released.get(image.id, 0.0))
+                pulled[image.id] = repository, used
         return pulled
 
     def _superseded_pulls(self) -> set[str]:

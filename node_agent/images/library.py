@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import json
 from collections.abc import Collection, Sequence
 
 from node_agent.images.auth import Credentials
@@ -13,9 +15,10 @@ from node_agent.images.program import Buildah
 from node_agent.images.registry import Registry
 from node_agent.images.store import ImageStore, StoredImage
 from node_agent.interfaces import Paths
+from node_agent.threads import in_thread
 from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NoSuchObject
-from pyswarm.host import json_records
+from pyswarm.host import durable, json_records
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import Reference, insecure, parse
 
@@ -32,11 +35,23 @@ class Library:
         self.buildah.after_command = self.store.refresh
         self.names = Names(self.buildah, self.store, clock, self.buildah.conf / "named.json")
         self.origins = Origins(self.buildah.conf / "origins.json", self.store)
-        self.pulled_file = self.buildah.conf / "pulled.json"
-        self.pull_times = json_records.read(self.pulled_file, dict[str, float]) or {}
+        self._writing = asyncio.Lock()
+        self._pulled_file = self.buildah.conf / "pulled.json"
+        self.pull_times = json_records.read(self._pulled_file, dict[str, float]) or {}
         """The Unix time of the last pull of each reference."""
         self.cache_use = CacheUse(self.buildah.conf / "cache-use.json", self.store, clock)
         self.ownership = Ownership(self.buildah.conf / "owners.json", self.store, clock)
+
+    async def note_pull(self, reference: str) -> None:
+        """Record that an image has just come from a registry, which allows its garbage collection."""
+        async with self._writing:
+            times = {name: time for name, time in self.pull_times.items() if self.store.find(name)}
+            times[reference] = self.clock.now()
+            image = self.store.find(reference)
+            if image and image.digest:  # finds the image after its tag has moved
+                times[f"{parse(reference).repository}@{image.digest}"] = times[reference]
+            self.pull_times = times
+            await in_thread(durable.write, self._pulled_file, json.dumps(times).encode())
 
     def get(self, reference: str) -> StoredImage:
         """Return an image of the store. Raises NotFound."""

@@ -7,7 +7,6 @@ Pulls from a private registry use the credentials that `--with-registry-auth` st
 from __future__ import annotations
 
 import asyncio
-import json
 import re
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
@@ -26,9 +25,8 @@ from node_agent.images.store import StoredImage
 from node_agent.images.transfer import FROM_DEPLOY, Download, Piece
 from node_agent.interfaces import ImageConfig
 from node_agent.threads import in_thread
-from pyswarm.concurrency import SingleFlight, unbroken
+from pyswarm.concurrency import SingleFlight
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
-from pyswarm.host import durable
 from pyswarm.images.references import parse
 
 _EVERY = re.compile(r"every_(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?\Z")
@@ -69,7 +67,6 @@ class Pulls:
     def __init__(self, library: Library, room: Room) -> None:
         self._room = room
         self._library = library
-        self._writing = asyncio.Lock()
         self.fetch: Fetch | None = None
         """Fetches images from other nodes; None while there is no connection to a manager."""
         self._configs: dict[str, tuple[tuple[int, int, int] | None, ImageConfig]] = {}
@@ -221,7 +218,7 @@ class Pulls:
             except Invalid as error:
                 raise Invalid(f"cannot pull image {reference}: {error}") from error
         await self._library.names.settle(wanted.pull_name)
-        await self._note_pull(reference)
+        await self._library.note_pull(reference)
 
     async def _fetch(self, reference: str) -> None:
         """Fetch an image from another node by its digest, and give it the requested name."""
@@ -279,18 +276,6 @@ class Pulls:
         its error."""
         if f"fetch {reference}" in self._pulls.keys:
             await self._fetch_once(reference)
-
-    async def _note_pull(self, reference: str) -> None:
-        async with self._writing:
-            store, earlier = self._library.store, self._library.pull_times
-            times = {name: time for name, time in earlier.items() if store.find(name)}
-            times[reference] = self._library.clock.now()
-            if (image := store.find(reference)) and image.digest:  # finds the image after its tag has moved
-                times[f"{parse(reference).repository}@{image.digest}"] = times[reference]
-            self._library.pull_times = times
-            await unbroken(
-                asyncio.to_thread(durable.write, self._library.pulled_file, json.dumps(times).encode())
-            )
 
 
 def _check_platform(digest: str, manifests: Mapping[str, bytes]) -> None:

@@ -154,3 +154,20 @@ async def test_an_unlisted_build_is_removed_once_its_tasks_are_replaced(node: No
     await node.images.release(())
     await node.keep("app")
     assert node.images.find(second) and not node.images.find(first)
+
+
+async def test_a_pulled_base_image_is_evicted_once_nothing_is_built_on_it(
+    node: Node, registry: LocalRegistry
+) -> None:
+    base = f"{registry.address}/base"
+    await node.build(DATA, tag=base)
+    await node.images.push(base)
+    await node.images.stop(remove=True)
+    node.images = Images(node.lab.paths, clock=node.clock)
+    await node.build(f"FROM {base}\nCOPY data /more", for_deploy=False)
+    node.clock.hours = 2
+    await node.images.collector.free(Space(GIB, 0), Loss.RECENT_CACHE)
+    assert node.images.find(base)
+    await node.images.remove("app")
+    await node.images.collector.free(Space(GIB, 0), Loss.RECENT_CACHE)
+    assert not node.images.find(base)
