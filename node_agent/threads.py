@@ -7,12 +7,13 @@ from __future__ import annotations
 import asyncio
 import contextvars
 from collections.abc import AsyncGenerator, Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack, asynccontextmanager, suppress
 from functools import partial
 from typing import Generic, ParamSpec, TypeVar
 
 from pyswarm.concurrency import SingleFlight, within
+from pyswarm.host.limits import lacking
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -30,10 +31,23 @@ class ThreadPool(ThreadPoolExecutor):
     def __init__(self) -> None:
         super().__init__(MAX_THREADS, "agent")
 
-    def _adjust_thread_count(self) -> None:
-        # At the machine's process limit, the call stays queued for one of the existing threads.
-        with suppress(RuntimeError):
-            super()._adjust_thread_count()
+    def submit(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+        """Queue a call. At the machine's process limit, it waits for one of the existing threads."""
+        future = Future[T]()
+        try:
+            super().submit(_resolve, future, partial(function, *args, **kwargs))
+        except RuntimeError as error:  # the call is queued before a thread is started for it
+            if not lacking(error):
+                raise
+        return future
+
+
+def _resolve(future: Future[T], call: Callable[[], T]) -> None:
+    if future.set_running_or_notify_cancel():
+        try:
+            future.set_result(call())
+        except BaseException as error:
+            future.set_exception(error)
 
 
 async def in_thread(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:

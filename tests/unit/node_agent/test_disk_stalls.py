@@ -40,6 +40,19 @@ def test_stalled_calls_leave_threads_for_other_work() -> None:
         assert all(call.result() for call in stalled)
 
 
+def test_a_call_waits_for_a_busy_thread_at_the_process_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(thread: threading.Thread) -> None:
+        raise RuntimeError("can't start new thread")
+
+    disk = threading.Event()
+    with threads.ThreadPool() as pool:
+        pool.submit(disk.wait, 20)
+        monkeypatch.setattr(threading.Thread, "start", refuse)
+        good, bad = pool.submit(int, "7"), pool.submit(int, "x")
+        disk.set()
+        assert good.result(20) == 7 and isinstance(bad.exception(20), ValueError)
+
+
 async def test_the_last_value_is_kept_while_a_read_stalls(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
