@@ -219,7 +219,7 @@ async def remove(client: Client, names: Sequence[str], force: bool, volumes: boo
 
     async def remove_one(name: str) -> None:
         if current_app().node_only:
-            await node_client.ask(client, RemoveContainer(name=name, force=force))
+            await node_client.ask(client, RemoveContainer(name=name, force=force, volumes=volumes))
             return
         container, _ = await _standalone(client, name, "rm SERVICE")
         await lifecycle.remove_container(client, container, force=force, volumes=volumes)

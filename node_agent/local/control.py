@@ -21,6 +21,7 @@ from node_agent.worker import Worker
 from pyswarm import __version__, api
 from pyswarm.api import node_commands as ask
 from pyswarm.api.local_agent import BorrowReserve, RemoveContainer, StopContainer
+from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.host.nodeconfig import AGENT_SOCKET, NodeConfig
 from pyswarm.objects import Node, NodeState, NodeStatus, Task, Volume, alive
@@ -200,6 +201,10 @@ class LocalControl:
         await self.worker.stop_and_wait(task.id, StopOverrides(signal="SIGKILL", grace=0))
         for owner in filter(None, (task.id, task.layer)):
             await self.storage.forget(owner)
+        anonymous = {mount.source for mount in task.spec.container.mounts if ANONYMOUS in mount.volume_labels}
+        if request.volumes and anonymous:
+            async with self.reserve.lent():
+                await asyncio.to_thread(self.storage.uses.prune, only=anonymous)
         return {}
 
     async def _lend(self, request: BorrowReserve, exchange: Exchange) -> ask.Nothing:

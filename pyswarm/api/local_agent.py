@@ -23,6 +23,8 @@ class RemoveContainer(NodeRequest[Nothing]):
     verb = "local.rm"
     name: str
     force: bool = False
+    volumes: bool = False
+    """Whether to delete its anonymous volumes too."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
