@@ -275,6 +275,8 @@ def _volume_node_advice(fields: Fields) -> str:
     move = f"`pyswarm volume move {volume} NODE`"
     if cause in _NODE_INACTIVE:
         return f"Run `pyswarm node update --availability active {node}`, or move the data with {move}."
+    if cause == Code.NODE_UNHEALTHY:
+        return f"Fix the problem that `pyswarm why {node}` shows. The service then starts by itself."
     return f"Move the data to another node with {move}."
 
 
@@ -379,7 +381,7 @@ ADVICE: Mapping[str, Template] = {
     Code.CERTIFICATE_EXPIRED: _expiry_advice,
     Code.OOM_KILLED: _MORE_MEMORY,
     Code.NODE_OUT_OF_MEMORY: "Reserve the memory that the service needs (`deploy.resources.reservations.memory`), "
-    "limit the node's other services, or add memory.",
+    "set `limits.memory` on any service that keeps growing (see `pyswarm top`), or add memory.",
     Code.RUN_TIMED_OUT: "Check `pyswarm logs {name}`, or raise `x-pyswarm.schedule.timeout`.",
     Code.RUN_BLOCKED: "Check `pyswarm logs {name}`. Set `x-pyswarm.schedule.timeout` to stop runs that hang.",
     Code.RUN_TOO_LATE: "To run it now, use `pyswarm service update --force {name}`.",

@@ -205,3 +205,8 @@ def test_a_stuck_update_counts_the_old_task() -> None:
     )
     answer = explained(old, task(1, TaskState.STARTING, node="n1"))
     assert answer.said[0].endswith("1 still running an earlier version.")
+
+
+def test_a_volume_on_an_unhealthy_node_suggests_repairing_the_node() -> None:
+    held = task(1, TaskState.PENDING, err="waiting for node w1, which holds the volume data: unwell (disk)")
+    assert "`pyswarm why w1`" in explained(held).todo[0]
