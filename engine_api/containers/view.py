@@ -173,7 +173,7 @@ def filter_attributes(
         state=container.state,
         image=container.spec.container.image,
         image_id=image_id(container, image).removeprefix("sha256:"),
-        exit_code=container.status.exit_code or 0,
+        exit_code=container_state.exit_code(container.status),
         health=container_state.health(container.status),
         labels={**((image.get("Config") or {}).get("Labels") or {}), **labels(container)},
         networks={endpoint["NetworkID"] or name: name for name, endpoint in attached.items()},
@@ -496,7 +496,7 @@ def exit_code(status: TaskStatus) -> int:
         return status.exit_code
     error = task_error(status)
     if error is None or status.started_at or not terminal(status.state):
-        return 0
+        return container_state.exit_code(status)
     if error.code == Code.COMMAND_NOT_FOUND:
         return 127
     return 126 if error.code == Code.COMMAND_NOT_EXECUTABLE else 128

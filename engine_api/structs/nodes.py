@@ -28,6 +28,7 @@ from pyswarm.objects import (
 from pyswarm.specs import (
     NodeSpec,
 )
+from pyswarm.status import container_state
 
 
 def _task_status(task: Task) -> Struct:
@@ -36,7 +37,11 @@ def _task_status(task: Task) -> Struct:
     if status.container_id:
         container = go_struct(
             "*swarm.ContainerStatus",
-            {"ContainerID": status.container_id, "PID": status.pid, "ExitCode": status.exit_code or 0},
+            {
+                "ContainerID": status.container_id,
+                "PID": status.pid,
+                "ExitCode": container_state.exit_code(status),
+            },
         )
     message = task.waiting_for or status.message
     return go_struct(

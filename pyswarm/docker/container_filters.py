@@ -18,6 +18,7 @@ from pyswarm.errors import Invalid, NotFound
 from pyswarm.images.references import familiar, tagged
 from pyswarm.objects import Task
 from pyswarm.specs import PortConfig
+from pyswarm.status import container_state
 from pyswarm.status.container_state import STATES, State, health, state
 
 Ports = Sequence[tuple[int, str]]
@@ -60,7 +61,7 @@ def traits(task: Task, networks: Mapping[str, str]) -> Traits:
         state=state(task),
         image=spec.image,
         image_id=status.image_id,
-        exit_code=status.exit_code or 0,
+        exit_code=container_state.exit_code(status),
         health=health(status),
         labels={**task.service_labels, **of_container(task)},
         networks={each.network_id: networks.get(each.network_id, "") for each in task.networks},

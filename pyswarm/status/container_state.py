@@ -41,6 +41,13 @@ def began(status: TaskStatus) -> bool:
     return bool(status.started_at) or status.exit_code is not None
 
 
+def exit_code(status: TaskStatus) -> int:
+    """Return the exit code to show. As in Docker, it is 255 if the container was lost, for example in a power cut."""
+    if status.exit_code is not None:
+        return status.exit_code
+    return 255 if status.started_at and status.state == TaskState.FAILED else 0
+
+
 def health(status: TaskStatus) -> str:
     """Return the container's health, or "" if it has no health check. An exited container is `unhealthy`."""
     return "unhealthy" if status.health and terminal(status.state) else status.health
@@ -56,9 +63,9 @@ def described(task: Task | None, now: float, *, by_hand: bool = False, again: bo
         case "running" | "paused" as what:
             return f"Up {human.duration(now - (status.started_at or status.timestamp))}{_status_suffix(status, what)}"
         case "exited":
-            return f"Exited ({status.exit_code or 0}) {_ended(status, now)} ago"
+            return f"Exited ({exit_code(status)}) {_ended(status, now)} ago"
         case "restarting":
-            return f"Restarting ({status.exit_code or 0}) {_ended(status, now)} ago"
+            return f"Restarting ({exit_code(status)}) {_ended(status, now)} ago"
         case "dead":
             return "Dead"
         case _:

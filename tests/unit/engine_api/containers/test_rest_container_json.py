@@ -33,6 +33,7 @@ from pyswarm.specs import (
     ServiceSpec,
     TaskSpec,
 )
+from pyswarm.status import container_state
 
 NOW = 1_000_000.0
 NET = Network(
@@ -358,3 +359,10 @@ def test_a_container_that_an_earlier_release_runs_is_reached_through_its_task() 
     assert Container(task=TASK, service=service).reference() == {"task": TASK.id}
     assert "container" in Container(task=replace(TASK, layer="s1"), service=service).reference()
     assert "container" in Container(task=_ended(0), service=service).reference()
+
+
+def test_a_container_lost_in_a_power_cut_does_not_look_successful() -> None:
+    lost = replace(TASK, status=replace(_ended(0).status, exit_code=None))
+    assert container_state.described(lost, NOW) == "Exited (255) 5 seconds ago"
+    assert container_state.exit_code(TASK.status) == 0
+    assert view.exit_code(lost.status) == 255
