@@ -15,18 +15,42 @@ from manager.store import backup
 from manager.store.backup import Backup
 from pyswarm.clock import SystemClock
 from pyswarm.docker import human
-from pyswarm.errors import Invalid, Unavailable
+from pyswarm.errors import Fatal, Invalid, Unavailable
 from pyswarm.host import durable
 from pyswarm.host.nodeconfig import SEAL_KEY
 from pyswarm.objects import StoredBundle
 
 
 def table(state: Path) -> str:
+    try:
+        sealer = Sealer.load(state / SEAL_KEY)
+    except Fatal:  # the key is locked or lost
+        sealer = None
     rows = (
-        f"{human.ago(file.created_at, SystemClock().now())}\t{human.decimal_size(file.size)}\t{file.path}"
+        f"{human.ago(file.created_at, SystemClock().now())}\t{human.decimal_size(file.size)}\t"
+        f"{_status(file.path, sealer)}\t{file.path}"
         for file in files.listed(state / files.DIRECTORY)
     )
-    return aligned(["CREATED\tSIZE\tFILE", *rows]).rstrip("\n")
+    return aligned(["CREATED\tSIZE\tSTATUS\tFILE", *rows]).rstrip("\n")
+
+
+def _status(file: Path, sealer: Sealer | None) -> str:
+    if sealer is None:
+        return "unchecked"
+    return "intact" if files.is_intact(file, sealer) else "unreadable"
+
+
+def keep_replaced(state: Path, sealer: Sealer, restored: Path) -> Path | None:
+    """Copy the newest automatic backup out of the rotation, which would delete it seconds after a restore.
+
+    Returns the copy, or None if `restored` is that backup or the previous copy."""
+    directory = state / files.DIRECTORY
+    copy = directory / "before-restore.backup"
+    latest = files.newest_intact(directory, sealer)
+    if latest is None or restored.resolve() in (latest.path.resolve(), copy.resolve()):
+        return None
+    durable.write(copy, latest.path.read_bytes())
+    return copy
 
 
 def load(file: Path, passphrase: str, sealer: Sealer | None = None) -> Backup:

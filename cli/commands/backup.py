@@ -77,7 +77,15 @@ def backup(
 def _manager_config() -> NodeConfig:
     from pyswarm.host import nodeconfig
 
-    config = nodeconfig.load(current_app().state_dir)
+    app = current_app()
+    if not app.is_local:
+        if not (app.state_dir / "node.json").exists():
+            raise Conflict(
+                f"`backup` needs a manager's files, which {app.cluster_description} cannot provide: "
+                "run it as root on a manager, or with `-H ssh://root@MANAGER`"
+            )
+        warn(f"warning: `backup` reads this machine's state, although {app.cluster_description} is selected")
+    config = nodeconfig.load(app.state_dir)
     if config.role != "manager":
         raise Conflict(
             "this node is a worker, which has no copy of the cluster's state: run this on a manager"

@@ -6,6 +6,7 @@ import asyncio
 from contextlib import suppress
 from pathlib import Path
 
+from cli.app import warn
 from cli.backups import state as state_backup
 from cli.machine import initializing
 from manager import bootstrap
@@ -36,6 +37,8 @@ def restore_in_place(config: NodeConfig, file: Path, passphrase: str, *, force: 
     backup = state_backup.load(file, passphrase, sealer)
     records = bootstrap.records_in_place(config, backup, unlock_key, SystemClock().now())
     asyncio.run(_refuse_with_quorum(config))
+    if sealer is not None and (kept := state_backup.keep_replaced(config.state, sealer, file)):
+        warn(f"To return to the last backup before this restore, run `pyswarm restore --force {kept}`")
 
     daemons.stop(config)
     if sealer is None:

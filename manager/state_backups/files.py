@@ -94,11 +94,13 @@ def is_automatic(path: Path) -> bool:
 
 def newest_intact(directory: Path, sealer: Sealer | None) -> BackupFile | None:
     """Return the newest backup that decrypts or, without the key, the newest one."""
-    for file in listed(directory):
-        with suppress(Invalid):
-            if sealer is None or _decrypt(file.path, sealer):
-                return file
-    return None
+    return next((file for file in listed(directory) if sealer is None or is_intact(file.path, sealer)), None)
+
+
+def is_intact(path: Path, sealer: Sealer) -> bool:
+    with suppress(Invalid):
+        return bool(_decrypt(path, sealer))
+    return False
 
 
 def load(path: Path, sealer: Sealer) -> Backup:

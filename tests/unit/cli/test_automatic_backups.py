@@ -1,0 +1,49 @@
+"""Listing automatic backups, and keeping one across a restore."""
+
+from pathlib import Path
+
+from click.testing import CliRunner
+
+from cli.backups import state
+from manager.keys.sealer import Sealer, new_key
+from manager.state_backups import files
+from pyswarm.host.nodeconfig import SEAL_KEY
+from tests.unit.cli_manager import Program
+
+SEALER = Sealer(new_key())
+
+
+def back_up(state_dir: Path, *contents: bytes) -> Path:
+    """Add backups, and return the newest."""
+    directory = state_dir / files.DIRECTORY
+    directory.mkdir(parents=True, exist_ok=True)
+    for content in contents:
+        files.add(directory, content, SEALER, 1000)
+    return files.listed(directory)[0].path
+
+
+def test_the_list_marks_damaged_backups_if_it_has_the_key(tmp_path: Path) -> None:
+    newest = back_up(tmp_path, b"old", b"new")
+    newest.write_bytes(newest.read_bytes()[:-1])
+    assert state.table(tmp_path).split().count("unchecked") == 2
+    SEALER.save(tmp_path / SEAL_KEY)
+    _, first, second = state.table(tmp_path).splitlines()
+    assert "unreadable" in first.split() and "intact" in second.split()
+
+
+def test_the_replaced_state_outlasts_rotation_and_its_own_restore(tmp_path: Path) -> None:
+    old = back_up(tmp_path, b"old")
+    assert state.keep_replaced(tmp_path, SEALER, old) is None
+    replaced = back_up(tmp_path, b"replaced").read_bytes()
+    kept = state.keep_replaced(tmp_path, SEALER, old)
+    assert kept is not None
+    back_up(tmp_path, *[b"restored"] * files.KEEP_LAST)
+    assert state.keep_replaced(tmp_path, SEALER, kept) is None
+    assert kept.read_bytes() == replaced
+
+
+def test_a_client_without_ssh_is_told_where_backups_work(tmp_path: Path) -> None:
+    for argument in ("--list", str(tmp_path / "file")):
+        arguments = ["--state-dir", str(tmp_path), "-H", "tcp://127.0.0.1:2378", "backup", argument]
+        result = CliRunner().invoke(Program("pyswarm"), arguments)
+        assert result.exit_code == 1 and "-H ssh://" in result.stderr
