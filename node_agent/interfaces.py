@@ -368,6 +368,10 @@ class StoragePort(Protocol):
         """Return the (uid, gid, additional gids) and the home directory of the user that the task runs as."""
         ...
 
+    async def remove_layer(self, task_id: str) -> None:
+        """Delete only the writable layer of a task that has ended. Its anonymous volumes are kept."""
+        ...
+
     async def release(self, task_id: str, *, keep_layer: bool) -> None:
         """Unmount and remove the file systems that `prepare` created for the task.
 

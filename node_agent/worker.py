@@ -278,13 +278,11 @@ class Worker:
     async def release_lost_tasks(self) -> None:
         """Delete the writable layers of tasks from before a reboot, which never run again.
 
-        Logs stay, and so do the layers of standalone containers, whose directories hold no status."""
+        Logs and volumes stay, and so do the layers of standalone containers, whose directories hold no status."""
         for task_id in await self.unassigned():
             started = await asyncio.to_thread((self._paths.task_state(task_id) / "status").exists)
             if started and task_id not in self._supervisors:
-                await attempt(
-                    "release its storage", task_id, self._storage.release(task_id, keep_layer=False)
-                )
+                await attempt("remove its layer", task_id, self._storage.remove_layer(task_id))
 
     def networks(self) -> Sequence[Network]:
         """Return the networks of this node's tasks."""

@@ -105,6 +105,11 @@ class Storage:
         """
         await asyncio.to_thread(self._release, task_id, keep_layer)
 
+    async def remove_layer(self, task_id: str) -> None:
+        """Delete only the writable layer of a task that has ended. Its anonymous volumes are kept."""
+        await self.release(task_id, keep_layer=True)
+        await asyncio.to_thread(self._layers.remove, task_id)
+
     async def forget(self, task_id: str) -> None:
         """Delete all files of a task or standalone container, including its log."""
         await asyncio.to_thread(self._forget, task_id)

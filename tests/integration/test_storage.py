@@ -260,6 +260,13 @@ async def test_anonymous_volumes_are_removed_with_their_task(lab: Lab, storage: 
     assert storage.trash.entries() == [], "an empty volume and a copy of the image are not worth keeping"
 
 
+async def test_removing_a_layer_keeps_anonymous_volumes(storage: Storage, lower: Path) -> None:
+    _, made = await prepare(storage, lower, task(), replace(IMAGE, volumes=("/data",)))
+    await storage.remove_layer("t1")
+    assert not storage.layers()
+    assert (Path(made["/data"].source) / "file").exists()
+
+
 async def test_an_anonymous_volume_that_was_written_to_goes_to_the_trash(
     storage: Storage, lower: Path
 ) -> None:
