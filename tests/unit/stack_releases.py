@@ -6,13 +6,14 @@ from __future__ import annotations
 import json
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from manager.releases import supervisor
+from pyswarm.errors import Unavailable
 from pyswarm.objects import Cluster, Node, Task, TaskState, TaskStatus, alive
 from pyswarm.remote import releases
 from pyswarm.status.codes import Code
@@ -73,7 +74,8 @@ def agents(manager: CliManager) -> Iterator[list[Task]]:
 
     def run() -> None:
         while not stop.wait(0.01):
-            manager._call(play)
+            with suppress(Unavailable):  # like real agents, these outlast an outage of the store
+                manager._call(play)
 
     thread = threading.Thread(target=run)
     thread.start()
