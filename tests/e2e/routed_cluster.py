@@ -1,0 +1,52 @@
+"""A real cluster whose machines reach each other only through the routers of `internet.py`."""
+
+from __future__ import annotations
+
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+from cli.machine.lab import Machine
+from tests.e2e.internet import Internet, Uplink
+from tests.e2e.lab_cluster import LabCluster
+
+
+class RoutedCluster(LabCluster):
+    """One machine for each uplink. Their addresses are in `internet.sites`, not in `Machine.address`."""
+
+    def __init__(self, letter: str, *uplinks: Uplink, managers: int = 1) -> None:
+        super().__init__(letter, managers, len(uplinks) - managers)
+        try:
+            self.internet = Internet(self.lab, uplinks)
+        except BaseException:
+            self.leave()
+            raise
+
+    def init(self) -> None:
+        """Form the cluster from all machines, without any flag about addresses or encryption."""
+        self.first.pyswarm("init", *isolation_flags(self.first))
+        for machine in self.lab.machines[1 : self.lab.managers]:
+            self._join(machine)
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(self._join, self.lab.machines[self.lab.managers :]))
+
+    def _join(self, machine: Machine) -> None:
+        token = self.cli("join-token", "-q", machine.role).strip()
+        manager = _url_host(self.internet.sites[self.first.name].public_address)
+        machine.pyswarm("join", "--token", token, *isolation_flags(machine), f"{manager}:2377")
+
+    def get(self, name: str, url: str, *curl_options: str, seconds: float = 30) -> str:
+        """Request a URL from a machine, as a visitor on its own network. Returns "" if the request fails."""
+        site = self.internet.sites[name]
+        curl = ("curl", "-sfk", "--noproxy", "*", "--max-time", str(seconds), *curl_options)
+        target = ("--connect-to", f"::{_url_host(site.local_address)}:", url)
+        result = subprocess.run(site.router.argv(*curl, *target), capture_output=True, text=True, check=False)
+        return "" if result.returncode else result.stdout
+
+
+def isolation_flags(machine: Machine) -> list[str]:
+    """Return the flags that keep apart the cgroups and links of machines on one host."""
+    return ["--cgroup-parent", machine.cgroup, "--link-prefix", machine.link.replace("-", "")]
+
+
+def _url_host(address: str) -> str:
+    return f"[{address}]" if ":" in address else address
