@@ -35,6 +35,7 @@ FILES = {
         objects.services,
         objects.tasks,
         objects.networks,
+        objects.peers,
         objects.volumes,
         objects.secrets,
         objects.releases,
@@ -48,6 +49,7 @@ FILES = {
     "api": (
         api.control,
         api.releases,
+        api.paths,
         api.git,
         api.variables,
         api.builds,

@@ -831,6 +831,10 @@ class ProxySettings(Message):
     """The clients that start each connection with a PROXY protocol header."""
 
 
+EncryptionMode = Literal["off", "auto", "always"]
+"""Which pairs of nodes encrypt their overlay traffic: none, those that are not both on a private network, or all."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterSpec(Message):
     """Cluster-wide settings. The defaults are Swarm's, except where measurements showed a better value."""
@@ -881,6 +885,8 @@ class ClusterSpec(Message):
     backup: BackupSpec | None = None
     """Where the leader sends the automatic backups of the cluster's state; an empty `to` disables that. An empty
     `every` or `keep` selects the default. In an update, None keeps the current settings."""
+    data_path_encryption: EncryptionMode | None = None
+    """None means `off` in a cluster that was created before 0.4.0. In an update, None keeps the current mode."""
 
 
 def update_config(config: UpdateConfig | None) -> UpdateConfig:

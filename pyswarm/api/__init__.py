@@ -15,6 +15,7 @@ from pyswarm.api.history import *
 from pyswarm.api.membership import *
 from pyswarm.api.methods import *
 from pyswarm.api.notifications import *
+from pyswarm.api.paths import *
 from pyswarm.api.releases import *
 from pyswarm.api.streams import *
 from pyswarm.api.usage import *

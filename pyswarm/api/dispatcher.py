@@ -15,6 +15,7 @@ from pyswarm.objects import (
     ContainerStats,
     Node,
     NodeDescription,
+    PathReport,
     ProxyReport,
     TaskStatusUpdate,
 )
@@ -43,6 +44,10 @@ class SessionRequest(Message):
     """Whether a leader has refused this machine as a clone since it booted."""
     moved_to: str = ""
     """The machine's actual address, if it does not have `data_path_addr`. A clone starts with the original's."""
+    local_addrs: tuple[str, ...] = ()
+    """The addresses of the machine's own interfaces, without loopback and link-local ones."""
+    observed_addr: str = ""
+    """The source address of the agent's connection. The manager that accepts the connection sets it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -104,6 +109,7 @@ class UpdateStatusRequest(Message):
     """The node's description, if it has changed during the session."""
     machine: MachineStats | None = None
     proxy: ProxyReport | None = None
+    paths: PathReport | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

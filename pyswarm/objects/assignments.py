@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pyswarm.objects.networks import IngressChange, IngressPort, NetworkChange, NetworkTable
+from pyswarm.objects.peers import PeerTable
 from pyswarm.objects.proxy import ProxyTable
 from pyswarm.objects.secrets import Config, Secret
 from pyswarm.objects.tasks import Task
@@ -47,3 +48,5 @@ class Assignments(Message):
     successors: tuple[Task, ...] = ()
     """New tasks that will replace tasks on this node, but are not assigned to it. The node only checks that they could
     start, by pulling their images and checking their mounts (see `Task.preflight_for`)."""
+    peers: PeerTable | None = None
+    """The peer table or a change to it. None if nothing has changed, or if the leader is older than 0.4.0."""

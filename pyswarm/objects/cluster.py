@@ -6,6 +6,7 @@ from dataclasses import field
 from typing import Literal
 
 from pyswarm.objects.meta import Meta
+from pyswarm.objects.peers import EncryptionState
 from pyswarm.objects.proxy import UiLink
 from pyswarm.specs import ClusterSpec
 from pyswarm.transport.message import Message, dataclass
@@ -137,3 +138,4 @@ class Cluster(Message):
     """Set while the web UI has a domain."""
     contexts: tuple[IssuedContext, ...] = ()
     """The exported contexts that name no user."""
+    encryption: EncryptionState = field(default_factory=EncryptionState)

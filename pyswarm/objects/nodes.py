@@ -133,6 +133,20 @@ class IssuedCertificate(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class NodeAddresses(Message):
+    """A node's addresses other than the advertised one (`NodeStatus.addr`) and `Node.data_path_addr`."""
+
+    local: tuple[str, ...] = ()
+    """The addresses of the machine's own interfaces."""
+    observed: str = ""
+    """The source address of the agent's connection, as a manager on another machine saw it."""
+    translated: bool = False
+    """Whether the node is behind NAT. It stays set until the node's own addresses change."""
+    tunnel: str = ""
+    """The node's direct tunnel address, if that stands for the node in the network tables."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Node(Message):
     id: str
     meta: Meta = field(default_factory=Meta)
@@ -143,7 +157,7 @@ class Node(Message):
     role: Literal["worker", "manager"] = "worker"
     """The role in the node's current certificate. It follows `spec.role` once the certificate is renewed."""
     data_path_addr: str = ""
-    """Address of the VXLAN endpoint, without port."""
+    """The local address of the VXLAN endpoint, without port."""
     certificate_serial: str = ""
     """The serial number of the certificate that the node should use. A node whose certificate has another serial number
     requests a new certificate."""
@@ -153,6 +167,14 @@ class Node(Message):
     certificate_wanted: str = ""
     """The key id of the CA that should have signed the node's certificate. If another CA signed it, the node renews the
     certificate."""
+    number: int = 0
+    """A small number that is unique in the cluster and gives the node's tunnel addresses; 0 until it registers."""
+    addresses: NodeAddresses = field(default_factory=NodeAddresses)
+
+    @property
+    def node_addr(self) -> str:
+        """Return the IPv4 address that stands for the node in the network tables."""
+        return self.addresses.tunnel or self.data_path_addr
 
     @property
     def empties(self) -> bool:

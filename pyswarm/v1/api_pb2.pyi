@@ -541,6 +541,26 @@ class ReleaseLog(_message.Message):
     running: bool
     def __init__(self, number: _Optional[int] = ..., commit: _Optional[str] = ..., sections: _Optional[_Iterable[_Union[LogSection, _Mapping]]] = ..., running: _Optional[bool] = ...) -> None: ...
 
+class PathsRequest(_message.Message):
+    __slots__ = ("node_id",)
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    node_id: str
+    def __init__(self, node_id: _Optional[str] = ...) -> None: ...
+
+class PathsResponse(_message.Message):
+    __slots__ = ("reports", "mode", "encryption", "switching", "waiting_for")
+    REPORTS_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    ENCRYPTION_FIELD_NUMBER: _ClassVar[int]
+    SWITCHING_FIELD_NUMBER: _ClassVar[int]
+    WAITING_FOR_FIELD_NUMBER: _ClassVar[int]
+    reports: _containers.RepeatedCompositeFieldContainer[_objects_pb2.PathReport]
+    mode: str
+    encryption: _objects_pb2.EncryptionState
+    switching: bool
+    waiting_for: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    def __init__(self, reports: _Optional[_Iterable[_Union[_objects_pb2.PathReport, _Mapping]]] = ..., mode: _Optional[str] = ..., encryption: _Optional[_Union[_objects_pb2.EncryptionState, _Mapping]] = ..., switching: _Optional[bool] = ..., waiting_for: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
+
 class GitInputs(_message.Message):
     __slots__ = ("variables", "logins", "env_files", "variable_files", "edited")
     class VariablesEntry(_message.Message):
@@ -1140,7 +1160,7 @@ class RenewCertificateRequest(_message.Message):
     def __init__(self, host: _Optional[str] = ...) -> None: ...
 
 class SessionRequest(_message.Message):
-    __slots__ = ("description", "session_id", "data_path_addr", "addr", "join_addr", "api_addr", "going_down", "running_tasks", "boot_id", "clone", "moved_to")
+    __slots__ = ("description", "session_id", "data_path_addr", "addr", "join_addr", "api_addr", "going_down", "running_tasks", "boot_id", "clone", "moved_to", "local_addrs", "observed_addr")
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_PATH_ADDR_FIELD_NUMBER: _ClassVar[int]
@@ -1152,6 +1172,8 @@ class SessionRequest(_message.Message):
     BOOT_ID_FIELD_NUMBER: _ClassVar[int]
     CLONE_FIELD_NUMBER: _ClassVar[int]
     MOVED_TO_FIELD_NUMBER: _ClassVar[int]
+    LOCAL_ADDRS_FIELD_NUMBER: _ClassVar[int]
+    OBSERVED_ADDR_FIELD_NUMBER: _ClassVar[int]
     description: _objects_pb2.NodeDescription
     session_id: str
     data_path_addr: str
@@ -1163,7 +1185,9 @@ class SessionRequest(_message.Message):
     boot_id: str
     clone: bool
     moved_to: str
-    def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., session_id: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., addr: _Optional[str] = ..., join_addr: _Optional[str] = ..., api_addr: _Optional[str] = ..., going_down: _Optional[bool] = ..., running_tasks: _Optional[_Iterable[str]] = ..., boot_id: _Optional[str] = ..., clone: _Optional[bool] = ..., moved_to: _Optional[str] = ...) -> None: ...
+    local_addrs: _containers.RepeatedScalarFieldContainer[str]
+    observed_addr: str
+    def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., session_id: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., addr: _Optional[str] = ..., join_addr: _Optional[str] = ..., api_addr: _Optional[str] = ..., going_down: _Optional[bool] = ..., running_tasks: _Optional[_Iterable[str]] = ..., boot_id: _Optional[str] = ..., clone: _Optional[bool] = ..., moved_to: _Optional[str] = ..., local_addrs: _Optional[_Iterable[str]] = ..., observed_addr: _Optional[str] = ...) -> None: ...
 
 class SessionMessage(_message.Message):
     __slots__ = ("session_id", "node", "managers", "heartbeat_period", "data_path_port", "takes_descriptions", "root_ca")
@@ -1218,7 +1242,7 @@ class MachineStats(_message.Message):
     def __init__(self, cpu_share: _Optional[float] = ..., memory: _Optional[int] = ..., disk: _Optional[int] = ..., disk_size: _Optional[int] = ...) -> None: ...
 
 class UpdateStatusRequest(_message.Message):
-    __slots__ = ("session_id", "updates", "stats", "applied", "description", "machine", "proxy")
+    __slots__ = ("session_id", "updates", "stats", "applied", "description", "machine", "proxy", "paths")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     UPDATES_FIELD_NUMBER: _ClassVar[int]
     STATS_FIELD_NUMBER: _ClassVar[int]
@@ -1226,6 +1250,7 @@ class UpdateStatusRequest(_message.Message):
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
     MACHINE_FIELD_NUMBER: _ClassVar[int]
     PROXY_FIELD_NUMBER: _ClassVar[int]
+    PATHS_FIELD_NUMBER: _ClassVar[int]
     session_id: str
     updates: _containers.RepeatedCompositeFieldContainer[_objects_pb2.TaskStatusUpdate]
     stats: _containers.RepeatedCompositeFieldContainer[_objects_pb2.ContainerStats]
@@ -1233,7 +1258,8 @@ class UpdateStatusRequest(_message.Message):
     description: _objects_pb2.NodeDescription
     machine: MachineStats
     proxy: _objects_pb2.ProxyReport
-    def __init__(self, session_id: _Optional[str] = ..., updates: _Optional[_Iterable[_Union[_objects_pb2.TaskStatusUpdate, _Mapping]]] = ..., stats: _Optional[_Iterable[_Union[_objects_pb2.ContainerStats, _Mapping]]] = ..., applied: _Optional[int] = ..., description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., machine: _Optional[_Union[MachineStats, _Mapping]] = ..., proxy: _Optional[_Union[_objects_pb2.ProxyReport, _Mapping]] = ...) -> None: ...
+    paths: _objects_pb2.PathReport
+    def __init__(self, session_id: _Optional[str] = ..., updates: _Optional[_Iterable[_Union[_objects_pb2.TaskStatusUpdate, _Mapping]]] = ..., stats: _Optional[_Iterable[_Union[_objects_pb2.ContainerStats, _Mapping]]] = ..., applied: _Optional[int] = ..., description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., machine: _Optional[_Union[MachineStats, _Mapping]] = ..., proxy: _Optional[_Union[_objects_pb2.ProxyReport, _Mapping]] = ..., paths: _Optional[_Union[_objects_pb2.PathReport, _Mapping]] = ...) -> None: ...
 
 class ListenRequest(_message.Message):
     __slots__ = ("session_id",)

@@ -946,7 +946,7 @@ class ProxySettings(_message.Message):
     def __init__(self, trusted_proxies: _Optional[_Iterable[str]] = ..., proxy_protocol_from: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ClusterSpec(_message.Message):
-    __slots__ = ("name", "labels", "task_history_limit", "stack_history_limit", "heartbeat_period", "heartbeat_grace", "node_cert_expiry", "default_log_driver", "autolock", "rebalance", "default_address_pool", "subnet_size", "data_path_port", "ingress_node_selector", "external_cas", "ui_addr", "ui_cert", "ui_key", "left", "raft", "ca_force_rotate", "acme", "proxy", "ui_domain", "backup")
+    __slots__ = ("name", "labels", "task_history_limit", "stack_history_limit", "heartbeat_period", "heartbeat_grace", "node_cert_expiry", "default_log_driver", "autolock", "rebalance", "default_address_pool", "subnet_size", "data_path_port", "ingress_node_selector", "external_cas", "ui_addr", "ui_cert", "ui_key", "left", "raft", "ca_force_rotate", "acme", "proxy", "ui_domain", "backup", "data_path_encryption")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -979,6 +979,7 @@ class ClusterSpec(_message.Message):
     PROXY_FIELD_NUMBER: _ClassVar[int]
     UI_DOMAIN_FIELD_NUMBER: _ClassVar[int]
     BACKUP_FIELD_NUMBER: _ClassVar[int]
+    DATA_PATH_ENCRYPTION_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
     task_history_limit: int
@@ -1004,7 +1005,8 @@ class ClusterSpec(_message.Message):
     proxy: ProxySettings
     ui_domain: str
     backup: BackupSpec
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task_history_limit: _Optional[int] = ..., stack_history_limit: _Optional[int] = ..., heartbeat_period: _Optional[float] = ..., heartbeat_grace: _Optional[float] = ..., node_cert_expiry: _Optional[float] = ..., default_log_driver: _Optional[_Union[Driver, _Mapping]] = ..., autolock: _Optional[bool] = ..., rebalance: _Optional[str] = ..., default_address_pool: _Optional[_Iterable[str]] = ..., subnet_size: _Optional[int] = ..., data_path_port: _Optional[int] = ..., ingress_node_selector: _Optional[_Iterable[str]] = ..., external_cas: _Optional[_Iterable[_Union[ExternalCA, _Mapping]]] = ..., ui_addr: _Optional[str] = ..., ui_cert: _Optional[str] = ..., ui_key: _Optional[bytes] = ..., left: _Optional[bool] = ..., raft: _Optional[_Union[RaftSettings, _Mapping]] = ..., ca_force_rotate: _Optional[int] = ..., acme: _Optional[_Union[AcmeSettings, _Mapping]] = ..., proxy: _Optional[_Union[ProxySettings, _Mapping]] = ..., ui_domain: _Optional[str] = ..., backup: _Optional[_Union[BackupSpec, _Mapping]] = ...) -> None: ...
+    data_path_encryption: str
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task_history_limit: _Optional[int] = ..., stack_history_limit: _Optional[int] = ..., heartbeat_period: _Optional[float] = ..., heartbeat_grace: _Optional[float] = ..., node_cert_expiry: _Optional[float] = ..., default_log_driver: _Optional[_Union[Driver, _Mapping]] = ..., autolock: _Optional[bool] = ..., rebalance: _Optional[str] = ..., default_address_pool: _Optional[_Iterable[str]] = ..., subnet_size: _Optional[int] = ..., data_path_port: _Optional[int] = ..., ingress_node_selector: _Optional[_Iterable[str]] = ..., external_cas: _Optional[_Iterable[_Union[ExternalCA, _Mapping]]] = ..., ui_addr: _Optional[str] = ..., ui_cert: _Optional[str] = ..., ui_key: _Optional[bytes] = ..., left: _Optional[bool] = ..., raft: _Optional[_Union[RaftSettings, _Mapping]] = ..., ca_force_rotate: _Optional[int] = ..., acme: _Optional[_Union[AcmeSettings, _Mapping]] = ..., proxy: _Optional[_Union[ProxySettings, _Mapping]] = ..., ui_domain: _Optional[str] = ..., backup: _Optional[_Union[BackupSpec, _Mapping]] = ..., data_path_encryption: _Optional[str] = ...) -> None: ...
 
 class Meta(_message.Message):
     __slots__ = ("version", "created_at", "updated_at")
@@ -1158,8 +1160,20 @@ class IssuedCertificate(_message.Message):
     until: float
     def __init__(self, serial: _Optional[str] = ..., until: _Optional[float] = ...) -> None: ...
 
+class NodeAddresses(_message.Message):
+    __slots__ = ("local", "observed", "translated", "tunnel")
+    LOCAL_FIELD_NUMBER: _ClassVar[int]
+    OBSERVED_FIELD_NUMBER: _ClassVar[int]
+    TRANSLATED_FIELD_NUMBER: _ClassVar[int]
+    TUNNEL_FIELD_NUMBER: _ClassVar[int]
+    local: _containers.RepeatedScalarFieldContainer[str]
+    observed: str
+    translated: bool
+    tunnel: str
+    def __init__(self, local: _Optional[_Iterable[str]] = ..., observed: _Optional[str] = ..., translated: _Optional[bool] = ..., tunnel: _Optional[str] = ...) -> None: ...
+
 class Node(_message.Message):
-    __slots__ = ("id", "meta", "spec", "description", "status", "manager_status", "role", "data_path_addr", "certificate_serial", "certificates", "certificate_wanted")
+    __slots__ = ("id", "meta", "spec", "description", "status", "manager_status", "role", "data_path_addr", "certificate_serial", "certificates", "certificate_wanted", "number", "addresses")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -1171,6 +1185,8 @@ class Node(_message.Message):
     CERTIFICATE_SERIAL_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_WANTED_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: NodeSpec
@@ -1182,7 +1198,9 @@ class Node(_message.Message):
     certificate_serial: str
     certificates: _containers.RepeatedCompositeFieldContainer[IssuedCertificate]
     certificate_wanted: str
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., manager_status: _Optional[_Union[ManagerStatus, _Mapping]] = ..., role: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., certificate_serial: _Optional[str] = ..., certificates: _Optional[_Iterable[_Union[IssuedCertificate, _Mapping]]] = ..., certificate_wanted: _Optional[str] = ...) -> None: ...
+    number: int
+    addresses: NodeAddresses
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., manager_status: _Optional[_Union[ManagerStatus, _Mapping]] = ..., role: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., certificate_serial: _Optional[str] = ..., certificates: _Optional[_Iterable[_Union[IssuedCertificate, _Mapping]]] = ..., certificate_wanted: _Optional[str] = ..., number: _Optional[int] = ..., addresses: _Optional[_Union[NodeAddresses, _Mapping]] = ...) -> None: ...
 
 class VirtualIP(_message.Message):
     __slots__ = ("network_id", "addr")
@@ -1612,6 +1630,94 @@ class IngressChange(_message.Message):
     service_id: str
     ports: _containers.RepeatedCompositeFieldContainer[IngressPort]
     def __init__(self, service_id: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[IngressPort, _Mapping]]] = ...) -> None: ...
+
+class EncryptionPolicy(_message.Message):
+    __slots__ = ("prepare", "send", "require", "serial")
+    PREPARE_FIELD_NUMBER: _ClassVar[int]
+    SEND_FIELD_NUMBER: _ClassVar[int]
+    REQUIRE_FIELD_NUMBER: _ClassVar[int]
+    SERIAL_FIELD_NUMBER: _ClassVar[int]
+    prepare: str
+    send: str
+    require: str
+    serial: int
+    def __init__(self, prepare: _Optional[str] = ..., send: _Optional[str] = ..., require: _Optional[str] = ..., serial: _Optional[int] = ...) -> None: ...
+
+class EncryptionState(_message.Message):
+    __slots__ = ("policy", "failures")
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    FAILURES_FIELD_NUMBER: _ClassVar[int]
+    policy: EncryptionPolicy
+    failures: _containers.RepeatedCompositeFieldContainer[Reason]
+    def __init__(self, policy: _Optional[_Union[EncryptionPolicy, _Mapping]] = ..., failures: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ...) -> None: ...
+
+class PeerEntry(_message.Message):
+    __slots__ = ("node_id", "hostname", "node_addr", "local_addr", "number", "private", "legacy", "key", "addresses", "endpoints", "relay", "down")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    HOSTNAME_FIELD_NUMBER: _ClassVar[int]
+    NODE_ADDR_FIELD_NUMBER: _ClassVar[int]
+    LOCAL_ADDR_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    PRIVATE_FIELD_NUMBER: _ClassVar[int]
+    LEGACY_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    ENDPOINTS_FIELD_NUMBER: _ClassVar[int]
+    RELAY_FIELD_NUMBER: _ClassVar[int]
+    DOWN_FIELD_NUMBER: _ClassVar[int]
+    node_id: str
+    hostname: str
+    node_addr: str
+    local_addr: str
+    number: int
+    private: bool
+    legacy: bool
+    key: str
+    addresses: _containers.RepeatedScalarFieldContainer[str]
+    endpoints: _containers.RepeatedScalarFieldContainer[str]
+    relay: bool
+    down: bool
+    def __init__(self, node_id: _Optional[str] = ..., hostname: _Optional[str] = ..., node_addr: _Optional[str] = ..., local_addr: _Optional[str] = ..., number: _Optional[int] = ..., private: _Optional[bool] = ..., legacy: _Optional[bool] = ..., key: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ..., endpoints: _Optional[_Iterable[str]] = ..., relay: _Optional[bool] = ..., down: _Optional[bool] = ...) -> None: ...
+
+class PeerTable(_message.Message):
+    __slots__ = ("complete", "policy", "peers", "removed")
+    COMPLETE_FIELD_NUMBER: _ClassVar[int]
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    PEERS_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
+    complete: bool
+    policy: EncryptionPolicy
+    peers: _containers.RepeatedCompositeFieldContainer[PeerEntry]
+    removed: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, complete: _Optional[bool] = ..., policy: _Optional[_Union[EncryptionPolicy, _Mapping]] = ..., peers: _Optional[_Iterable[_Union[PeerEntry, _Mapping]]] = ..., removed: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class PeerPath(_message.Message):
+    __slots__ = ("peer_id", "state", "relay_id", "endpoint", "reason", "encrypted")
+    PEER_ID_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    RELAY_ID_FIELD_NUMBER: _ClassVar[int]
+    ENDPOINT_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    ENCRYPTED_FIELD_NUMBER: _ClassVar[int]
+    peer_id: str
+    state: str
+    relay_id: str
+    endpoint: str
+    reason: Reason
+    encrypted: bool
+    def __init__(self, peer_id: _Optional[str] = ..., state: _Optional[str] = ..., relay_id: _Optional[str] = ..., endpoint: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., encrypted: _Optional[bool] = ...) -> None: ...
+
+class PathReport(_message.Message):
+    __slots__ = ("node_id", "paths", "applied", "implementation")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    PATHS_FIELD_NUMBER: _ClassVar[int]
+    APPLIED_FIELD_NUMBER: _ClassVar[int]
+    IMPLEMENTATION_FIELD_NUMBER: _ClassVar[int]
+    node_id: str
+    paths: _containers.RepeatedCompositeFieldContainer[PeerPath]
+    applied: int
+    implementation: str
+    def __init__(self, node_id: _Optional[str] = ..., paths: _Optional[_Iterable[_Union[PeerPath, _Mapping]]] = ..., applied: _Optional[int] = ..., implementation: _Optional[str] = ...) -> None: ...
 
 class VolumeMove(_message.Message):
     __slots__ = ("to", "group", "phase", "since", "known", "error", "snapshot", "backup", "series")
@@ -2146,7 +2252,7 @@ class User(_message.Message):
     def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., grants: _Optional[_Iterable[_Union[Grant, _Mapping]]] = ..., password: _Optional[bytes] = ..., sessions: _Optional[_Iterable[_Union[SignedIn, _Mapping]]] = ..., created_at: _Optional[float] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("id", "meta", "spec", "root_ca", "schema_version", "unlock_key", "users", "ui_link", "contexts")
+    __slots__ = ("id", "meta", "spec", "root_ca", "schema_version", "unlock_key", "users", "ui_link", "contexts", "encryption")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -2156,6 +2262,7 @@ class Cluster(_message.Message):
     USERS_FIELD_NUMBER: _ClassVar[int]
     UI_LINK_FIELD_NUMBER: _ClassVar[int]
     CONTEXTS_FIELD_NUMBER: _ClassVar[int]
+    ENCRYPTION_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: ClusterSpec
@@ -2165,7 +2272,8 @@ class Cluster(_message.Message):
     users: _containers.RepeatedCompositeFieldContainer[User]
     ui_link: UiLink
     contexts: _containers.RepeatedCompositeFieldContainer[IssuedContext]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ..., ui_link: _Optional[_Union[UiLink, _Mapping]] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ...) -> None: ...
+    encryption: EncryptionState
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ..., ui_link: _Optional[_Union[UiLink, _Mapping]] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ..., encryption: _Optional[_Union[EncryptionState, _Mapping]] = ...) -> None: ...
 
 class CertificateSource(_message.Message):
     __slots__ = ("kind", "directory", "secrets")
@@ -2396,7 +2504,7 @@ class ProxyReport(_message.Message):
     def __init__(self, challenges: _Optional[_Iterable[str]] = ..., problems: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., routes: _Optional[_Iterable[_Union[RouteTraffic, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[TaskTraffic, _Mapping]]] = ..., node_id: _Optional[str] = ..., certificates: _Optional[_Iterable[str]] = ..., probing: _Optional[bool] = ..., probes: _Optional[_Iterable[_Union[ProbeResult, _Mapping]]] = ...) -> None: ...
 
 class Assignments(_message.Message):
-    __slots__ = ("complete", "sequence", "tasks", "secrets", "configs", "networks", "volumes", "ingress", "network_changes", "ingress_changes", "removed_tasks", "removed_secrets", "removed_configs", "removed_networks", "removed_volumes", "acknowledge", "released", "proxy", "successors")
+    __slots__ = ("complete", "sequence", "tasks", "secrets", "configs", "networks", "volumes", "ingress", "network_changes", "ingress_changes", "removed_tasks", "removed_secrets", "removed_configs", "removed_networks", "removed_volumes", "acknowledge", "released", "proxy", "successors", "peers")
     COMPLETE_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
@@ -2416,6 +2524,7 @@ class Assignments(_message.Message):
     RELEASED_FIELD_NUMBER: _ClassVar[int]
     PROXY_FIELD_NUMBER: _ClassVar[int]
     SUCCESSORS_FIELD_NUMBER: _ClassVar[int]
+    PEERS_FIELD_NUMBER: _ClassVar[int]
     complete: bool
     sequence: int
     tasks: _containers.RepeatedCompositeFieldContainer[Task]
@@ -2435,7 +2544,8 @@ class Assignments(_message.Message):
     released: _containers.RepeatedScalarFieldContainer[str]
     proxy: ProxyTable
     successors: _containers.RepeatedCompositeFieldContainer[Task]
-    def __init__(self, complete: _Optional[bool] = ..., sequence: _Optional[int] = ..., tasks: _Optional[_Iterable[_Union[Task, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[Config, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[NetworkTable, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., ingress: _Optional[_Union[IngressPortList, _Mapping]] = ..., network_changes: _Optional[_Iterable[_Union[NetworkChange, _Mapping]]] = ..., ingress_changes: _Optional[_Iterable[_Union[IngressChange, _Mapping]]] = ..., removed_tasks: _Optional[_Iterable[str]] = ..., removed_secrets: _Optional[_Iterable[str]] = ..., removed_configs: _Optional[_Iterable[str]] = ..., removed_networks: _Optional[_Iterable[str]] = ..., removed_volumes: _Optional[_Iterable[str]] = ..., acknowledge: _Optional[int] = ..., released: _Optional[_Iterable[str]] = ..., proxy: _Optional[_Union[ProxyTable, _Mapping]] = ..., successors: _Optional[_Iterable[_Union[Task, _Mapping]]] = ...) -> None: ...
+    peers: PeerTable
+    def __init__(self, complete: _Optional[bool] = ..., sequence: _Optional[int] = ..., tasks: _Optional[_Iterable[_Union[Task, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[Config, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[NetworkTable, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., ingress: _Optional[_Union[IngressPortList, _Mapping]] = ..., network_changes: _Optional[_Iterable[_Union[NetworkChange, _Mapping]]] = ..., ingress_changes: _Optional[_Iterable[_Union[IngressChange, _Mapping]]] = ..., removed_tasks: _Optional[_Iterable[str]] = ..., removed_secrets: _Optional[_Iterable[str]] = ..., removed_configs: _Optional[_Iterable[str]] = ..., removed_networks: _Optional[_Iterable[str]] = ..., removed_volumes: _Optional[_Iterable[str]] = ..., acknowledge: _Optional[int] = ..., released: _Optional[_Iterable[str]] = ..., proxy: _Optional[_Union[ProxyTable, _Mapping]] = ..., successors: _Optional[_Iterable[_Union[Task, _Mapping]]] = ..., peers: _Optional[_Union[PeerTable, _Mapping]] = ...) -> None: ...
 
 class ChunkSummary(_message.Message):
     __slots__ = ("id", "entries", "size", "stored")
