@@ -13,6 +13,7 @@ import click
 
 from cli.app import App, connected, current_app, warn
 from cli.lazy import GoCommand, option_set
+from cli.output.address_pools import pool_hint
 from cli.output.table import executed, inspected, parsed
 from cli.parsing import values
 from cli.parsing.parameters import DURATION
@@ -231,7 +232,6 @@ def init(
 
 
 def _init_here(
-    default_addr_pool: tuple[str, ...],
     external_ca: tuple[str, ...],
     label: tuple[str, ...],
     max_snapshots: int,
@@ -253,7 +253,6 @@ def _init_here(
 
     app = current_app()
     options = initializing.InitOptions(
-        default_addr_pool=default_addr_pool or ("10.0.0.0/8",),
         raft=RaftSettings(snapshot_interval=snapshot_interval, keep_old_snapshots=max_snapshots),
         external_cas=external_cas(external_ca),
         labels=values.pairs(label),
@@ -273,6 +272,7 @@ def _init_here(
     click.echo(
         "To add a manager to this swarm, run 'pyswarm join-token manager' and follow the instructions.\n"
     )
+    click.echo(pool_hint(result.address_pools))
     if result.unlock_key:
         click.echo(UNLOCK_HINT.format(key=result.unlock_key))
 

@@ -52,6 +52,15 @@ def swarm() -> None:
 )
 @click.option("--backup-secret", metavar="SECRET", help="Secret with RESTIC_PASSWORD for --backup-to.")
 @click.option("--cert-expiry", type=DURATION, help="Validity period for node certificates.")
+@click.option(
+    "--default-addr-pool", multiple=True, metavar="CIDR", help="Replace the address pools for new networks."
+)
+@click.option(
+    "--default-addr-pool-mask-length",
+    "subnet_size",
+    type=click.IntRange(1, 29),
+    help="Prefix length of new networks.",
+)
 @click.option("--dispatcher-heartbeat", type=DURATION, help="Dispatcher heartbeat period.")
 @click.option(
     "--external-ca",
@@ -115,9 +124,11 @@ async def update(
 ) -> None:
     """Update cluster-wide settings."""
     from cli.parsing import proxy_flags
+    from pyswarm.validation.address_pools import check_pool_flags
 
     _read_ui_flags(given)
     _read_backup_flags(given)
+    given["default_address_pool"] = given.pop("default_addr_pool") or None
     ranges = {flag: given.pop(flag) for flag in _PROXY_FLAGS}
     names = {"cert_expiry": "node_cert_expiry", "dispatcher_heartbeat": "heartbeat_period"}
     changes = {names.get(flag, flag): value for flag, value in given.items() if value is not None}
@@ -128,6 +139,7 @@ async def update(
     if not changes and not log and not any(ranges.values()):
         raise click.UsageError(
             "specify a setting to change: --autolock, --backup-to, --cert-expiry, --dispatcher-heartbeat, "
+            "--default-addr-pool, --default-addr-pool-mask-length, "
             "--external-ca, --max-snapshots, --rebalance, --snapshot-interval, --stack-history-limit, "
             "--task-history-limit, --trusted-proxy, --proxy-protocol, --ui-addr, --ui-cert, --ui-domain"
         )
@@ -135,8 +147,13 @@ async def update(
     changes["raft"] = replace(cluster.spec.raft, **log)
     if any(ranges.values()):
         changes["proxy"] = proxy_flags.apply(cluster.spec.proxy, ranges)
-    await client.update(cluster, replace(cluster.spec, **changes))
+    spec = replace(cluster.spec, **changes)
+    if pools_change := changes.keys() & {"default_address_pool", "subnet_size"}:
+        check_pool_flags(spec.default_address_pool, spec.subnet_size)
+    await client.update(cluster, spec)
     click.echo("Swarm updated.")
+    if pools_change:
+        click.echo("Existing networks, including ingress and bridge, keep their subnets.")
     if changes.get("ui_domain"):
         await _show_ui_domain(client)
     if changes.get("ui_addr"):

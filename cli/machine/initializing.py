@@ -87,7 +87,7 @@ class InitOptions(NodeOptions):
     """`pyswarm init`'s flags."""
 
     data_path_port: int = 4789
-    default_addr_pool: tuple[str, ...] = ("10.0.0.0/8",)
+    default_addr_pool: tuple[str, ...] = ()
     default_addr_pool_mask_length: int = 24
     force_new_cluster: bool = False
     task_history_limit: int = 5
@@ -115,6 +115,7 @@ class InitResult:
     """The `host:port` that other nodes join."""
     unlock_key: str = ""
     """The key that unlocks the manager after a restart; "" unless autolock is on."""
+    address_pools: tuple[str, ...] = ()
     root_replaced: bool = False
     """Whether the cluster got a new root CA because the old one was no longer trusted. All other nodes must then join
     again."""
@@ -281,23 +282,16 @@ def _availability(text: str) -> Any:  # Any: checked here, a Literal for the spe
 
 def _cluster_spec(options: InitOptions) -> ClusterSpec:
     from pyswarm.validation import validate
+    from pyswarm.validation.address_pools import check_pool_flags, new_cluster_pools
 
-    for pool in options.default_addr_pool:
-        try:
-            network = ipaddress.ip_network(pool)
-        except ValueError as error:
-            raise Invalid(f"--default-addr-pool {pool}: {error}: write it as 10.20.0.0/16") from None
-        if network.prefixlen > options.default_addr_pool_mask_length:
-            raise Invalid(
-                f"--default-addr-pool {pool} holds no subnet of /{options.default_addr_pool_mask_length}: "
-                "use a larger pool or increase --default-addr-pool-mask-length"
-            )
+    pools = options.default_addr_pool or new_cluster_pools(options.default_addr_pool_mask_length)
+    check_pool_flags(pools, options.default_addr_pool_mask_length)
     spec = ClusterSpec(
         labels=options.labels,
         task_history_limit=options.task_history_limit,
         heartbeat_period=options.dispatcher_heartbeat,
         node_cert_expiry=options.cert_expiry,
-        default_address_pool=options.default_addr_pool,
+        default_address_pool=pools,
         subnet_size=options.default_addr_pool_mask_length,
         data_path_port=options.data_path_port,
         autolock=options.autolock,
@@ -540,4 +534,6 @@ async def _result_if_ready(config: NodeConfig) -> InitResult | None:
             return None
         tokens = await client.join_tokens()
         key = await client.unlock_key()
-        return InitResult(config.node_id, tokens.worker, tokens.manager, tokens.addresses[0], key)
+        cluster = (await client.info()).cluster
+        pools = cluster.spec.default_address_pool if cluster is not None else ()
+        return InitResult(config.node_id, tokens.worker, tokens.manager, tokens.addresses[0], key, pools)

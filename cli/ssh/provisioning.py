@@ -17,6 +17,7 @@ from pathlib import Path
 import click
 
 from cli.app import App, warn
+from cli.output.address_pools import pool_hint
 from cli.ssh import checks, firewall, payload
 from cli.ssh.checks import Facts
 from cli.ssh.server import AskPassword, Server, log_in
@@ -109,6 +110,8 @@ def init(app: App, address: Address, request: Request, *, context: str, data_pat
         )
     else:
         click.echo(f"{address.host} ({info.node_id}) already manages a cluster.")
+    if job.title and info.cluster is not None:
+        click.echo(pool_hint(info.cluster.spec.default_address_pool))
     click.echo(f'The current context is now "{context}". To add a node: pyswarm node add ssh://USER@HOST')
     _advise_on_firewalls([job], request, needed)
     if unlock_key and "--autolock" in request.flags:

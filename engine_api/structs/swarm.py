@@ -42,6 +42,7 @@ from pyswarm.specs import (
     ExternalCA,
     RaftSettings,
 )
+from pyswarm.validation.address_pools import new_cluster_pools
 
 _CLUSTER_EXTRA = (
     ("rebalance", "Rebalance"),
@@ -226,12 +227,13 @@ def new_cluster_spec(body: object, present: ClusterSpec) -> ClusterSpec:
     request = as_object(body, "body")
     spec = as_object(request.get("Spec"), "Spec")
     pools = as_texts(request.get("DefaultAddrPool"), "DefaultAddrPool")
+    subnet_size = as_int(request.get("SubnetSize"), "SubnetSize") or ClusterSpec().subnet_size
     return replace(
         cluster_spec(
             spec, ClusterSpec(autolock=as_bool(request.get("AutoLockManagers"), "AutoLockManagers"))
         ),
-        default_address_pool=pools or ClusterSpec().default_address_pool,
-        subnet_size=as_int(request.get("SubnetSize"), "SubnetSize") or ClusterSpec().subnet_size,
+        default_address_pool=pools or new_cluster_pools(subnet_size),
+        subnet_size=subnet_size,
         data_path_port=as_int(request.get("DataPathPort"), "DataPathPort") or present.data_path_port,
     )
 

@@ -4,11 +4,42 @@ managers. Does no I/O."""
 from __future__ import annotations
 
 import ipaddress
+from collections.abc import Sequence
 
-from pyswarm.errors import FieldPath, FieldProblem, InvalidFields, invalid_field, path_text
-from pyswarm.specs import IpamPool, NetworkSpec
+from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields, invalid_field, path_text
+from pyswarm.specs import ClusterSpec, IpamPool, NetworkSpec
 
 IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
+
+_NEW_CLUSTER_POOLS = ("10.56.0.0/13", "10.64.0.0/10", "10.128.0.0/9")
+"""The first pool holds 1,536 networks besides the built-in ones. It avoids the usual ranges of clouds (10.0, 10.128),
+VPNs (10.8, 10.64) and Kubernetes (10.32 to 10.47, 10.96, 10.244). The others are used only when it is full."""
+
+
+def new_cluster_pools(subnet_size: int) -> tuple[str, ...]:
+    """Return the default address pools of a new cluster whose subnets have this prefix length."""
+    pools = tuple(pool for pool in _NEW_CLUSTER_POOLS if ipaddress.ip_network(pool).prefixlen <= subnet_size)
+    return pools or ClusterSpec().default_address_pool
+
+
+def check_pool_flags(pools: Sequence[str], subnet_size: int) -> None:
+    """Raise Invalid unless each --default-addr-pool can supply subnets with this prefix length."""
+    for pool in pools:
+        try:
+            network = ipaddress.ip_network(pool)
+        except ValueError as error:
+            raise Invalid(f"--default-addr-pool {pool}: {error}: write it as 10.20.0.0/16") from None
+        if network.is_multicast or network.is_loopback or network.network_address.is_unspecified:
+            raise Invalid(
+                f"--default-addr-pool {pool} is reserved: use a private range, such as 10.20.0.0/16"
+            )
+        if network.version == 4 and network.prefixlen > subnet_size:
+            raise Invalid(
+                f"--default-addr-pool {pool} holds no subnet of /{subnet_size}: "
+                "use a larger pool or increase --default-addr-pool-mask-length"
+            )
+    if all(":" in pool for pool in pools):
+        raise Invalid("--default-addr-pool: networks also need an IPv4 pool, such as 10.20.0.0/16")
 
 
 def checked_pools(spec: NetworkSpec) -> list[tuple[str, IPNetwork]]:

@@ -136,7 +136,7 @@ def test_usage(shared: Cluster, arguments: tuple[str, ...], expected: str) -> No
         (("service", "scale", "nobody=3"), "nobody"),
         (("service", "rm", "nobody"), "nobody"),
         (("network", "create", "--subnet", "nonsense", "n"), "invalid subnet nonsense"),
-        (("network", "create", "--subnet", "10.0.0.0/16", "n"), "overlaps 10.0.0.0/"),
+        (("network", "create", "--subnet", "10.56.0.0/16", "n"), "overlaps 10.56.0.0/"),
         (("network", "rm", "bridge"), "built in and cannot be removed"),
         (("service", "create", "--network", "nowhere", "busybox"), "network nowhere not found"),
         (("service", "create", "--secret", "nothing", "busybox"), "nothing"),
