@@ -241,6 +241,15 @@ def resolvers(facts: MachineState) -> Iterator[Finding]:
     )
 
 
+def outbound(facts: MachineState) -> Iterator[Finding]:
+    if facts.lacks_ipv6_forwarding:
+        yield Finding(
+            check="outbound",
+            text="containers cannot call out: this machine has no default IPv4 route, and does not forward IPv6",
+            remedy="run `pyswarm start --restart` on it, then restart its containers",
+        )
+
+
 def store(facts: MachineState) -> Iterator[Finding]:
     for check, text, remedy in facts.manager:
         yield Finding(check=check, text=text, remedy=remedy)
@@ -309,6 +318,7 @@ CHECKS: Sequence[Callable[[MachineState], Iterator[Finding]]] = (
     records,
     names,
     resolvers,
+    outbound,
     store,
     connections,
 )

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from node_agent.health.nameservers import unresponsive
 from node_agent.health.store import Store, inspect_store
+from node_agent.network.host import lacks_ipv6_forwarding
 from pyswarm.errors import PyswarmError
 from pyswarm.host import json_records, manager_findings
 from pyswarm.host.nodeconfig import DAMAGED_RECORDS, STATE_DIR, NodeConfig
@@ -78,6 +79,7 @@ class MachineState:
     nameservers: tuple[str, ...] | None = None
     silent_nameservers: tuple[str, ...] = ()
     """The nameservers that were queried and did not answer."""
+    lacks_ipv6_forwarding: bool = False
     store: Store = field(default_factory=Store)
     """The state of etcd, if this node is a manager."""
     lost_objects: tuple[str, ...] = ()
@@ -112,6 +114,7 @@ def gather(
         programs=programs,
         clock_offset=now - managers_now,
         nameservers=nameservers,
+        lacks_ipv6_forwarding=config is not None and lacks_ipv6_forwarding(),
         silent_nameservers=tuple(unresponsive(nameservers)) if resolving else (),
         store=inspect_store(config) if config is not None and config.role == "manager" else Store(),
         connections=tuple(connections),

@@ -277,7 +277,7 @@ class Fabric:
             before, exact = self._state or Plans(), self._in_sync
             self._in_sync, self._listing = False, None
             wanted = Plans(networks={"": self._local, **networks}, ports=ports)
-            if not self._host.forwards6 and any(plan.leads_out6 for plan in networks.values()):
+            if not self._host.forwards6 and any(plan.leads_out6 for plan in wanted.networks.values()):
                 self._host.forward(v6=True)
                 self._join()
                 self._host.write6(before.ports)

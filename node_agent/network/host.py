@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import itertools
+import socket
 import subprocess
 from collections.abc import Iterable, Sequence
 from pathlib import Path
@@ -69,6 +70,18 @@ def lan_kinds() -> Sequence[str]:
                 if exc.code == errno.ENODEV:
                     found.append(kind)
     return found
+
+
+def is_ipv6_only(route: netlink.Socket) -> bool:
+    """Return whether the host reaches the outside over IPv6, but not over IPv4."""
+    return route.default_families() == {socket.AF_INET6}
+
+
+def lacks_ipv6_forwarding() -> bool:
+    """Return whether containers need IPv6 forwarding to call out, and it is off."""
+    with contextlib.suppress(OSError), contextlib.closing(netlink.Socket()) as route:
+        return is_ipv6_only(route) and (SYSCTLS / "ipv6/conf/all/forwarding").read_text().strip() == "0"
+    return False
 
 
 class Forwarding:

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from node_agent.network import firewalls, link_messages, namespaces, netlink, nft, route_messages
 from node_agent.network.conntrack_cleanup import TrackedConnections
-from node_agent.network.host import Forwarding
+from node_agent.network.host import Forwarding, is_ipv6_only
 from node_agent.network.plan.addresses import TRANSIT6_PREFIX, Node, transit_addresses
 from node_agent.network.plan.interfaces import Interface
 from node_agent.network.plan.published_ports import PortPlan
@@ -85,6 +85,7 @@ class HostSide:
                 own_address = address
             else:
                 taken.append(address)
+        node = replace(node, ipv6_only=is_ipv6_only(self.route))
         host, fabric = transit_addresses(self._prefix, taken)
         if own_address.endswith(".1"):
             host, fabric = own_address, own_address[:-1] + "2"
@@ -160,7 +161,10 @@ class HostSide:
         """Configure IPv6 on the link between the host and the overlay namespace. `index` is that of the host's end."""
         key = "net/ipv6/conf/{}/disable_ipv6"
         namespaces.write_sysctls({key.format(self._link): "0"})
-        namespaces.run_in(fabric, lambda: namespaces.write_sysctls({key.format(TRANSIT): "0"}))
+        links = [TRANSIT]
+        if self._node.ipv6_only:  # an earlier agent may have created bridges without IPv6
+            links += (link.name for link in inner.links() if link.kind == "bridge")
+        namespaces.run_in(fabric, lambda: namespaces.write_sysctls({key.format(name): "0" for name in links}))
         host, peer = self._node.host_address6, self._node.fabric_address6
         self.route.run([route_messages.address(index, f"{host}/{TRANSIT6_PREFIX}")])
         inner.run(
@@ -216,6 +220,8 @@ class HostSide:
         """Rewrite the host's nftables tables, each in one transaction."""
         closed = self._forwarding.blocked_pairs
         base = nft.host_base(self._table, self._link, self._node.host_address, closed)
+        if self._node.ipv6_only:
+            base += nft.reject_unroutable(self._table, self._link)
         self._nft.run(nft.replace(f"ip {self._table}", base, ports.host))
         self.write6(ports)
 

@@ -39,6 +39,7 @@ RTM_NEWROUTE, _RTM_GETROUTE = 24, 26
 RTM_NEWNEIGH, RTM_DELNEIGH, _RTM_GETNEIGH = 28, 29, 30
 RTM_NEWRULE, RTM_DELRULE, _RTM_GETRULE = 32, 33, 34
 
+_RTN_UNICAST = 1
 _MAIN_TABLE = 254
 IFF_UP = 1
 NUD_PERMANENT = 0x80
@@ -261,6 +262,11 @@ class Socket:
                 index = struct.unpack("=I", parts[4])[0] if 4 in parts else 0
                 found.append((index, f"{ipaddress.ip_address(parts[1])}/{length}"))
         return found
+
+    def default_families(self) -> set[int]:
+        """Return the address families that have a usable default route in any table."""
+        routes = map(ROUTE.unpack_from, self.dump(_RTM_GETROUTE, ROUTE.pack(0, 0, 0, 0, 0, 0, 0, 0, 0)))
+        return {family for family, length, *_, kind, _flags in routes if not length and kind == _RTN_UNICAST}
 
     def neighbours(self) -> list[tuple[int, str, str]]:
         """Return (link index, address, MAC) for the permanent ARP and NDP entries."""

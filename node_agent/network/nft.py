@@ -226,6 +226,19 @@ table ip {table} {{
 """
 
 
+def reject_unroutable(table: str, transit: str) -> str:
+    """Return a chain that refuses tasks' IPv4 connections for which the host has no route, so that they try IPv6 at
+    once. The kernel's own ICMP errors are limited to one a second."""
+    return f"""
+table ip {table} {{
+  chain unroutable {{
+    type filter hook prerouting priority 0; policy accept;
+    iifname "{transit}" fib daddr type != local fib daddr oif missing reject with tcp reset
+  }}
+}}
+"""
+
+
 def host6_base(table: str, transit: str, host_address: str, closed: Sequence[str] = ()) -> str:
     """Return the static part of the host's IPv6 nftables table.
 

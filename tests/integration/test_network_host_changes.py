@@ -10,14 +10,19 @@ from contextlib import closing
 import pytest
 
 from node_agent.network import link_messages, namespaces, netlink
+from node_agent.network.host import lacks_ipv6_forwarding
 from node_agent.network.probe import Peer
 from tests.integration.network_lab import (
+    HERE6,
     OUTSIDE,
+    OUTSIDE6,
+    Echo,
     Lab,
     Machine,
     Net,
     by_id,
     echo,
+    have_address6,
     ingress_port,
     open_lab,
     tables,
@@ -106,3 +111,33 @@ async def test_the_probe_measures_the_mtu_of_a_narrow_path() -> None:
             one.call("probe", 1, [Peer(2, two.addr)], 4.0), two.call("probe", 2, [Peer(1, one.addr)], 4.0)
         )
         assert (seen[2].large, seen[2].mtu) == (False, 1280)
+
+
+async def test_tasks_call_out_and_serve_on_a_host_without_an_ipv4_route(lab: Lab) -> None:
+    (machine,), net = lab.machines, Net("n1", 4097, "10.0.1.0/24")
+    hidden = Net("n2", 4098, "10.0.2.0/24", internal=True)
+    net.member("web", "web", machine, 10)
+    hidden.member("db", "db", machine, 10)
+    tasks = by_id(task("web", net), task("db", hidden), task("alone"))
+    assignment = tables(net, hidden), [ingress_port(net, 8080, ["web"])], tasks
+    await machine.call("apply", *assignment)
+    machine.inside(lambda: have_address6(HERE6))
+    lab.in_outside(lambda: have_address6(OUTSIDE6))
+    routes = f"ip route del default && ip route add default via {OUTSIDE6}"
+    subprocess.run(["nsenter", f"--net={machine.net}", "sh", "-c", routes], check=True)  # noqa: ASYNC221
+    assert machine.inside(lacks_ipv6_forwarding)
+
+    machine.kill()
+    await machine.start()
+    await machine.call("apply", *assignment)
+    await machine.call("attach_many", list(tasks.values()))
+    assert not machine.inside(lacks_ipv6_forwarding)
+    with lab.in_outside(lambda: Echo("outside", host="::")), echo(machine, "web"):
+        for name in ("web", "alone"):
+            assert machine.in_task(name, lambda: tcp(OUTSIDE6, timeout=20)) == f"outside {HERE6}"
+        with pytest.raises(OSError):
+            machine.in_task("db", lambda: tcp(OUTSIDE6))
+        with pytest.raises(ConnectionRefusedError):
+            machine.in_task("web", lambda: tcp("203.0.113.1"))
+        assert lab.in_outside(lambda: tcp(HERE6, 8080)).startswith("web ")
+    assert await machine.call("repair") == []

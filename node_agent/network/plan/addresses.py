@@ -32,6 +32,8 @@ class Node:
     host_address: str
     """The host's address on the transit (its link to the overlay namespace), in a /24."""
     fabric_address: str
+    ipv6_only: bool = False
+    """Whether the host reaches the outside only over IPv6."""
 
     @property
     def host_address6(self) -> str:
@@ -165,3 +167,15 @@ def local_address(taken: Iterable[str]) -> str:
         if candidate not in used:
             return candidate
     raise Unavailable(f"all addresses of the node-local bridge ({LOCAL_SUBNET}) are in use by tasks")
+
+
+_OUTBOUND6 = ipaddress.IPv6Network("64:ff9b:1:7073::/96")
+"""Part of the prefix for local IPv4/IPv6 translation (RFC 8215). With a unique local address instead, programs would
+try a server's IPv4 address first (RFC 6724)."""
+
+
+def outbound6(address: str) -> str:
+    """Return the node-local IPv6 counterpart of a task's or gateway's IPv4 address, with its prefix length if any."""
+    ip, _, length = address.partition("/")
+    mapped = _OUTBOUND6[int(ipaddress.IPv4Address(ip))]
+    return f"{mapped}/{_OUTBOUND6.prefixlen + int(length)}" if length else str(mapped)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from node_agent.network.plan.addresses import LOCAL_SUBNET, is_v4, task_mac, v4_addresses
+from node_agent.network.plan.addresses import LOCAL_SUBNET, is_v4, outbound6, task_mac, v4_addresses
 from node_agent.network.plan.overlay import NetworkPlan
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Network, NetworkAttachment, NetworkTable, Task
@@ -96,10 +96,12 @@ def plan_task(
             addresses=(*planned.addresses, *(a for a in link_local if network.spec.enable_ipv6 or is_v4(a))),
             name=requested.interface_name or next(names),
         )
+        if position == outbound[True] and outbound[False] is None:
+            interface = _with_outbound6(interface, plans[attachment.network_id])
         interfaces.append(interface)
     return TaskPlan(
         interfaces=tuple(interfaces),
-        ipv6=any(tables[attachment.network_id].network.spec.enable_ipv6 for attachment in task.networks),
+        ipv6=any(plans[attachment.network_id].ipv6 for attachment in task.networks),
         forwards_dns=reaches_outside(task, tables),
     )
 
@@ -145,7 +147,17 @@ def _local_task(address: str, plans: Mapping[str, NetworkPlan]) -> TaskPlan:
         addresses=(f"{address}/{LOCAL_SUBNET.prefixlen}",),
         gateways=(str(LOCAL_SUBNET[1]),),
     )
-    return TaskPlan(interfaces=(interface,))
+    return TaskPlan(interfaces=(_with_outbound6(interface, plan),), ipv6=plan.ipv6)
+
+
+def _with_outbound6(interface: Interface, plan: NetworkPlan) -> Interface:
+    if not plan.outbound6:
+        return interface
+    return replace(
+        interface,
+        addresses=(*interface.addresses, *map(outbound6, interface.addresses[:1])),
+        gateways=(*interface.gateways, *map(outbound6, interface.gateways)),
+    )
 
 
 def attachment_spec(task: Task, network_id: str) -> NetworkAttachmentSpec:

@@ -16,6 +16,7 @@ from node_agent.network.plan.addresses import (
     member_mac,
     node_key,
     node_mac,
+    outbound6,
     short_hash,
     task_mac,
 )
@@ -26,6 +27,7 @@ from pyswarm.validation.lan_networks import Lan, lan_of
 
 LOCAL_BRIDGE = "local"
 LOCAL_INDEX = 1 << 28
+_MIN_IPV6_MTU = 1280
 MTU_OPTION = "com.docker.network.driver.mtu"
 
 
@@ -63,6 +65,8 @@ class NetworkPlan:
     mac: str
     mtu: int
     ipv6: bool
+    outbound6: bool = False
+    """Whether tasks get node-local IPv6 addresses, only for outbound connections."""
     addresses: frozenset[str] = frozenset()
     """CIDRs on the bridge: gateways, and VIPs as /32 and /128."""
     routes: frozenset[str] = frozenset()
@@ -175,7 +179,7 @@ def plan_network(
     refused = [*gone, *(member.address for member in members if member.lost)]
     services = _services(targets, members, refused, node, name, v4=True)
     peers = _peers(table, node, ingress) if network.spec.ingress else frozenset[Peer]()
-    return NetworkPlan(
+    plan = NetworkPlan(
         network_id=network.id,
         bridge=name,
         vxlan=f"{'wx' if network.spec.encrypted else 'vx'}{network.vni}" if network.vni else "",
@@ -205,6 +209,23 @@ def plan_network(
             peers={f'"{name}" . {peer.mac}': f"{peer.mark:#x}" for peer in sorted_peers(peers)},
         ),
     )
+    return _with_outbound6(plan, node)
+
+
+def _with_outbound6(plan: NetworkPlan, node: Node) -> NetworkPlan:
+    """Let the tasks of an IPv4 network call out from a host without IPv4. Service names keep resolving to IPv4 only,
+    and other nodes are not affected."""
+    egress = plan.rules.elements.get("egress")
+    if not node.ipv6_only or plan.ipv6 or not egress or plan.mtu < _MIN_IPV6_MTU:
+        return plan
+    gateways = {outbound6(address) for address in plan.addresses if not address.endswith("/32")}
+    return replace(
+        plan,
+        ipv6=True,
+        outbound6=True,
+        addresses=plan.addresses | gateways,
+        rules6=plan.rules6.with_elements(egress=egress),
+    )
 
 
 def _subnets(network: Network, bridge: str) -> dict[str, str]:
@@ -220,7 +241,7 @@ def sorted_peers(peers: Iterable[Peer]) -> list[Peer]:
 def local_plan(node: Node) -> NetworkPlan:
     """Plan the node-local bridge for tasks without networks."""
     gateway = str(LOCAL_SUBNET[1])
-    return NetworkPlan(
+    plan = NetworkPlan(
         network_id="",
         bridge=LOCAL_BRIDGE,
         vxlan="",
@@ -239,6 +260,7 @@ def local_plan(node: Node) -> NetworkPlan:
             }
         ),
     )
+    return _with_outbound6(plan, node)
 
 
 def _bridge_addresses(table: NetworkTable) -> frozenset[str]:
