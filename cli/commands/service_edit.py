@@ -21,6 +21,7 @@ from pyswarm.clock import RandomIds
 from pyswarm.docker.names import random_name
 from pyswarm.objects import Service
 from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec
+from pyswarm.status.database_ports import database_warnings
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -47,6 +48,7 @@ async def create(client: Client, image: str, **options: Any) -> None:
     service = cast("Service", await client.create(spec, resolve_image=_resolve(options)))
     click.echo(service.id)
     _warn_unpinned(service, options)
+    await _warn_of_database_ports(client, service.spec)
     await converge(client, [service.id], options)
     await show_addresses(client, [service.spec], wait=not options["detach"], write=warn)
 
@@ -59,6 +61,12 @@ def _warn_unpinned(service: Service, options: Mapping[str, Any]) -> None:
             f"image {image} could not be accessed on a registry to record\nits digest. Each node will access "
             f"{image} independently,\npossibly leading to different nodes running different\nversions of the image.\n"
         )
+
+
+async def _warn_of_database_ports(client: Client, spec: ServiceSpec) -> None:
+    if spec.endpoint.ports:
+        for text in database_warnings([spec], await client.nodes()):
+            warn(f"warning: {text}")
 
 
 def _resolve(options: Mapping[str, Any]) -> str:
@@ -91,6 +99,8 @@ async def update(client: Client, name: str, **options: Any) -> None:
     click.echo(name)
     if options["image"] and not rolling_back:
         _warn_unpinned(changed, options)
+    if changed.spec.endpoint != found.spec.endpoint:
+        await _warn_of_database_ports(client, changed.spec)
     await converge(client, [changed.id], options, rolling_back)
     if changed.spec.domains != found.spec.domains:
         await show_addresses(client, [changed.spec], wait=not options["detach"], write=warn)

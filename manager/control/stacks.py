@@ -48,6 +48,7 @@ from pyswarm.specs import (
     domain_secrets,
     with_container,
 )
+from pyswarm.status.database_ports import database_warnings
 from pyswarm.status.skipped_workers import notes_on_sockets
 from pyswarm.validation import validate, volume_groups
 
@@ -151,6 +152,8 @@ class Builder:
         warnings += notes_on_protection(tx.view, request.volumes)
         changed = {action.id for action in actions if action.action != "unchanged"}
         warnings += data_warnings(tx.view, (service for service in existing if service.id in changed))
+        changed_specs = (service.spec for service in existing if service.id in changed)
+        warnings += database_warnings(changed_specs, list(tx.view.nodes()))
         leftovers.start_after_removed(tx, (service.id for service in existing if service.id in changed))
         return DeployResponse(actions=tuple(actions), warnings=tuple(warnings))
 

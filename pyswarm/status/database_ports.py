@@ -1,0 +1,65 @@
+"""Warns about services that open a database's port to the internet."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from ipaddress import ip_address, ip_network
+
+from pyswarm.data_path import is_private_address
+from pyswarm.objects import Node
+from pyswarm.specs import PortConfig, ServiceSpec
+from pyswarm.validation.constraints import node_matches
+
+_DATABASES = {
+    1433: "SQL Server",
+    1521: "Oracle Database",
+    2379: "etcd",
+    3306: "MySQL",
+    5432: "PostgreSQL",
+    5984: "CouchDB",
+    6379: "Redis",
+    6432: "PgBouncer",
+    7687: "Neo4j",
+    8086: "InfluxDB",
+    9042: "Cassandra",
+    9200: "Elasticsearch",
+    11211: "Memcached",
+    26257: "CockroachDB",
+    27017: "MongoDB",
+}
+_UNROUTED = tuple(map(ip_network, ("100.64.0.0/10", "198.18.0.0/15", "fc00::/7", "fe80::/10", "::1")))
+"""Besides the private IPv4 ranges, the internet cannot reach these: VPNs and carrier NAT, labs, and local IPv6."""
+
+
+def database_warnings(services: Iterable[ServiceSpec], nodes: Collection[Node]) -> Iterator[str]:
+    """Yield a warning for each well-known database port that a service publishes on a public address."""
+    for spec in services:
+        for port in spec.endpoint.ports:
+            database = _DATABASES.get(port.target_port) or _DATABASES.get(port.published_port)
+            if database and (address := min(_public_addresses(spec, port, nodes), default="")):
+                published = f"port {port.published_port}" if port.published_port else "a port"
+                yield (
+                    f"service {spec.name} opens {published} ({database}) on the public address {address}, and a host "
+                    "firewall such as ufw does not close it. Services on its networks need no published port: remove "
+                    f"it, and connect with `pyswarm port-forward {spec.name} {port.target_port}`"
+                )
+
+
+def _public_addresses(spec: ServiceSpec, port: PortConfig, nodes: Iterable[Node]) -> Iterator[str]:
+    for node in nodes:
+        if port.publish_mode == "host" and not node_matches(spec.task.placement.constraints, node):
+            continue
+        local = {node.data_path_addr, *node.addresses.local}
+        if port.host_ip in ("", "0.0.0.0", "::"):
+            yield from filter(_is_public, (node.status.addr, *local))
+        elif port.host_ip in local:
+            translated = port.host_ip == node.data_path_addr and node.status.addr not in local
+            yield from filter(_is_public, (node.status.addr if translated else port.host_ip,))
+
+
+def _is_public(address: str) -> bool:
+    try:
+        parsed = ip_address(address)
+    except ValueError:
+        return False
+    return not is_private_address(address) and not any(parsed in network for network in _UNROUTED)

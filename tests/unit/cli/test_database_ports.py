@@ -1,0 +1,48 @@
+"""The warning about database ports on public addresses."""
+
+from dataclasses import replace
+
+import pytest
+
+from pyswarm.objects import Cluster, NodeAddresses
+from pyswarm.specs import PortConfig
+from pyswarm.status.database_ports import database_warnings
+from tests.unit.cli_manager import CliManager
+from tests.unit.rounds import network, node, service
+
+PUBLIC, PRIVATE = "203.0.113.1", "10.0.0.2"
+
+
+@pytest.mark.parametrize(
+    ("advertised", "local", "port", "warned"),
+    [
+        (PUBLIC, [PUBLIC], {}, True),
+        (PUBLIC, [PUBLIC], {"target_port": 80}, False),
+        (PUBLIC, [PUBLIC], {"host_ip": "127.0.0.1"}, False),
+        (PUBLIC, [PUBLIC], {"publish_mode": "host"}, False),
+        (PUBLIC, [PRIVATE], {"host_ip": PRIVATE}, True),
+        (PUBLIC, [PRIVATE, PUBLIC], {"host_ip": PRIVATE}, False),
+        (PRIVATE, [PRIVATE, "2001:db8::1"], {}, True),
+        (PRIVATE, [PRIVATE, "100.64.0.1", "fd00::1"], {}, False),
+    ],
+)
+def test_only_ports_that_the_internet_reaches_are_reported(advertised, local, port, warned):
+    server = replace(
+        node("n", addr=advertised, data_path_addr=local[0]), addresses=NodeAddresses(local=tuple(local))
+    )
+    ports = [PortConfig(**{"target_port": 5432, "published_port": 15432, **port})]
+    database = service("db", ports=ports, constraints=["node.hostname==elsewhere"])
+    assert any(database_warnings([database.spec], [server])) == warned
+
+
+def test_commands_that_publish_a_database_warn(tmp_path):
+    objects = [Cluster(id="c"), node("n", addr=PUBLIC), network("ingress", ingress=True), network("bridge")]
+    file = tmp_path / "compose.yml"
+    file.write_text("services: {db: {image: mysql, ports: ['3306:3306']}}")
+    with CliManager(tmp_path, objects=objects) as swarm:
+        created = swarm("service", "create", "-d", "--no-resolve-image", "--name=db", "-p", "5432:5432", "db")
+        assert f"port 5432 (PostgreSQL) on the public address {PUBLIC}" in created.stderr
+        assert "(Redis)" in swarm("service", "update", "-d", "--publish-add", "6379:6379", "db").stderr
+        assert (
+            "(MySQL)" in swarm("stack", "deploy", "-d", "--resolve-image=never", "-c", str(file), "s").stderr
+        )
