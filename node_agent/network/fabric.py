@@ -46,6 +46,7 @@ from node_agent.network.plan.resolv_conf import RESOLVER
 from node_agent.network.plan.rules import merge
 from node_agent.network.probe import LocalEndpoint
 from node_agent.network.tunnel import Tunnel
+from node_agent.network.tunnel.plan import TunnelNode, TunnelPlan
 from pyswarm.errors import Conflict, Fatal, Invalid, PyswarmError
 from pyswarm.validation.lan_networks import MODES
 
@@ -114,7 +115,7 @@ class Fabric:
         self._port = port
         self._prefix = prefix
         self.node = Node(id=node_id, addr=addr, underlay_mtu=1500, host_address="", fabric_address="")
-        self.tunnel = Tunnel(directory, addr=addr, port=port + 1)
+        self.tunnel = Tunnel(directory, port=port + 1)
         self._local = EMPTY_PLAN
         self._lock = threading.Lock()
         self._stale = StaleConnections()
@@ -302,8 +303,12 @@ class Fabric:
             self.tunnel.remove()
             return False, {}
         ends = {addr: key for plan in encrypted.values() for addr, key in plan.tunnel_ends.items()}
+        own = TunnelNode(addr=self.node.addr, key=ends.pop(self.node.addr, ""))
+        peers = tuple(TunnelNode(addr=addr, key=key) for addr, key in sorted(ends.items()))
         try:
-            return self.tunnel.connect(self._host.route, ends, tunnel_mtu(self.node)), {}
+            return self.tunnel.connect(
+                self._host.route, TunnelPlan(own=own, peers=peers, mtu=tunnel_mtu(self.node))
+            ), {}
         except PyswarmError as exc:
             isolated = [key for key, plan in encrypted.items() if plan.tunnel_ends.keys() - {self.node.addr}]
             return False, dict.fromkeys(isolated, str(exc))

@@ -14,6 +14,7 @@ from node_agent.network.netlink import (
     ROUTE,
     RTM_DELADDR,
     RTM_DELNEIGH,
+    RTM_DELROUTE,
     RTM_DELRULE,
     RTM_NEWADDR,
     RTM_NEWNEIGH,
@@ -53,8 +54,11 @@ def route(
     index: int = 0,
     table: int = 254,
     onlink: bool = False,
+    source: str = "",
+    mtu: int = 0,
+    delete: bool = False,
 ) -> Message:
-    """Add a route to `destination` (`default`, `::/0` or a CIDR)."""
+    """Add or delete a route to `destination` (`default`, `::/0` or a CIDR)."""
     family = family_of(gateway or destination)
     length = 0
     body = b""
@@ -67,9 +71,15 @@ def route(
         body += attr(5, packed_address(gateway))
     if index:
         body += attr(4, u32(index))
+    if source:
+        body += attr(7, packed_address(source))
+    if mtu:
+        body += attr(8, attr(2, u32(mtu)))
     body += attr(15, u32(table))
     scope = 0 if gateway else 253
     head = ROUTE.pack(family, length, 0, 0, table if table < 256 else 0, 4, scope, 1, 4 if onlink else 0)
+    if delete:
+        return Message(RTM_DELROUTE, 0, head + body, f"delete route {destination}", (3, 19))
     description = f"add route {destination} via {gateway or index}"
     return Message(RTM_NEWROUTE, NLM_F_CREATE | _NLM_F_REPLACE, head + body, description)
 

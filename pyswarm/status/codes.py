@@ -136,6 +136,16 @@ class Code(StrEnum):
     MOVE_NODE_UNREACHABLE = auto()
     RESTORE_CANCELLED = auto()
 
+    # Why a path through the tunnel is down or relayed.
+    TUNNEL_NO_WIREGUARD = auto()
+    TUNNEL_PORT_IN_USE = auto()
+    TUNNEL_FAILED = auto()
+    TUNNEL_NO_ROUTE = auto()
+    TUNNEL_NO_HANDSHAKE = auto()
+    TUNNEL_BEHIND_NAT = auto()
+    TUNNEL_NO_RELAY = auto()
+    TUNNEL_LARGE_PACKETS_LOST = auto()
+
     # Why a node's proxy does not serve the cluster's domains.
     PROXY_NOT_INSTALLED = auto()
     PROXY_PORT_HELD = auto()
