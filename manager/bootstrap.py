@@ -21,6 +21,8 @@ from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig, write_private
 from pyswarm.objects import (
     Cluster,
+    EncryptionPolicy,
+    EncryptionState,
     ManagerStatus,
     Meta,
     Network,
@@ -30,6 +32,7 @@ from pyswarm.objects import (
     kind_of,
 )
 from pyswarm.specs import INGRESS, ClusterSpec, Driver, NetworkSpec, NodeSpec
+from pyswarm.status.encryption import mode_of
 from pyswarm.transport import pki, wire
 
 RECORDS = Path("manager/bootstrap.sealed")
@@ -48,6 +51,9 @@ def prepare(
     sealer = Sealer.create(config.state / SEAL_KEY)
     authority = Authority(sealer, clock)
     cluster = authority.locked(authority.create_cluster(config.cluster_id, spec))
+    mode = mode_of(spec)
+    policy = EncryptionPolicy(prepare=mode, send=mode, require=mode)
+    cluster = replace(cluster, encryption=EncryptionState(policy=policy))
     node = _first_node(config, node_spec, clock.now())
     pair = authority.issue_node(cluster, node)
     tls_check.check_signed(pair, cluster.root_ca.cert)

@@ -54,6 +54,7 @@ READS = frozenset(
         "GetRevision",
         "GetReleaseLog",
         "Stats",
+        "Paths",
         "Failures",
         "PastUsage",
         "Users",

@@ -178,7 +178,8 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
             await controller.submit(lambda tx: _announce(tx, context.info.node_id))
             group.create_task(dispatcher.watch_heartbeats())
             group.create_task(ImagePrefetch(controller, broker).run())
-            group.create_task(MachineProber(controller, responding_hosts).run())
+            group.create_task(MachineProber(controller, responding_hosts, dispatcher.peers.reaches).run())
+            group.create_task(control.data_path.run())
             locks = Locks(asyncio.Lock)
             for part in (VolumeMover, VolumeReplicator, BackupScheduler):
                 group.create_task(

@@ -10,6 +10,7 @@ from manager.dispatcher.members import ingress_network
 from manager.dispatcher.proxy_table import route_targets
 from manager.proxy_nodes import proxy_nodes
 from manager.state import View
+from pyswarm.data_path import needs_tunnel
 from pyswarm.objects import ProxyReport, ProxyTarget, Reason, Service, Task
 from pyswarm.specs import Route
 from pyswarm.status.codes import Code
@@ -91,16 +92,18 @@ class Reachability:
                 elif failed.get(node_id) == "timeout" or source in self._peers[node_id]:
                     code, port = Code.TASK_PORT_SILENT, target.port
                 else:
-                    code, port = Code.OVERLAY_BLOCKED, self._overlay_port()
+                    code, port = Code.OVERLAY_BLOCKED, self._overlay_port(source, node_id)
                 sources[self._view.hostname(node_id), code, port].add(self._view.hostname(source))
         return tuple(
             reason(code, node=node, port=port, nodes=_listed(sources[node, code, port]))
             for node, code, port in sorted(sources)[:MAX_NAMED]
         )
 
-    def _overlay_port(self) -> int:
+    def _overlay_port(self, *node_ids: str) -> int:
         """Return the port of VXLAN, or the next one, which WireGuard uses."""
         encrypted = self._network is not None and self._network.spec.encrypted
+        nodes = filter(None, map(self._view.node, node_ids))
+        encrypted = encrypted or any(needs_tunnel(self._view.encryption.send, node) for node in nodes)
         return self._view.settings.data_path_port + int(encrypted)
 
     def _node_of(self, task_id: str) -> str:

@@ -18,6 +18,7 @@ from pyswarm.objects import (
     KINDS,
     Cluster,
     Config,
+    EncryptionPolicy,
     Kind,
     Network,
     Node,
@@ -179,6 +180,11 @@ class View:
     @property
     def cluster(self) -> Cluster | None:
         return next(self.all(Cluster), None)
+
+    @property
+    def encryption(self) -> EncryptionPolicy:
+        """Return which pairs of nodes use the tunnel now. During a switch, this lags behind the setting."""
+        return cluster.encryption.policy if (cluster := self.cluster) else EncryptionPolicy()
 
     @property
     def settings(self) -> ClusterSpec:

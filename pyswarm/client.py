@@ -53,6 +53,8 @@ from pyswarm.api import (
     NodeReply,
     ObjectBox,
     PastUsageRequest,
+    PathsRequest,
+    PathsResponse,
     PlanGitRequest,
     PlanReport,
     ReleaseLog,
@@ -563,6 +565,10 @@ class Client:
         return await self._stub.unary(
             "Control.IssueClient", IssueClientRequest(name=name, csr=csr, user=user, lifetime=lifetime)
         )
+
+    async def paths(self, node_id: str = "") -> PathsResponse:
+        """Return the encryption mode and the tunnel paths between all nodes, or those from and to one node."""
+        return await self._stub.unary("Control.Paths", PathsRequest(node_id=node_id))
 
     # ------------------------------------------------------------------------------ domains
 

@@ -13,7 +13,10 @@ _NUMBER_BITS = 14
 MAX_NODE_NUMBER = 2**_NUMBER_BITS - 2
 
 _PRIVATE_RANGES = tuple(
-    map(IPv4Network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "127.0.0.0/8", "169.254.0.0/16"))
+    map(
+        IPv4Network,
+        ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "127.0.0.0/8", "169.254.0.0/16", "198.18.0.0/15"),
+    )
 )
 
 
@@ -31,8 +34,8 @@ def tunnel_prefix(via: int = 0) -> str:
 def is_private_address(address: str) -> bool:
     """Return whether `address` is an IPv4 address of a private network.
 
-    Unlike in `ipaddress`, the documentation and benchmark ranges are public. So is 100.64.0.0/10: VPNs such as
-    Tailscale use it, but so do providers for networks that their customers share."""
+    Unlike in `ipaddress`, the documentation ranges are public. So is 100.64.0.0/10: VPNs such as Tailscale use it,
+    but so do providers for networks that their customers share. 198.18.0.0/15 is for labs, such as `pyswarm lab`."""
     try:
         parsed = ip_address(address)
     except ValueError:
@@ -51,12 +54,15 @@ def is_legacy(node: Node) -> bool:
 
 
 def needs_tunnel(mode: EncryptionMode, node: Node | PeerEntry) -> bool:
-    """Return whether all of a node's paths are encrypted. Plain VXLAN needs IPv4, even if the mode is `off`."""
+    """Return whether all of a node's paths are encrypted. Even in the mode `off`, they are if plain VXLAN cannot
+    reach the node: it has no IPv4, or is known only by its tunnel address."""
     if isinstance(node, Node):
         private, local_addr = is_private(node), node.data_path_addr
     else:
         private, local_addr = node.private, node.local_addr
-    return ":" in local_addr if mode == "off" else mode != "auto" or not private
+    if mode == "off":
+        return ":" in local_addr or node.node_addr.startswith("240.")
+    return mode != "auto" or not private
 
 
 def encrypts(mode: EncryptionMode, one: Node | PeerEntry, other: Node | PeerEntry) -> bool:

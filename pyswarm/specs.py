@@ -833,6 +833,8 @@ class ProxySettings(Message):
 
 EncryptionMode = Literal["off", "auto", "always"]
 """Which pairs of nodes encrypt their overlay traffic: none, those that are not both on a private network, or all."""
+ENCRYPTION_MODES: tuple[EncryptionMode, ...] = ("off", "auto", "always")
+"""Each mode encrypts the pairs of those before it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

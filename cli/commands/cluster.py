@@ -91,6 +91,13 @@ init_options = option_set(
         help="Validity of node certificates.",
     ),
     click.option("--data-path-addr", default="", help="Address or interface for data path traffic."),
+    click.option(
+        "--data-path-encryption",
+        type=click.Choice(("auto", "always", "off")),
+        default="auto",
+        show_default=True,
+        help="Encrypt traffic between nodes; auto does so over public or translated addresses.",
+    ),
     click.option("--data-path-port", type=click.IntRange(1024, 49151), default=4789, show_default=True),
     click.option("--default-addr-pool", multiple=True, help="Default address pool in CIDR format."),
     click.option(

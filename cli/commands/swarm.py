@@ -61,6 +61,11 @@ def swarm() -> None:
     type=click.IntRange(1, 29),
     help="Prefix length of new networks.",
 )
+@click.option(
+    "--data-path-encryption",
+    type=click.Choice(("auto", "always", "off")),
+    help="Encrypt traffic between nodes; auto does so over public or translated addresses.",
+)
 @click.option("--dispatcher-heartbeat", type=DURATION, help="Dispatcher heartbeat period.")
 @click.option(
     "--external-ca",
@@ -140,6 +145,7 @@ async def update(
         raise click.UsageError(
             "specify a setting to change: --autolock, --backup-to, --cert-expiry, --dispatcher-heartbeat, "
             "--default-addr-pool, --default-addr-pool-mask-length, "
+            "--data-path-encryption, "
             "--external-ca, --max-snapshots, --rebalance, --snapshot-interval, --stack-history-limit, "
             "--task-history-limit, --trusted-proxy, --proxy-protocol, --ui-addr, --ui-cert, --ui-domain"
         )
@@ -150,8 +156,10 @@ async def update(
     spec = replace(cluster.spec, **changes)
     if pools_change := changes.keys() & {"default_address_pool", "subnet_size"}:
         check_pool_flags(spec.default_address_pool, spec.subnet_size)
+    if mode := changes.get("data_path_encryption"):
+        await _require_new_leader(client)
     await client.update(cluster, spec)
-    click.echo("Swarm updated.")
+    click.echo(f"Switching data path encryption to {mode}." if mode else "Swarm updated.")
     if pools_change:
         click.echo("Existing networks, including ingress and bridge, keep their subnets.")
     if changes.get("ui_domain"):
@@ -160,6 +168,23 @@ async def update(
         click.echo(UI_HINT.format(port=changes["ui_addr"].rpartition(":")[2]))
     if changes.get("autolock") and not cluster.spec.autolock:
         click.echo(UNLOCK_HINT.format(key=await client.unlock_key()), nl=False)
+    if mode:
+        from cli.output.encryption import follow_switch
+
+        await follow_switch(client, mode)
+
+
+async def _require_new_leader(client: Client) -> None:
+    """Refuse a leader before 0.4.0, which would store the encryption mode and ignore it."""
+    from pyswarm.data_path import is_legacy
+    from pyswarm.errors import Conflict
+
+    for node in await client.nodes():
+        if node.manager_status is not None and node.manager_status.leader and is_legacy(node):
+            raise Conflict(
+                f"manager {node.description.hostname} is too old for --data-path-encryption: "
+                "run `pyswarm upgrade` first"
+            )
 
 
 async def _show_ui_domain(client: Client) -> None:

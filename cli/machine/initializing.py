@@ -27,7 +27,7 @@ from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unava
 from pyswarm.host import daemons, manager_findings, nodeconfig, supervisor, tmpfs
 from pyswarm.host.daemons import last_log_lines, start, stop, systemd_runs
 from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
-from pyswarm.specs import ClusterSpec, ExternalCA, NodeSpec, RaftSettings
+from pyswarm.specs import ClusterSpec, EncryptionMode, ExternalCA, NodeSpec, RaftSettings
 
 ANY_ADDRESS = "0.0.0.0"
 START_TIMEOUT = 60.0
@@ -87,6 +87,7 @@ class InitOptions(NodeOptions):
     """`pyswarm init`'s flags."""
 
     data_path_port: int = 4789
+    data_path_encryption: EncryptionMode = "auto"
     default_addr_pool: tuple[str, ...] = ()
     default_addr_pool_mask_length: int = 24
     force_new_cluster: bool = False
@@ -294,6 +295,7 @@ def _cluster_spec(options: InitOptions) -> ClusterSpec:
         default_address_pool=pools,
         subnet_size=options.default_addr_pool_mask_length,
         data_path_port=options.data_path_port,
+        data_path_encryption=options.data_path_encryption,
         autolock=options.autolock,
         external_cas=options.external_cas,
         raft=options.raft,

@@ -37,6 +37,8 @@ from manager.control.stacks import Builder
 from manager.control.ui_certificate import with_ui_key
 from manager.control.ui_domain import new_link, with_ui_link
 from manager.controller import Controller
+from manager.data_path import steps as encryption_steps
+from manager.data_path.service import DataPathService
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.dispatcher.service import Dispatcher
 from manager.git import builds as git_builds
@@ -188,6 +190,8 @@ class Control:
         domains = DomainService(controller, clock, dispatcher.proxies, builder.seal)
         self.domains, self.domain_ca = domains.domains, domains.domain_ca
         self.renew_certificate = domains.renew_certificate
+        self.data_path = DataPathService(controller, clock, dispatcher.peers.reports)
+        self.paths = self.data_path.paths
         user_service = UserService(controller, clock, builder.seal, builder.unseal)
         self.users, self.save_user, self.remove_user = (
             user_service.users,
@@ -446,6 +450,9 @@ class Control:
         spec = with_ui_key(cluster.spec, spec, self._builder.seal)
         host = cluster.spec.ui_domain if spec.ui_domain is None else spec.ui_domain
         spec = replace(spec, proxy=spec.proxy or cluster.spec.proxy, ui_domain=host)
+        if spec.data_path_encryption is None:
+            spec = replace(spec, data_path_encryption=cluster.spec.data_path_encryption)
+        cluster = encryption_steps.begin(tx.view, cluster, spec.data_path_encryption)
         cluster = with_ui_link(tx, cluster, host, self._builder.seal)
         return desired.update_cluster(tx, cluster, spec, lambda c: self._manager_info.locked(c, False))
 

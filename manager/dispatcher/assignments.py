@@ -343,7 +343,7 @@ class Tracker:
         moved = (
             before is None
             or after is None
-            or before.data_path_addr != after.data_path_addr
+            or before.node_addr != after.node_addr
             or before.description.hostname != after.description.hostname
             or before.description.wireguard_key != after.description.wireguard_key
             or (before.status.state == NodeState.DOWN) != (after.status.state == NodeState.DOWN)

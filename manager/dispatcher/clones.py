@@ -60,25 +60,27 @@ class CloneGuard:
     def __post_init__(self) -> None:
         self._leading_since = self.clock.monotonic()
 
-    async def admit(self, node_id: str, request: SessionRequest) -> None:
-        """Return once the machine may register as the node. Raises Cloned or Contested."""
-        address = request.moved_to or request.addr
+    async def admit(self, node_id: str, request: SessionRequest, source: str = "") -> None:
+        """Return once the machine at `source` may register as the node. Raises Cloned or Contested."""
         deadline = self.clock.monotonic() + MAX_WAIT
         while node := await self.controller.read(lambda view: view.get(Node, node_id)):
-            verdict = self._judge(node, request)
+            address = _location(request.moved_to or request.addr, source if node.addresses.translated else "")
+            verdict = self._judge(node, request, address)
             if verdict == "accept":
                 return
             if verdict == "refuse":
                 await self._report(node, address)
                 raise Cloned(
                     f"this machine ({address}) runs nothing, because it is a clone of node "
-                    f"{node.description.hostname} ({node.status.addr}). {REMEDY}"
+                    f"{node.description.hostname} ({_location_of(node)}). {REMEDY}"
                 )
             if self.clock.monotonic() >= deadline:
-                raise Contested(f"waiting to see whether this node still runs at {node.status.addr}")
+                raise Contested(f"waiting to see whether this node still runs at {_location_of(node)}")
             await asyncio.sleep(POLL_PERIOD)
 
-    def _judge(self, node: Node, request: SessionRequest) -> Literal["accept", "refuse", "wait"]:
+    def _judge(
+        self, node: Node, request: SessionRequest, address: str
+    ) -> Literal["accept", "refuse", "wait"]:
         if request.clone:
             return "refuse"
         if request.boot_id and (local := self.local_boot_id(node.id)):
@@ -92,7 +94,7 @@ class CloneGuard:
         if session and _heartbeats_since(session, request.boot_id) >= PROOF_OF_LIFE:
             return "refuse"
         # A rebooted machine answers the probes of its old address, which keeps the node from being marked down.
-        same_address = request.addr == node.status.addr and not request.moved_to
+        same_address = address == _location_of(node) and not request.moved_to
         return "accept" if same_address and self._is_silent(session) else "wait"
 
     def _is_silent(self, session: Holder | None) -> bool:
@@ -104,7 +106,7 @@ class CloneGuard:
     async def _report(self, node: Node, address: str) -> None:
         text = (
             f"a second machine uses its identity: the clone at {address} is refused, "
-            f"and the original is at {node.status.addr}"
+            f"and the original is at {_location_of(node)}"
         )
         finding = Finding(check=CLONE_CHECK, text=text, remedy=REMEDY)
         if node.clone_finding in (None, finding):
@@ -120,6 +122,15 @@ class CloneGuard:
         if node is not None and node.clone_finding and absent_for > FORGET_AFTER:
             await self.controller.submit(lambda tx: _store(tx, node_id, None))
             self._last_seen.pop(node_id, None)
+
+
+def _location(address: str, router: str) -> str:
+    """Name a machine by its address and, behind NAT, its router's: two homes can use the same private address."""
+    return address if router in ("", address) else f"{address} behind {router}"
+
+
+def _location_of(node: Node) -> str:
+    return _location(node.status.addr, node.addresses.observed if node.addresses.translated else "")
 
 
 def _heartbeats_since(session: Holder, rival: str) -> int:

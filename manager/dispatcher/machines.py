@@ -13,6 +13,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from manager.controller import Controller
+from manager.data_path.addressing import probe_address
 from manager.planner import Transaction
 from manager.state import Changed, View
 from pyswarm.errors import Conflict, Unavailable
@@ -30,7 +31,14 @@ class MachineProber:
     """Checks whether a node's machine is still reachable after its agent has stopped sending heartbeats. Probing ends
     once the machine stops answering."""
 
-    def __init__(self, controller: Controller, probe_hosts: Probe) -> None:
+    def __init__(
+        self,
+        controller: Controller,
+        probe_hosts: Probe,
+        tunnel_reaches: Callable[[str], bool] = lambda node_id: False,
+    ) -> None:
+        """`tunnel_reaches` stands in for the probe of a node behind NAT."""
+        self._tunnel_reaches = tunnel_reaches
         self._controller = controller
         self._probe_hosts = probe_hosts
         self._missed_probes: dict[str, int] = {}
@@ -61,7 +69,8 @@ class MachineProber:
         addresses = await self._controller.read(self._addresses)
         responding = await self._probe_hosts({address for address in addresses.values() if address})
         for id, address in addresses.items():
-            self._missed_probes[id] = 0 if address in responding else self._missed_probes[id] + 1
+            answers = address in responding if address else self._tunnel_reaches(id)
+            self._missed_probes[id] = 0 if answers else self._missed_probes[id] + 1
             if self._missed_probes[id] >= MAX_MISSED_PROBES:
                 with suppress(Conflict, Unavailable):  # the next probe retries
                     await self._controller.submit(lambda tx, id=id: _mark_lost(tx, id))
@@ -74,7 +83,7 @@ class MachineProber:
         self._missed_probes = {node.id: self._missed_probes[node.id] for node in nodes}
         if not nodes:
             self._has_targets.clear()
-        return {node.id: node.status.addr for node in nodes}
+        return {node.id: probe_address(node) for node in nodes}
 
 
 def _watched(node: Node) -> bool:

@@ -72,7 +72,7 @@ def member_of(view: View, task: Task, network_id: str) -> Member | None:
         task_id=task.id,
         service_id=task.service_id,
         node_id=task.node_id,
-        node_addr=node.data_path_addr,
+        node_addr=node.node_addr,
         address=address,
         address6=address6,
         mac_address=attachment.mac_address,
@@ -179,4 +179,4 @@ def ingress_target(view: View, task: Task, network_id: str) -> IngressTarget | N
 
 def node_addresses(view: View) -> tuple[str, ...]:
     """Return the VXLAN endpoints of all nodes, since any node may accept an ingress connection."""
-    return tuple(sorted({node.data_path_addr for node in view.nodes() if node.data_path_addr}))
+    return tuple(sorted({node.node_addr for node in view.nodes() if node.data_path_addr}))

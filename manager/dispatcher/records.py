@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
+from manager.data_path import addressing
 from manager.dispatcher import registration
 from manager.dispatcher.clones import with_clone_finding
 from manager.orchestrator.survivors import keep_survivors
@@ -42,7 +43,11 @@ def register(tx: Transaction, request: SessionRequest, peer: Peer) -> Node:
         ),
         data_path_addr=request.data_path_addr,
         manager_status=_manager_status(node, request),
+        addresses=addressing.classify(node, request, peer.address),
     )
+    changed, *displaced = addressing.assign(tx.view, node, changed)
+    for other in displaced:
+        tx.put(other)
     if changed != node:
         tx.put(changed)
     if node.status.state == NodeState.DOWN and state == NodeState.READY:

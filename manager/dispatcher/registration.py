@@ -6,10 +6,12 @@ import ipaddress
 import math
 import re
 from dataclasses import replace
+from typing import get_args
 
 from pyswarm.api import SessionRequest
+from pyswarm.data_path import MAX_NODE_NUMBER, TUNNEL_RANGE
 from pyswarm.errors import Invalid
-from pyswarm.objects import PreflightResult, Reason, TaskStatus
+from pyswarm.objects import PathReport, PathState, PreflightResult, Reason, TaskStatus
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
 from pyswarm.transport import wire
@@ -57,6 +59,8 @@ def check(request: SessionRequest) -> None:
         for text in (each.check, each.text, each.remedy)
     ):
         problems.append("description.findings: must be printable text")
+    if any(not address or _address("", address) for address in request.local_addrs):
+        problems.append("local_addrs: not an IP address")
     if len(request.boot_id) > MAX_NAME:
         problems.append(f"boot_id: must have at most {MAX_NAME} characters")
     if description.wireguard_key and not _WIREGUARD_KEY.fullmatch(description.wireguard_key):
@@ -78,13 +82,31 @@ def check(request: SessionRequest) -> None:
         raise Invalid("invalid node registration: " + "; ".join(problems))
 
 
+def check_paths(report: PathReport) -> None:
+    """Validate a node's path report, which reaches other nodes and users' terminals. Raises Invalid."""
+    if len(report.paths) > MAX_NODE_NUMBER or report.implementation not in ("", "kernel", "wireguard-go"):
+        raise Invalid("invalid path report: too many paths, or an unknown WireGuard implementation")
+    for path in report.paths:
+        texts = [path.peer_id, path.relay_id]
+        if path.reason is not None:
+            texts += [path.reason.text, *(argument.value for argument in path.reason.arguments)]
+        if (
+            path.state not in get_args(PathState)
+            or _host_port("endpoint", path.endpoint)
+            or (path.reason is not None and (path.reason.causes or not _storable(path.reason)))
+            or not all(text.isprintable() and len(text) <= MAX_MESSAGE_LENGTH for text in texts)
+        ):
+            raise Invalid("invalid path report: a path has an invalid state, endpoint or text")
+
+
 def _address(name: str, text: str) -> list[str]:
     try:
-        if text:
-            ipaddress.ip_address(text)
+        if text and ipaddress.ip_address(text) in TUNNEL_RANGE and name == "data_path_addr":
+            return [f"{name}: {TUNNEL_RANGE} is reserved for tunnel addresses"]
     except ValueError:
         return [f"{name}: not an IP address"]
-    return []
+    # Python accepts any text as an IPv6 zone, and other nodes write these addresses into their configuration.
+    return [f"{name}: an IPv6 zone means nothing to other nodes"] if "%" in text else []
 
 
 def _is_subnet(text: str) -> bool:

@@ -19,6 +19,7 @@ from pathlib import Path
 from manager import ui_domain
 from manager.bundles.fetching import read_bundle
 from manager.controller import Controller
+from manager.data_path.addressing import probe_address
 from manager.dispatcher import registration
 from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.broker import LogBroker
@@ -26,6 +27,7 @@ from manager.dispatcher.clones import CloneGuard
 from manager.dispatcher.docker_socket import DockerSocket
 from manager.dispatcher.draining import ConnectionDraining
 from manager.dispatcher.images import ImageRelay
+from manager.dispatcher.peer_feed import PeerFeed
 from manager.dispatcher.proxy_table import unsealed
 from manager.dispatcher.records import (
     mark_down,
@@ -59,13 +61,14 @@ from pyswarm.api import (
     UpdateStatusRequest,
 )
 from pyswarm.clock import Clock, IdSource, in_step
-from pyswarm.errors import NotFound, PermissionDenied, Unavailable
+from pyswarm.errors import Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import (
     Assignments,
     Cluster,
     ContainerStats,
     Node,
     NodeState,
+    PathReport,
     ProxyReport,
     Task,
     TaskState,
@@ -107,7 +110,6 @@ class Session:
 
     id: str
     node_id: str
-    addr: str
     last_heartbeat: float
     """The monotonic time of the last heartbeat."""
     answered: float = 0.0
@@ -184,6 +186,8 @@ class Dispatcher:
         self.proxies: dict[str, ProxyReport] = {}
         """The latest report of each connected node's proxy, by node id."""
         self._draining = ConnectionDraining()
+        self._peer_feed = PeerFeed(self._send, lambda node_id: abort_stream(self._streams[node_id]))
+        self.peers = self._peer_feed.directory
         controller.observe(self._observe)
         broker.registered = self._sessions.__contains__
         broker.name_of = self._node_name
@@ -205,10 +209,8 @@ class Dispatcher:
         another whenever the node's record or the list of managers changes. Raises Invalid if the node's description of
         itself is invalid."""
         registration.check(request)
-        await self.clones.admit(peer.node_id, request)
-        session = Session(
-            self._ids.new_id(), peer.node_id, request.addr, self._clock.monotonic(), boot_id=request.boot_id
-        )
+        await self.clones.admit(peer.node_id, request, peer.address)
+        session = Session(self._ids.new_id(), peer.node_id, self._clock.monotonic(), boot_id=request.boot_id)
         self._drop(peer.node_id)
         self._sessions[peer.node_id] = session
         try:
@@ -351,18 +353,19 @@ class Dispatcher:
             return ()
         addresses = {node_id: self._address(node_id) for node_id in overdue}
         responding = await self._probe_hosts({address for address in addresses.values() if address})
-        found = [node_id for node_id, address in addresses.items() if address in responding]
+        found = [
+            node_id
+            for node_id, address in addresses.items()
+            if (address in responding if address else self.peers.reaches(node_id))
+        ]
         for node_id in found:
             if session := self._sessions.get(node_id):
                 session.answered = self._clock.monotonic()
         return found
 
     def _address(self, node_id: str) -> str:
-        """Return the node's address, as its agent reported it to this or a previous leader."""
-        if session := self._sessions.get(node_id):
-            return session.addr
         node = self._controller.state.view.get(Node, node_id)
-        return node.status.addr if node is not None else ""
+        return probe_address(node) if node is not None else ""
 
     def _agent_expected(self, node_id: str, *, registered: bool) -> bool:
         """Return whether an agent that missed its heartbeats is likely to reconnect. That is assumed in two cases:
@@ -407,7 +410,7 @@ class Dispatcher:
                 abort_stream(session.deltas)
             session.deltas = deltas
             self._streams[peer.node_id] = deltas
-            return self._tracker.open(view, peer.node_id)
+            return self._peer_feed.open(view, peer.node_id, self._tracker.open(view, peer.node_id))
 
         sequence = 0
         try:
@@ -419,6 +422,7 @@ class Dispatcher:
             if self._streams.get(peer.node_id) is deltas:
                 del self._streams[peer.node_id]
                 self._tracker.close(peer.node_id)
+                self._peer_feed.close(peer.node_id)
 
     def _decrypted(self, assignments: Assignments, node_id: str) -> Assignments:
         """Return the assignments with their secrets decrypted. For an agent older than 0.3.0, they are also converted
@@ -441,7 +445,10 @@ class Dispatcher:
         del revision
         for changed in changes:
             self._tracker.changed(changed)
+        self.peers.note(changes)
+        self._peer_feed.refresh(self._controller.state.view)
         self._deliver(changes)
+        self._peer_feed.announce()
         managers = False
         for changed in changes:
             if isinstance(changed.obj, Node):
@@ -488,7 +495,7 @@ class Dispatcher:
         if deltas is None:
             return
         try:
-            deltas.put_nowait(delta)
+            deltas.put_nowait(self._peer_feed.completed(self._controller.state.view, node_id, delta))
         except asyncio.QueueFull:
             log.warning(
                 "node %s is not reading its task assignments fast enough: closing its assignment stream",
@@ -509,6 +516,8 @@ class Dispatcher:
         if (description := request.description) is not None:
             registration.check(SessionRequest(description=description))
             await self._controller.submit(lambda tx: update_description(tx, description, peer))
+        if (paths := request.paths) is not None:
+            await self._controller.read(lambda view: self._record_paths(view, paths, peer))
         if request.stats:
             await self._controller.read(lambda view: self._record_stats(view, request.stats, peer))
         if request.machine and (node := self._controller.state.view.get(Node, peer.node_id)):
@@ -516,6 +525,17 @@ class Dispatcher:
         if request.updates:
             await self._controller.submit(lambda tx: report(tx, request.updates, peer))
         return Empty()
+
+    def _record_paths(self, view: View, paths: PathReport, peer: Peer) -> None:
+        try:
+            registration.check_paths(paths)
+        except Invalid as error:  # the task states in the same request still count
+            log.warning("node %s: %s", peer.node_id, error)
+            return
+        if node := view.node(peer.node_id):
+            self.peers.record(node, paths)
+            self._peer_feed.refresh(view)
+            self._peer_feed.announce()
 
     def _record_stats(self, view: View, stats: Iterable[ContainerStats], peer: Peer) -> None:
         for sample in stats:

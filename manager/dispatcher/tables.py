@@ -137,7 +137,7 @@ class MemberTable:
         else:
             ids = {member.node_id: None for member in self._members.values()}
             nodes = [node for id in ids if (node := view.get(Node, id)) is not None]
-        keys = {node.data_path_addr: node.description.wireguard_key for node in nodes}
+        keys = {node.node_addr: node.description.wireguard_key for node in nodes}
         ends = tuple(
             TunnelEnd(node_addr=addr, key=keys[addr]) for addr in sorted(keys) if addr and keys[addr]
         )

@@ -16,9 +16,10 @@ from manager.scheduler.usage import HostPort, Load, Usage, host_ports, volumes_o
 from manager.scheduler.volume_affinity import Homes, exclusive_volume
 from manager.state import Changed, View
 from pyswarm.bundles import is_project_mount
+from pyswarm.data_path import is_legacy, needs_tunnel
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Reason, Service, Task, TaskState
-from pyswarm.specs import GenericResource
+from pyswarm.specs import EncryptionMode, GenericResource
 from pyswarm.status import docker_socket, standalone
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -68,6 +69,8 @@ class Static:
     """Whether the task must stay off drained and paused nodes."""
     project_files: bool = False
     """Whether the task mounts a bundle or a project volume."""
+    encryption: EncryptionMode | None = None
+    """The cluster's encryption mode, if the task is on an overlay network in a cluster with several nodes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,12 +129,13 @@ def _static(task: Task, view: View) -> Static:
     wanted = task.spec.placement.platforms or task.spec.placement.image_platforms
     platforms = tuple((p.os.lower(), normal_architecture(p.architecture)) for p in wanted)
     container = task.spec.container
+    shared = _shared_networks(task, view)
     return Static(
         constraints,
         invalid,
         platforms,
         _plugins(task, view),
-        _encrypted(task, view),
+        any(network.spec.encrypted for network in shared),
         tuple(device.path_on_host for device in container.devices if is_name(device.path_on_host)),
         tuple(
             DeviceRequirement(r.driver, r.count, r.device_ids, r.capabilities)
@@ -140,14 +144,16 @@ def _static(task: Task, view: View) -> Static:
         bool(docker_socket.mounted(container)),
         standalone.follows_availability(task),
         any(map(is_project_mount, container.mounts)),
+        view.encryption.send if shared else None,
     )
 
 
-def _encrypted(task: Task, view: View) -> bool:
+def _shared_networks(task: Task, view: View) -> list[Network]:
+    """Return the task's networks that can carry traffic to another node."""
+    if sum(1 for _ in islice(view.nodes(), 2)) < 2:
+        return []
     networks = (view.get(Network, attachment.network_id) for attachment in task.networks)
-    if not any(network is not None and network.spec.encrypted for network in networks):
-        return False
-    return sum(1 for _ in islice(view.nodes(), 2)) > 1
+    return [network for network in networks if network and (network.vni or network.spec.encrypted)]
 
 
 def _plugins(task: Task, view: View) -> tuple[str, ...]:
@@ -261,8 +267,11 @@ def plugins(static: Static, node: Node) -> Reason | None:
 
 
 def wireguard(static: Static, node: Node) -> Reason | None:
-    """Require WireGuard on the node if the task is on an encrypted network."""
-    if static.encrypted and not node.description.wireguard_key:
+    """Require WireGuard on the node if the task is on an encrypted network, or all of the node's paths are."""
+    tunnel_only = static.encryption is not None and needs_tunnel(static.encryption, node)
+    if tunnel_only and is_legacy(node):
+        return _refusal(Code.ENCRYPTION_UNSUPPORTED)
+    if (static.encrypted or tunnel_only) and not node.description.wireguard_key:
         return _refusal(Code.MISSING_WIREGUARD)
     return None
 
@@ -328,6 +337,7 @@ def same_for_placement(change: Changed) -> bool:
         and before.spec == after.spec
         and before.status.state == after.status.state
         and before.status.addr == after.status.addr
+        and (before.data_path_addr, before.addresses) == (after.data_path_addr, after.addresses)
         and before.role == after.role
         and (before.description is after.description or before.description == after.description)
     )

@@ -29,7 +29,7 @@ from manager.scheduler.usage import Usage, is_waiting
 from manager.scheduler.volume_affinity import Homes, waiting_for_volume
 from manager.scheduler.volume_group import VolumeGroups
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import Node, Reason, Service, Task, TaskState, Volume
+from pyswarm.objects import Cluster, Node, Reason, Service, Task, TaskState, Volume
 from pyswarm.status.codes import Code
 from pyswarm.status.node_paths import only_node, recorded_nodes
 from pyswarm.status.reasons import no_suitable_node, reason, same, task_error, with_error
@@ -67,7 +67,7 @@ class Scheduler:
             return self._keys_of_task(change)
         if isinstance(obj, Node):
             return self._keys_of_node(change, obj)
-        if isinstance(obj, Volume):
+        if isinstance(obj, Volume | Cluster):
             return [("service", id) for id in self._waiting(view)]
         return ()
 

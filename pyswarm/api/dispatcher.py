@@ -46,8 +46,6 @@ class SessionRequest(Message):
     """The machine's actual address, if it does not have `data_path_addr`. A clone starts with the original's."""
     local_addrs: tuple[str, ...] = ()
     """The addresses of the machine's own interfaces, without loopback and link-local ones."""
-    observed_addr: str = ""
-    """The source address of the agent's connection. The manager that accepts the connection sets it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -72,6 +72,7 @@ from pyswarm.api.membership import (
     UnlockRequest,
 )
 from pyswarm.api.notifications import AddChannelRequest, ChannelRequest, ChannelsResponse
+from pyswarm.api.paths import PathsRequest, PathsResponse
 from pyswarm.api.releases import (
     AbandonDeployRequest,
     CancelReleaseRequest,
@@ -189,6 +190,7 @@ METHODS: tuple[Method, ...] = (
     Method("Control", "PastUsage", PastUsageRequest, PastUsageResponse, roles=_CONTROL),
     Method("Control", "Figures", FiguresRequest, FiguresResponse, server_stream=True, roles=_CONTROL),
     Method("Control", "Stats", StatsRequest, StatsResponse, roles=_CONTROL),
+    Method("Control", "Paths", PathsRequest, PathsResponse, roles=_CONTROL),
     Method("Control", "Domains", Empty, DomainsResponse, roles=_CONTROL),
     Method("Control", "DomainCA", Empty, DomainCAResponse, roles=_CONTROL),
     Method("Control", "RenewCertificate", RenewCertificateRequest, Empty, roles=_CONTROL),

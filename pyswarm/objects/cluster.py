@@ -115,7 +115,9 @@ class User(Message):
     """The latest export under each name, oldest first."""
 
 
-SCHEMA_VERSION = 1
+ENCRYPTED_SCHEMA = 2
+"""The schema while nodes encrypt their paths, which a manager before 0.4.0 would turn back into plain text."""
+SCHEMA_VERSION = ENCRYPTED_SCHEMA
 """The newest schema of stored state that this version knows (see `manager.store.schema`)."""
 
 

@@ -139,7 +139,7 @@ class NodeAddresses(Message):
     local: tuple[str, ...] = ()
     """The addresses of the machine's own interfaces."""
     observed: str = ""
-    """The source address of the agent's connection, as a manager on another machine saw it."""
+    """The source address of the agent's connection, as a leader saw it."""
     translated: bool = False
     """Whether the node is behind NAT. It stays set until the node's own addresses change."""
     tunnel: str = ""

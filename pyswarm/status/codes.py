@@ -27,6 +27,7 @@ class Code(StrEnum):
     WRONG_PLATFORM = auto()
     MISSING_PLUGIN = auto()
     MISSING_WIREGUARD = auto()
+    ENCRYPTION_UNSUPPORTED = auto()
     MISSING_DEVICE = auto()
     MISSING_DOCKER_SOCKET = auto()
     PROJECT_FILES_UNSUPPORTED = auto()
@@ -39,6 +40,12 @@ class Code(StrEnum):
     INSUFFICIENT_RESOURCE = auto()
     MAX_REPLICAS = auto()
     HOST_PORT_IN_USE = auto()
+
+    # What keeps nodes from encrypting their traffic.
+    NODE_TOO_OLD_TO_ENCRYPT = auto()
+    NODE_CANNOT_ENCRYPT = auto()
+    ENCRYPTION_NOT_APPLIED = auto()
+    TUNNEL_UNVERIFIED = auto()
 
     # Why a task has not started.
     NO_SUITABLE_NODE = auto()

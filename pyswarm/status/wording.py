@@ -85,6 +85,7 @@ TEXT: dict[str, Template] = {
     Code.WRONG_PLATFORM: "not of platform {platforms}",
     Code.MISSING_PLUGIN: "missing plugin {plugin}",
     Code.MISSING_WIREGUARD: "without WireGuard for an encrypted network (packages wireguard-tools, wireguard-go)",
+    Code.ENCRYPTION_UNSUPPORTED: "too old to encrypt traffic between nodes (run `pyswarm upgrade`)",
     Code.MISSING_DEVICE: "without {device}",
     Code.MISSING_DOCKER_SOCKET: "without Docker's socket (managers have it, and workers labelled {label}=true)",
     Code.PROJECT_FILES_UNSUPPORTED: "too old to mount a project's files (upgrade to 0.4.0)",
@@ -97,6 +98,11 @@ TEXT: dict[str, Template] = {
     Code.INSUFFICIENT_RESOURCE: "insufficient {kind}",
     Code.MAX_REPLICAS: "at max_replicas_per_node ({limit})",
     Code.HOST_PORT_IN_USE: "host port {port} in use",
+    # What keeps nodes from encrypting their traffic.
+    Code.NODE_TOO_OLD_TO_ENCRYPT: "node {node} is too old to encrypt its traffic (run `pyswarm upgrade`)",
+    Code.NODE_CANNOT_ENCRYPT: "node {node} has no WireGuard (packages wireguard-tools, wireguard-go)",
+    Code.ENCRYPTION_NOT_APPLIED: "node {node} has not applied the encryption setting",
+    Code.TUNNEL_UNVERIFIED: "{node} does not reach {peer} through the tunnel: {detail}",
     # Tasks that have not started.
     Code.NO_SUITABLE_NODE: _no_suitable_node,  # Docker
     Code.ALLOCATION_FAILED: "{detail}",

@@ -22,7 +22,7 @@ from collections.abc import (
     Sequence,
 )
 from copy import copy
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Protocol, TypeVar, cast
 from urllib.parse import quote, unquote
 
@@ -157,6 +157,8 @@ class Peer:
     """An administrator's name, recorded in events."""
     session: str = ""
     """The session token of a user signed in to the web UI, used instead of a certificate's id."""
+    address: str = field(default="", compare=False)
+    """The IP address that the connection came from, if the caller has a certificate."""
 
 
 def identify_local(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
@@ -188,13 +190,27 @@ def identify_tls(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
         return Peer("anyone")
     role: Role = "admin" if identity.role == "client" else identity.role
     by = identity.node_id if identity.role == "client" else ""
-    direct_peer = Peer(role, identity.node_id, identity.cluster_id, serial=identity.serial, by=by)
+    direct_peer = Peer(
+        role,
+        identity.node_id,
+        identity.cluster_id,
+        serial=identity.serial,
+        by=by,
+        address=source_address(context.peer()),
+    )
     metadata = _metadata(context)
     if FORWARDED_KEY not in metadata:
         return direct_peer
     if role == "manager" and FOR_KEY in metadata:
         return replace(_original(metadata), forwarded=True, serial=identity.serial)
     return replace(direct_peer, forwarded=True)
+
+
+def source_address(grpc_peer: str) -> str:
+    """Return the IP address in gRPC's name for a caller, such as `ipv6:%5B::1%5D:4000`, or "" if it has none."""
+    scheme, _, endpoint = unquote(grpc_peer).partition(":")
+    host = endpoint.rpartition(":")[0].strip("[]").partition("%")[0]
+    return host if scheme in ("ipv4", "ipv6") else ""
 
 
 def _original(metadata: Mapping[str, str]) -> Peer:

@@ -443,6 +443,10 @@ def _appended(obj: Any, fields: Iterable[str], memory: _EncodingCache) -> bytes:
 
 def to_bytes(obj: Any) -> bytes:
     """Serialize one of the API's dataclasses to protobuf bytes."""
+    if type(obj) is Assignments and obj.peers is not None:
+        peers = _shared.encoded(obj.peers)
+        rest = to_bytes(dataclasses.replace(obj, peers=None))
+        return b"".join((rest, _tag(Assignments, "peers"), _varint(len(peers)), peers))
     if type(obj) is Assignments and any(getattr(obj, field) for field in _SHARED_FIELDS):
         return _appended(obj, _SHARED_FIELDS, _shared)
     if type(obj) is ListResponse:

@@ -15,6 +15,7 @@ from pyswarm.bundle_format import DIGEST
 from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields
 from pyswarm.specs import (
     AUTOSCALE_METRICS,
+    ENCRYPTION_MODES,
     KEEP,
     NO_SIZE,
     STACK_LABEL,
@@ -235,6 +236,8 @@ def _cluster(spec: ClusterSpec) -> Problems:
         yield FieldProblem(("raft", "keep_old_snapshots"), f"must be from 0 to {_SNAPSHOTS_MAX}")
     if not 1024 <= spec.data_path_port <= 49151:
         yield FieldProblem(("data_path_port",), "must be from 1024 to 49151")
+    if spec.data_path_encryption not in (None, *ENCRYPTION_MODES):
+        yield FieldProblem(("data_path_encryption",), "must be auto, always or off")
     for index, ca in enumerate(spec.external_cas):
         if ca.protocol != "cfssl" or not ca.url.startswith("https://"):
             yield FieldProblem(

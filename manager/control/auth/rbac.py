@@ -66,6 +66,7 @@ REQUIRED_ROLES: Mapping[str, PersonRole] = {
     "SetPassword": "viewer",  # only the caller's own password
     "SignOut": "viewer",
     "RenewSession": "viewer",
+    "Paths": "viewer",
     "Domains": "viewer",
     "DomainCA": "viewer",
     "RenewCertificate": "operator",

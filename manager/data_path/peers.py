@@ -1,0 +1,136 @@
+"""Keeps the peer table and the agents' path reports in the leader's memory. Does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from manager.state import Changed, View
+from pyswarm.data_path import is_legacy, is_private, is_private_address, needs_tunnel
+from pyswarm.objects import Cluster, Network, Node, NodeState, PathReport, PeerEntry, PeerTable
+
+MAX_CANDIDATES = 8
+
+
+class PeerDirectory:
+    """The current peer table, and the change that brings any table since the last `forget_change` up to date."""
+
+    def __init__(self) -> None:
+        self.table = PeerTable()
+        self.change: PeerTable | None = None
+        self.reports: dict[str, PathReport] = {}
+        """The latest report of each node that is not Down, by node id."""
+        self._changed_ids: set[str] = set()
+        self._view: View | None = None
+        """The state that the table was built from, or None if the table is stale."""
+
+    def note(self, changes: Sequence[Changed]) -> None:
+        for change in changes:
+            if isinstance(change.obj, Node) and (
+                change.after is None or change.obj.status.state == NodeState.DOWN
+            ):
+                self.reports.pop(change.obj.id, None)
+            if _inputs(change.before) != _inputs(change.after):
+                self._view = None
+
+    def record(self, node: Node, report: PathReport) -> None:
+        self.reports[node.id] = replace(report, node_id=node.id)
+        if _relays(node):
+            self._view = None
+
+    def reaches(self, node_id: str) -> bool:
+        """Return whether a relay gets answers from the node's machine through the tunnel."""
+        return any(
+            path.peer_id == node_id and path.state in ("direct", "relayed")
+            for peer in self.table.peers
+            if peer.relay and peer.node_id in self.reports
+            for path in self.reports[peer.node_id].paths
+        )
+
+    def refresh(self, view: View) -> bool:
+        """Bring the table up to date, and return whether it changed."""
+        if self._view is view:
+            return False
+        self._view = view
+        table = PeerTable(policy=view.encryption, peers=self._entries(view))
+        if table == self.table:
+            return False
+        self._changed_ids.update(peer.node_id for peer in set(table.peers) ^ set(self.table.peers))
+        changed = tuple(peer for peer in table.peers if peer.node_id in self._changed_ids)
+        removed = tuple(sorted(self._changed_ids - {peer.node_id for peer in changed}))
+        self.table, self.change = table, replace(table, complete=False, peers=changed, removed=removed)
+        return True
+
+    def forget_change(self) -> None:
+        self.change = None
+        self._changed_ids.clear()
+
+    def _entries(self, view: View) -> tuple[PeerEntry, ...]:
+        nodes = registered_nodes(view)
+        mode = view.encryption.prepare
+        has_tunnels = any(needs_tunnel(mode, node) for node in nodes) or any(
+            network.spec.encrypted for network in view.networks()
+        )
+        if not has_tunnels:
+            return tuple(map(_plain_entry, nodes))
+        # Only relays are believed: they are managers, and each has a tunnel to every translated node.
+        endpoints: dict[str, list[str]] = {}
+        for relay in filter(_relays, nodes):
+            for path in self.reports.get(relay.id, PathReport()).paths:
+                if path.state == "direct" and path.endpoint:
+                    endpoints.setdefault(path.peer_id, []).append(path.endpoint)
+        return tuple(_tunnel_entry(node, endpoints.get(node.id, ())) for node in nodes)
+
+
+def registered_nodes(view: View) -> list[Node]:
+    """Return the nodes that have a data path, sorted by id."""
+    return sorted((node for node in view.nodes() if node.data_path_addr), key=lambda node: node.id)
+
+
+def _inputs(obj: object) -> object:
+    """Return the part of a stored object that the table depends on."""
+    match obj:
+        case Node():
+            return _tunnel_entry(obj, ())
+        case Cluster():
+            return obj.encryption.policy
+        case Network() if obj.spec.encrypted:
+            return obj.id
+        case _:
+            return None
+
+
+def _relays(node: Node) -> bool:
+    is_manager = node.role == node.spec.role == "manager"
+    return is_manager and bool(node.description.wireguard_key) and not is_legacy(node)
+
+
+def _plain_entry(node: Node) -> PeerEntry:
+    return PeerEntry(
+        node_id=node.id,
+        hostname=node.description.hostname,
+        node_addr=node.node_addr,
+        local_addr=node.data_path_addr,
+        number=node.number,
+        private=is_private(node),
+        legacy=is_legacy(node),
+    )
+
+
+def _tunnel_entry(node: Node, endpoints: Sequence[str]) -> PeerEntry:
+    return replace(
+        _plain_entry(node),
+        key=node.description.wireguard_key,
+        addresses=_candidates(node),
+        endpoints=tuple(dict.fromkeys(endpoints)) if node.addresses.translated else (),
+        relay=_relays(node),
+        down=node.status.state == NodeState.DOWN,
+    )
+
+
+def _candidates(node: Node) -> tuple[str, ...]:
+    known = [node.data_path_addr, node.status.addr, node.addresses.observed]
+    if node.addresses.translated:
+        known.sort(key=is_private_address)
+    others = sorted(node.addresses.local, key=is_private_address)
+    return tuple(dict.fromkeys(filter(None, (*known, *others))))[:MAX_CANDIDATES]

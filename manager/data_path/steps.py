@@ -1,0 +1,106 @@
+"""Decides the steps that take a serving cluster to another encryption mode. Does no I/O.
+
+Each step changes one mode of the `EncryptionPolicy`, once all nodes follow the previous step. A node therefore never
+sends in a way that its peer does not receive."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from itertools import chain, islice
+
+from manager.data_path.paths import live_nodes, tunnel_paths
+from manager.data_path.peers import registered_nodes
+from manager.state import View
+from pyswarm.data_path import is_legacy, needs_tunnel
+from pyswarm.errors import Conflict
+from pyswarm.objects import ENCRYPTED_SCHEMA, Cluster, EncryptionPolicy, EncryptionState, PathReport, Reason
+from pyswarm.specs import ENCRYPTION_MODES, EncryptionMode
+from pyswarm.status.codes import Code
+from pyswarm.status.encryption import mode_of, tunnel_obstacle
+from pyswarm.status.reasons import reason
+
+MAX_LISTED = 10
+
+
+def _exceeds(mode: EncryptionMode, other: EncryptionMode) -> bool:
+    return ENCRYPTION_MODES.index(mode) > ENCRYPTION_MODES.index(other)
+
+
+def begin(view: View, cluster: Cluster, mode: EncryptionMode | None) -> Cluster:
+    """Return the cluster, ready for its setting to become `mode`. Raises Conflict if a node could not follow."""
+    if mode is None or mode not in ENCRYPTION_MODES or mode == mode_of(cluster.spec):
+        return cluster
+    policy, nodes = cluster.encryption.policy, live_nodes(view)
+    adds_pairs = any(needs_tunnel(mode, node) and not needs_tunnel(policy.send, node) for node in nodes)
+    if adds_pairs and len(nodes) > 1 and (obstacles := list(filter(None, map(tunnel_obstacle, nodes)))):
+        listed = "; ".join(obstacle.text for obstacle in obstacles[:MAX_LISTED])
+        raise Conflict(f"cannot encrypt the traffic between nodes, so nothing was changed: {listed}")
+    return replace(cluster, encryption=EncryptionState(policy=policy))
+
+
+def next_policy(policy: EncryptionPolicy, mode: EncryptionMode) -> EncryptionPolicy | None:
+    """Return the policy that is one step closer to `mode`, or None if there is no step left."""
+    following = replace(policy, serial=policy.serial + 1)
+    if _exceeds(mode, policy.prepare):
+        return replace(following, prepare=mode)
+    if _exceeds(policy.require, mode):
+        return replace(following, require=mode)
+    if policy.send != mode:
+        return replace(following, send=mode)
+    if (policy.prepare, policy.require) != (mode, mode):
+        return replace(following, prepare=mode, require=mode)
+    return None
+
+
+def is_verifying(cluster: Cluster) -> bool:
+    """Return whether a switch has yet to move traffic into the tunnel, so that it can still be abandoned."""
+    return _exceeds(mode_of(cluster.spec), cluster.encryption.policy.send)
+
+
+def waiting_for(view: View, cluster: Cluster, reports: Mapping[str, PathReport]) -> tuple[Reason, ...]:
+    """Return what keeps the current step from being complete. Nodes that are Down catch up when they return."""
+    serial = cluster.encryption.policy.serial
+    behind = (
+        reason(Code.ENCRYPTION_NOT_APPLIED, node=view.hostname(node.id))
+        for node in live_nodes(view)
+        if serial and not is_legacy(node) and reports.get(node.id, PathReport()).applied != serial
+    )
+    unverified = _unverified(view, reports, mode_of(cluster.spec)) if is_verifying(cluster) else ()
+    return tuple(islice(chain(unverified, behind), MAX_LISTED))
+
+
+def _unverified(view: View, reports: Mapping[str, PathReport], mode: EncryptionMode) -> Iterator[Reason]:
+    encrypting = {node.id for node in live_nodes(view) if needs_tunnel(mode, node)}
+    for report in tunnel_paths(view, reports):
+        for path in report.paths:
+            moves = not path.encrypted and (report.node_id in encrypting or path.peer_id in encrypting)
+            if moves and path.state not in ("direct", "relayed"):
+                yield reason(
+                    Code.TUNNEL_UNVERIFIED,
+                    node=view.hostname(report.node_id),
+                    peer=view.hostname(path.peer_id),
+                    detail=path.reason.text if path.reason else "no answer yet",
+                )
+
+
+def advance(view: View, cluster: Cluster, reports: Mapping[str, PathReport], *, overdue: bool) -> Cluster:
+    """Return the cluster after the step that is possible now, if any. An `overdue` verification is abandoned."""
+    state = cluster.encryption
+    if following := next_policy(state.policy, mode_of(cluster.spec)):
+        if not (obstacles := waiting_for(view, cluster, reports)):
+            cluster = replace(cluster, encryption=replace(state, policy=following))
+        elif overdue and is_verifying(cluster):
+            spec = replace(cluster.spec, data_path_encryption=state.policy.send)
+            cluster = replace(cluster, spec=spec, encryption=replace(state, failures=obstacles))
+    return replace(cluster, schema_version=_schema(view, cluster))
+
+
+def _schema(view: View, cluster: Cluster) -> int:
+    """Return the schema number, which locks out managers before 0.4.0 for as long as they would undo encryption."""
+    nodes = registered_nodes(view)
+    if not any(needs_tunnel(cluster.encryption.policy.send, node) for node in nodes):
+        return 1 if cluster.schema_version == ENCRYPTED_SCHEMA else cluster.schema_version
+    if any(node.manager_status is not None and is_legacy(node) for node in nodes):
+        return cluster.schema_version  # locking out a member could cost the quorum
+    return max(cluster.schema_version, ENCRYPTED_SCHEMA)

@@ -1,0 +1,42 @@
+"""Tells why a node cannot encrypt its overlay traffic, and when a cluster should."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from pyswarm.data_path import is_legacy, needs_tunnel
+from pyswarm.objects import Finding, Node, Reason
+from pyswarm.specs import ClusterSpec, EncryptionMode
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+
+MAX_NAMED = 3
+
+
+def mode_of(spec: ClusterSpec) -> EncryptionMode:
+    return spec.data_path_encryption or "off"
+
+
+def tunnel_obstacle(node: Node) -> Reason | None:
+    """Return why a node cannot send all of its overlay traffic through the tunnel, or None if it can."""
+    name = node.description.hostname or node.id
+    if is_legacy(node):
+        return reason(Code.NODE_TOO_OLD_TO_ENCRYPT, node=name)
+    return None if node.description.wireguard_key else reason(Code.NODE_CANNOT_ENCRYPT, node=name)
+
+
+def plain_text_finding(spec: ClusterSpec, nodes: Iterable[Node]) -> Finding | None:
+    """Return the warning for a cluster that sends plain text where `auto` would encrypt."""
+    if mode_of(spec) != "off":
+        return None
+    plain = [node for node in nodes if node.data_path_addr and not needs_tunnel("off", node)]
+    names = sorted(node.description.hostname or node.id for node in plain if needs_tunnel("auto", node))
+    if not names or len(plain) < 2:
+        return None
+    more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
+    return Finding(
+        check="encryption",
+        text="traffic between nodes is not encrypted by default, although it uses public or translated addresses "
+        f"({', '.join(names[:MAX_NAMED])}{more})",
+        remedy="Run `pyswarm swarm update --data-path-encryption auto`; services keep running.",
+    )
