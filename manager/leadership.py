@@ -192,7 +192,13 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
             group.create_task(control.image_keeper.run())
             group.create_task(control.bundles.run())
             group.create_task(control.history.run())
-            watcher = Watcher(controller, context.clock, dispatcher.proxies, control.supervisor.last_lines)
+            watcher = Watcher(
+                controller,
+                context.clock,
+                dispatcher.proxies,
+                control.supervisor.last_lines,
+                dispatcher.peers.reports,
+            )
             group.create_task(watcher.run())
             group.create_task(Delivery(controller, context.clock, context.sealer.open).run())
             group.create_task(roles.run())

@@ -12,8 +12,13 @@ from pyswarm.api.node_commands import DescribeProgram, DiskUse
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
 from pyswarm.remote.node_client import ask
+from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.status.data_loss import removal_warnings
+from pyswarm.status.peer_paths import PathMap
+from pyswarm.status.wording import advice
 from web.request import Call, Route, json_response
+
+MAX_PATHS = 200
 
 
 async def _change(call: Call, **changes: Any) -> web.Response:
@@ -88,6 +93,38 @@ async def upgrade(call: Call) -> web.StreamResponse:
     )
 
 
+async def list_paths(call: Call) -> web.StreamResponse:
+    """Return all paths of one node, or the cluster's paths that are not simply direct."""
+    paths, node_id = await fetch_paths(call.client, await call.client.nodes()), call.text("node")
+    if node_id:
+        pairs = [[node_id, peer_id] for peer_id in paths.peers(node_id)]
+    else:
+        notable = (pair for pair, path in paths.tunnels.items() if path.state != "direct" or path.reason)
+        pairs = [sorted(pair, key=lambda end: paths.names[end]) for pair in notable]
+    pairs.sort(key=lambda pair: paths.between(*pair).state != "down")
+    notes = [*paths.speed_notes(node_id)]
+    if len(pairs) > MAX_PATHS:
+        notes.append(f"{len(pairs) - MAX_PATHS} more paths are not shown")
+    if sum(path.encrypted for path in paths.tunnels.values()) < paths.total:
+        notes.append("Unencrypted paths are not monitored: test them with `pyswarm doctor --all`")
+    rows = [_path_row(paths, *pair) for pair in pairs[:MAX_PATHS]]
+    return json_response(
+        {"title": "Paths" if node_id or not paths.total else paths.summary(), "paths": rows, "notes": notes}
+    )
+
+
+def _path_row(paths: PathMap, node_id: str, peer_id: str) -> dict[str, object]:
+    path = paths.between(node_id, peer_id)
+    return {
+        "ends": [node_id, peer_id],
+        "state": path.state,
+        "route": ("" if path.encrypted or path.state == "direct" else "tunnel ") + paths.route(path),
+        "encrypted": path.encrypted,
+        "cause": str(path.reason or ""),
+        "advice": advice(path.reason) if path.state == "down" else "",
+    }
+
+
 def _join_commands_response(tokens: JoinTokensResponse) -> web.Response:
     address = tokens.addresses[0] if tokens.addresses else "MANAGER:2377"
     roles = {"worker": tokens.worker, "manager": tokens.manager}
@@ -102,6 +139,7 @@ ROUTES = (
     Route("DELETE", "/api/nodes/{id}", remove, needs="admin"),
     Route("GET", "/api/nodes/{id}/disk", disk),
     Route("GET", "/api/nodes/{id}/upgrade", upgrade, needs="admin"),
+    Route("GET", "/api/paths", list_paths),
     Route("GET", "/api/join", join_commands, needs="admin"),
     Route("POST", "/api/join/rotate", rotate_tokens, needs="admin"),
 )

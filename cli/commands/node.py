@@ -23,6 +23,7 @@ from cli.commands.completion import complete
 from cli.commands.service import show_tasks
 from cli.lazy import Entry, LazyGroup
 from cli.output import inspection, pretty, rows
+from cli.output.peer_paths import overview
 from cli.output.table import formatted
 from cli.output.wrap import paragraph
 from cli.parsing import values
@@ -30,6 +31,7 @@ from cli.pruning import confirm_loss
 from engine_api import structs
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, NodeState
+from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.status import data_loss
 
 if TYPE_CHECKING:
@@ -64,6 +66,8 @@ async def list_nodes(client: Client, filters: tuple[str, ...], format: str, quie
         for member in found:
             for finding in member.description.findings:
                 warn(paragraph(f"{member.description.hostname}: {finding.text}: {finding.remedy}", rest="  "))
+        if (paths := await fetch_paths(client, found)).tunnels:
+            warn("\n".join(overview(paths)))
 
 
 @node.command()
@@ -81,13 +85,28 @@ async def inspect(client: Client, nodes: tuple[str, ...], format: str, human_fri
     async def fetch(ref: str) -> Node:
         found = await client.get(Node, ref)
         if human_friendly:
-            settings_text[found.id] = await node_settings.text(client, found)
+            settings_text[found.id] = await node_settings.text(client, found) + await _paths_text(
+                client, found
+            )
         return found
 
     def text(found: Node) -> str:
         return pretty.node(found) + settings_text[found.id]
 
     await inspection.inspect(nodes, fetch, structs.node, format, text if human_friendly else None)
+
+
+async def _paths_text(client: Client, member: Node) -> str:
+    paths = await fetch_paths(client, await client.nodes())
+    lines = [
+        f"{paths.names[peer]}: {paths.describe(paths.between(member.id, peer))}"
+        for peer in paths.peers(member.id)
+    ]
+    return (
+        "\n ".join(("Paths:", *lines, *paths.speed_notes(member.id))) + "\n"
+        if paths.tunnels and lines
+        else ""
+    )
 
 
 @node.command()

@@ -15,6 +15,7 @@ from cli.output.wrap import paragraph
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound, PyswarmError
 from pyswarm.objects import GitSource, Node, Service, StackRevision, Task, TaskState, Volume
+from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import diagnosis
 from pyswarm.status.diagnosis import Answer, Cluster
@@ -74,6 +75,7 @@ async def _fetch_cluster(client: Client, now: float) -> Cluster:
         domains=domains,
         repositories=repositories,
         revisions=revisions,
+        paths=await fetch_paths(client, list(known.nodes.values())),
     )
 
 

@@ -9,15 +9,17 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.app import App, current_app
+from cli.app import App, current_app, warn
 from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.machine import doctor_fix, tunnels
+from cli.output.peer_paths import overview
 from cli.output.wrap import paragraph
 from pyswarm.api.node_commands import Examine, Way
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Finding, Node, NodeState
 from pyswarm.remote.node_client import ask
+from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.status import domains
 from pyswarm.status.domains import has_domains
 
@@ -106,10 +108,12 @@ async def _check_nodes(app: App, client: Client, names: Sequence[str], fix: bool
     responses = await asyncio.gather(*(_check_node(app, client, node, nodes) for node in chosen))
     found = {node.description.hostname or node.id: each for node, each in zip(chosen, responses, strict=True)}
     if names:
-        return found
-    cluster = (await client.info()).cluster
-    port = cluster.spec.data_path_port if cluster is not None else 4789
-    paths = tunnels.path_findings(await tunnels.probe_paths(client, nodes), port)
+        path_map = await fetch_paths(client, nodes)
+        outages = dict.fromkeys(finding for node in chosen for finding in path_map.outages_of(node.id))
+        return {**found, "between the nodes": tuple(outages)} if outages else found
+    path_map, paths = await tunnels.check_paths(client, nodes)
+    for line in overview(path_map):
+        warn(line)
     return {
         **found,
         "between the nodes": (*cluster_findings(nodes), *paths),

@@ -1,21 +1,32 @@
-"""Tests the VXLAN paths between all pairs of nodes: whether packets pass, the MTU, and the round-trip time."""
+"""Checks the paths between all pairs of nodes.
+
+Agents probe their tunnels all the time. Plain VXLAN is probed here: whether packets pass, the MTU, and the round-trip
+time."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
+import time
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import End, Passed, Probe
+from pyswarm.data_path import encrypts
 from pyswarm.errors import PyswarmError
-from pyswarm.objects import Finding, Node, NodeState
+from pyswarm.objects import Cluster, Finding, Node, NodeState
 from pyswarm.remote.node_client import ask
+from pyswarm.remote.peer_paths import fetch_paths
+from pyswarm.specs import EncryptionMode
+from pyswarm.status.peer_paths import PathMap
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
 SECONDS = 4.0
 """How long the nodes probe each other."""
+CONNECT_SECONDS = 15.0
+"""How long a new node's tunnels get to connect before they are reported."""
 HIGH_LATENCY = 0.1
 """The round-trip time in seconds above which a path is reported."""
 _VXLAN_OVERHEAD = 50
@@ -24,8 +35,38 @@ ProbeResults = Mapping[tuple[str, str], Passed]
 """(probing node, probed node) -> the result of `node.probe`."""
 
 
-async def probe_paths(client: Client, nodes: Sequence[Node]) -> ProbeResults:
-    """Test the VXLAN connection between every pair of nodes.
+async def check_paths(
+    client: Client, nodes: Sequence[Node], new: Collection[str] = ()
+) -> tuple[PathMap, list[Finding]]:
+    """Return the paths between the nodes and their problems, after the nodes with the ids in `new` have connected."""
+    cluster = (await client.info()).cluster or Cluster(id="")
+    deadline = time.monotonic() + CONNECT_SECONDS
+    results = await probe_paths(client, nodes, cluster.encryption.policy.send)
+    paths = await fetch_paths(client, nodes)
+    while not all(map(paths.connects, new)) and time.monotonic() < deadline:
+        await asyncio.sleep(0.5)
+        paths = await fetch_paths(client, nodes)
+    translated = {node.description.hostname for node in nodes if node.addresses.translated}
+    findings = [finding for outage in paths.outages().values() for finding in outage]
+    findings += path_findings(results, cluster.spec.data_path_port, translated)
+    ids = {name: node_id for node_id, name in paths.names.items()}
+    blocked = (
+        frozenset(ids[name] for name in pair) for pair, result in results.items() if result["delay"] < 0
+    )
+    return replace(paths, blocked=frozenset(blocked)), findings
+
+
+def plain_peers(nodes: Mapping[int, Node], number: int, mode: EncryptionMode) -> tuple[End, ...]:
+    """Return the nodes to which the node with this number sends plain VXLAN."""
+    return tuple(
+        End(number=peer_number, address=peer.data_path_addr)
+        for peer_number, peer in nodes.items()
+        if peer_number != number and not encrypts(mode, nodes[number], peer)
+    )
+
+
+async def probe_paths(client: Client, nodes: Sequence[Node], mode: EncryptionMode) -> ProbeResults:
+    """Test the connection between every pair of nodes that uses plain VXLAN.
 
     Nodes are left out if they are not ready, or if their pyswarm version is too old to run the test.
     """
@@ -35,7 +76,8 @@ async def probe_paths(client: Client, nodes: Sequence[Node]) -> ProbeResults:
         return {}
 
     async def probe_from(number: int) -> Mapping[str, Passed]:
-        peers = tuple(End(number=n, address=node.data_path_addr) for n, node in ready.items() if n != number)
+        if not (peers := plain_peers(ready, number, mode)):
+            return {}
         try:
             return await ask(
                 client, Probe(number=number, seconds=SECONDS, peers=peers), node=ready[number].id
@@ -53,13 +95,18 @@ async def probe_paths(client: Client, nodes: Sequence[Node]) -> ProbeResults:
     }
 
 
-def path_findings(results: ProbeResults, port: int) -> Iterator[Finding]:
+def path_findings(results: ProbeResults, port: int, translated: Collection[str] = ()) -> Iterator[Finding]:
     """Yield the problems that the VXLAN tests between pairs of nodes have found. Does no I/O.
 
-    A node that no other node can reach is reported once, instead of once per pair.
+    A node that no other node can reach is reported once, instead of once per pair. `translated` names the nodes
+    behind NAT.
     """
     names = sorted({name for pair in results for name in pair})
     closed = {frozenset(pair) for pair, result in results.items() if result["delay"] < 0}
+    for name in sorted(translated):
+        if lost := {pair for pair in closed if name in pair}:
+            closed -= lost
+            yield _nat_finding(name)
     isolated = [name for name in names if all(frozenset((name, o)) in closed for o in names if o != name)]
     if len(names) > 2 and len(isolated) < len(names):
         for name in isolated:
@@ -73,6 +120,14 @@ def path_findings(results: ProbeResults, port: int) -> Iterator[Finding]:
             yield from _mtu_findings(one, other, (result, results.get((other, one), result)))
             if result["delay"] > HIGH_LATENCY:
                 yield _latency_finding(one, other, result["delay"])
+
+
+def _nat_finding(name: str) -> Finding:
+    return Finding(
+        check="overlay",
+        text=f"{name} is behind NAT, which plain VXLAN cannot cross: other nodes cannot reach its containers",
+        remedy="use WireGuard, which can: pyswarm swarm update --data-path-encryption auto",
+    )
 
 
 def _blocked_finding(where: str, port: int) -> Finding:

@@ -241,7 +241,7 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
         )
     finally:
         _store_ssh_addresses(app, logins)
-    app.run(lambda client: _check_paths(client, {*logins} - {node.id for node in cluster.nodes}, cluster))
+    app.run(lambda client: _check_paths(client, {*logins} - {node.id for node in cluster.nodes}))
 
 
 def _path_problems(cluster: _Cluster, facts: Facts) -> list[str]:
@@ -260,15 +260,17 @@ def _path_problems(cluster: _Cluster, facts: Facts) -> list[str]:
     return problems
 
 
-async def _check_paths(client: Client, new: set[str], cluster: _Cluster) -> None:
-    """Warn if overlay traffic does not pass between the nodes. This runs after the join, because the nodes' agents do
-    the probing."""
+async def _check_paths(client: Client, new: set[str]) -> None:
+    """Show the new nodes' paths. This runs after the join, because the nodes' agents do the probing."""
     from cli.machine import tunnels
 
     if new:
-        results = await tunnels.probe_paths(client, await client.nodes())
-        for finding in tunnels.path_findings(results, cluster.data_path_port):
-            warn(f"warning: {finding.text}: {finding.remedy}")
+        paths, findings = await tunnels.check_paths(client, await client.nodes(), new)
+        for node_id in sorted(new):
+            for line in (*paths.lines(node_id), *paths.speed_notes(node_id)):
+                warn(f"{paths.names[node_id]}: {line}")
+        for finding in findings:
+            warn(": ".join(filter(None, ("warning", finding.text, finding.remedy))))
 
 
 def _store_ssh_addresses(app: App, logins: dict[str, str]) -> None:

@@ -18,6 +18,7 @@ from pyswarm.objects import (
     Node,
     NodeState,
     Notice,
+    PathReport,
     ProxyReport,
     Service,
     Task,
@@ -30,6 +31,7 @@ from pyswarm.specs import STACK_LABEL
 from pyswarm.status import context_expiry, diagnosis, domains, health
 from pyswarm.status.codes import Code
 from pyswarm.status.diagnosis import Answer, Cluster
+from pyswarm.status.peer_paths import PathMap
 from pyswarm.status.restarts import STABLE
 from pyswarm.status.revisions import current, in_progress, recorded_stack
 from pyswarm.status.tasks import (
@@ -77,13 +79,16 @@ class Problem:
     """The id of a task whose last log lines belong in the message."""
 
 
-def find(view: View, reports: Mapping[str, ProxyReport], now: float) -> dict[str, Problem]:
+def find(
+    view: View, reports: Mapping[str, ProxyReport], now: float, paths: Sequence[PathReport] = ()
+) -> dict[str, Problem]:
     """Return the problems by their keys. `reports` has the latest report of each node's proxy."""
     known = Known({each.id: each for each in view.nodes()}, {each.id: each for each in view.services()})
     cluster = Cluster(known=known, tasks=(), now=now, volumes=list(view.volumes()))
     found = (
         *(problem for node in view.nodes() for problem in _node_problems(view, node, cluster)),
         *(problem for service in view.services() for problem in _service_problems(view, service, cluster)),
+        *_path_problems(PathMap.of_nodes(view.nodes(), paths)),
         *_volume_problems(cluster),
         *_domain_problems(view, reports, cluster),
         *_update_problems(view),
@@ -102,6 +107,7 @@ def _node_problems(view: View, node: Node, cluster: Cluster) -> Iterator[Problem
     manager_lost = node.manager_status is not None and node.manager_status.reachability == "unreachable"
     if node.status.state == NodeState.UNKNOWN:  # it has not yet connected to a new leader
         yield Problem(f"node/{node.id}")
+        yield Problem(f"node/{node.id}/paths")
     elif not ready or manager_lost:
         answer = diagnosis.node(node, replace(cluster, tasks=view.tasks_of_node(node.id)))
         title = f"The manager on {name} is unreachable" if ready else f"Node {name} is down"
@@ -115,6 +121,19 @@ def _node_problems(view: View, node: Node, cluster: Cluster) -> Iterator[Problem
             body="\n".join(text for each in findings for text in (each.text, each.remedy) if text),
         )
         yield Problem(f"node/{node.id}/{check}", notice if ready else None)
+
+
+def _path_problems(paths: PathMap) -> Iterator[Problem]:
+    outages = paths.outages()
+    unreported = {
+        node_id for pair, path in paths.tunnels.items() if path.state == "unknown" for node_id in pair
+    }
+    yield from (Problem(f"node/{node_id}/paths") for node_id in sorted(unreported - outages.keys()))
+    for node_id, findings in outages.items():
+        lines = (*(finding.text for finding in findings[:10]), *(finding.remedy for finding in findings))
+        title = f"Node {paths.names[node_id]} has no path to {'another node' if len(findings) == 1 else 'other nodes'}"
+        body = "\n".join(filter(None, dict.fromkeys(lines)))
+        yield Problem(f"node/{node_id}/paths", Notice(topic="node", title=title, body=body))
 
 
 def _service_problems(view: View, service: Service, cluster: Cluster) -> Iterator[Problem]:

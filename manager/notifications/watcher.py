@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from manager.controller import Controller
+from manager.data_path.paths import tunnel_paths
 from manager.notifications import deploys, outbox, problems
 from manager.planner import Transaction
 from manager.state import Changed, View
@@ -20,7 +21,7 @@ from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.docker import human
 from pyswarm.errors import Conflict, Unavailable
-from pyswarm.objects import Channel, Incident, Notice, ProxyReport, StackRevision
+from pyswarm.objects import Channel, Incident, Notice, PathReport, ProxyReport, StackRevision
 
 log = logging.getLogger(__name__)
 
@@ -40,6 +41,7 @@ class Watcher:
     reports: Mapping[str, ProxyReport]
     last_lines: Callable[[str], Awaitable[str]]
     """Returns the end of a task's log."""
+    path_reports: Mapping[str, PathReport] = field(default_factory=dict[str, PathReport])
     _changed: asyncio.Event = field(init=False, default_factory=asyncio.Event)
     _seen: dict[str, tuple[float, problems.Problem]] = field(
         init=False, default_factory=dict[str, tuple[float, problems.Problem]]
@@ -81,7 +83,7 @@ class Watcher:
     async def _report_problems(self) -> None:
         found, incidents = await self.controller.read(
             lambda view: (
-                problems.find(view, self.reports, self.clock.now()),
+                problems.find(view, self.reports, self.clock.now(), [*tunnel_paths(view, self.path_reports)]),
                 [each.id for each in view.all(Incident)],
             )
         )

@@ -27,8 +27,8 @@ _DATABASES = {
     26257: "CockroachDB",
     27017: "MongoDB",
 }
-_UNROUTED = tuple(map(ip_network, ("100.64.0.0/10", "198.18.0.0/15", "fc00::/7", "fe80::/10", "::1")))
-"""Besides the private IPv4 ranges, the internet cannot reach these: VPNs and carrier NAT, labs, and local IPv6."""
+_UNROUTED = tuple(map(ip_network, ("100.64.0.0/10", "fc00::/7", "fe80::/10", "::1")))
+"""Besides the private IPv4 ranges, the internet cannot reach these: VPNs and carrier NAT, and local IPv6."""
 
 
 def database_warnings(services: Iterable[ServiceSpec], nodes: Collection[Node]) -> Iterator[str]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from pyswarm.api import Domain
 from pyswarm.docker import human
@@ -31,6 +31,7 @@ from pyswarm.status.convergence.progress import Progress
 from pyswarm.status.data_loss import removal_warnings
 from pyswarm.status.failed_releases import advice_for
 from pyswarm.status.health import Health
+from pyswarm.status.peer_paths import PathMap
 from pyswarm.status.pending_reasons import end_reason
 from pyswarm.status.reasons import task_error
 from pyswarm.status.skipped_workers import notes_on_sockets
@@ -87,6 +88,7 @@ class Cluster:
     repositories: Sequence[GitSource] = ()
     revisions: Sequence[StackRevision] = ()
     """The newest revision of each stack."""
+    paths: PathMap = field(default_factory=lambda: PathMap({}, {}))
 
     def host(self, node_id: str) -> str:
         node = self.known.node(node_id)
@@ -317,10 +319,15 @@ def node(found: Node, cluster: Cluster) -> Answer:
     if found.spec.availability != "active":
         sentences.append(f"It takes no new tasks: its availability is {found.spec.availability}.")
         todo.append(f"To use it again, run `pyswarm node update --availability active {ref}`.")
-    sentences.append(f"{'Healthy: it' if state.healthy else 'It'} has {_count(len(tasks), 'task')}.")
-    return Answer(
-        about=name, well=state.healthy, said=tuple(sentences), todo=tuple(filter(None, todo)), health=state
-    )
+    outages = cluster.paths.outages_of(found.id)
+    well = state.healthy and not outages
+    sentences.append(f"{'Healthy: it' if well else 'It'} has {_count(len(tasks), 'task')}.")
+    if cluster.paths.tunnels:
+        sentences += map(_sentence, (*cluster.paths.lines(found.id), *cluster.paths.speed_notes(found.id)))
+    if outages:
+        sentences.insert(0, f"Its containers cannot reach those on {_count(len(outages), 'other node')}.")
+        todo += dict.fromkeys(outage.remedy for outage in outages)
+    return Answer(about=name, well=well, said=tuple(sentences), todo=tuple(filter(None, todo)), health=state)
 
 
 # ---------------------------------------------------------------------------------------------- stacks

@@ -8,6 +8,7 @@ import { usageCharts } from "./usage_charts.js";
 import { icon } from "./icons.js";
 import { confirm, dialog, form } from "./notices.js";
 import { alive, badge, conditionOf, conditionOfNode, copyable, empty, facts, linkTo, nodeMeters, plural, problemCard, shouldRun, since, size, stateOfNode } from "./parts.js";
+import { pathsCard } from "./paths.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import "./upgrade.js";
@@ -75,6 +76,7 @@ customElements.define(
             h("tbody", {}, nodes.map((node) => this.#row(node))),
           ),
         ),
+        nodes.length > 1 && pathsCard(),
       ];
     }
 
@@ -144,6 +146,7 @@ customElements.define(
               ]),
             ),
           ),
+          cluster.all("node").length > 1 && stateOfNode(node) === "ready" && pathsCard(node.id),
           h(
             "section",
             { class: "card", key: "tasks", "aria-label": "Tasks" },

@@ -48,7 +48,7 @@ export class View extends HTMLElement {
     if (this.isConnected) render(this, this.render());
   }
 
-  /** Returns the view's content, built with `h`. */
+  /** Returns the view's content, built with `h`. @returns {unknown[]} */
   render() {
     return [];
   }

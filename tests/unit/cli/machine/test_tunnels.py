@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from itertools import permutations
 
-from cli.machine.tunnels import path_findings
+from cli.machine.tunnels import path_findings, plain_peers
+from tests.unit.rounds import node
 
 HEALTHY = {"delay": 0.0005, "large": True}
 UNREACHABLE = {"delay": -1.0, "large": False}
@@ -37,3 +38,15 @@ def test_the_measured_mtu_is_advised_whichever_node_noticed() -> None:
     (finding,) = path_findings({("m1", "w1"): HEALTHY, ("w1", "m1"): narrow}, 4789)
     assert "mtu 1280" in finding.remedy
     assert "driver.mtu=1230" in finding.remedy
+
+
+def test_nat_is_not_blamed_on_a_firewall() -> None:
+    (finding,) = path_findings({("m1", "w1"): UNREACHABLE, ("m2", "w1"): UNREACHABLE}, 4789, {"w1"})
+    assert "w1 is behind NAT" in finding.text and "firewall" not in finding.remedy
+
+
+def test_no_plain_probe_goes_to_an_encrypted_peer() -> None:
+    addresses = ("10.0.0.1", "10.0.0.2", "203.0.113.3")
+    nodes = {number: node(address, data_path_addr=address) for number, address in enumerate(addresses, 1)}
+    for mode, expected in (("off", [2, 3]), ("auto", [2]), ("always", [])):
+        assert [peer["number"] for peer in plain_peers(nodes, 1, mode)] == expected

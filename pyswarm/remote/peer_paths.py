@@ -1,0 +1,22 @@
+"""Fetches the paths between nodes from the managers."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from pyswarm.errors import UnknownRequest
+from pyswarm.objects import Node
+from pyswarm.status.peer_paths import PathMap
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+async def fetch_paths(client: Client, nodes: Sequence[Node]) -> PathMap:
+    """Return the paths between the cluster's nodes. Managers before 0.4.0 know of no tunnels."""
+    if len(nodes) > 1:
+        with suppress(UnknownRequest):
+            return PathMap.of_nodes(nodes, (await client.paths()).reports)
+    return PathMap.of_nodes(nodes, ())

@@ -1,0 +1,29 @@
+"""The paths between nodes, from the leader to the web UI's server and the command line."""
+
+import asyncio
+from dataclasses import replace
+
+from pyswarm.objects import Cluster, EncryptionPolicy, EncryptionState
+from pyswarm.specs import ClusterSpec
+from tests.unit.rounds import node
+from tests.unit.web_client import web_client_over
+
+
+def public_node(name, number, key):
+    member = node(name, hostname=name, data_path_addr=f"203.0.113.{number}")
+    description = replace(member.description, project_files=True, wireguard_key=key)
+    return replace(member, number=number, description=description)
+
+
+async def test_every_view_names_the_cause_of_a_path_that_is_down(tmp_path):
+    encryption = EncryptionState(policy=EncryptionPolicy(prepare="auto", send="auto", require="auto"))
+    cluster = Cluster(id="c", spec=ClusterSpec(data_path_encryption="auto"), encryption=encryption)
+    async with web_client_over(
+        tmp_path, cluster, public_node("m1", 1, "key"), public_node("w1", 2, "")
+    ) as ui:
+        for query in ("", "?node=m1"):
+            (path,) = (await ui("GET", f"/api/paths{query}"))["paths"]
+            assert path["state"] == "down" and "w1 has no WireGuard" in path["cause"]
+        for command, code in (("node ls", 0), ("why w1", 1)):
+            result = await asyncio.to_thread(ui.manager, *command.split(), code=code)
+            assert "w1 has no WireGuard" in result.stdout + result.stderr
