@@ -18,6 +18,7 @@ from pyswarm.objects import (
     ContainerStats,
     IngressPort,
     NetworkTable,
+    PeerTable,
     ProxyTable,
     Reason,
     Secret,
@@ -446,12 +447,16 @@ class NetworkPort(Protocol):
         ...
 
     async def apply(
-        self, networks: Mapping[str, NetworkTable], ingress: Sequence[IngressPort], tasks: Mapping[str, Task]
+        self,
+        networks: Mapping[str, NetworkTable],
+        ingress: Sequence[IngressPort],
+        tasks: Mapping[str, Task],
+        peers: PeerTable | None = None,
     ) -> None:
         """Update the kernel's network state and the tasks' DNS to match the arguments, changing only what differs.
 
         The arguments are the complete desired state, not a delta: each network's tasks, VIPs and DNS names, the routing
-        mesh's ports, and this node's tasks.
+        mesh's ports, this node's tasks, and the peer table.
         """
         ...
 

@@ -306,6 +306,7 @@ class Agent:
             stats=self._stats,
             machine_stats=MachineUsage(self._config.state).sample,
             proxy_reports=self._proxy.reports,
+            path_reports=self._network.path_reports,
             clock=self._clock,
             addr=self._config.advertise_addr,
             data_path_addr=self._config.data_path_addr,
@@ -409,6 +410,7 @@ class Agent:
             store_roots=stored.store_roots,
             wireguard_key=self._network.wireguard_key,
             subnets=self._network.machine_subnets(),
+            mtu=self._network.link_mtu(),
             volumes=stored.volumes,
             inherited_volumes=stored.inherited_volumes,
             volume_filesystem=stored.volume_filesystem,
@@ -609,7 +611,7 @@ class Agent:
                 session.update_description()
 
     async def _follow_subnets(self, session: Session) -> None:
-        """Periodically check the machine's own subnets, and report changes (a new VPN, say) to the managers.
+        """Periodically check the machine's own subnets and MTU, and report changes (a new VPN, say) to the managers.
 
         The managers avoid those subnets when they allocate new overlay networks.
         """
@@ -617,7 +619,10 @@ class Agent:
             await asyncio.sleep(in_step(SUBNETS_PERIOD))
             with contextlib.suppress(PyswarmError):
                 subnets = await asyncio.to_thread(self._network.machine_subnets)
-                if session.reported is not None and subnets_differ(session.reported.subnets, subnets):
+                reported, mtu = session.reported, self._network.link_mtu()
+                if reported is not None and (
+                    subnets_differ(reported.subnets, subnets) or reported.mtu != mtu
+                ):
                     session.update_description()
 
     async def _follow_health(self, session: Session) -> None:

@@ -43,6 +43,7 @@ from pyswarm.objects import (
     ContainerStats,
     Node,
     NodeDescription,
+    PathReport,
     ProxyReport,
     TaskState,
     TaskStatus,
@@ -167,6 +168,7 @@ class Session:
         machine_stats: Callable[[], MachineStats | None] = lambda: None,
         refresh: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0),
         proxy_reports: Callable[[], AsyncIterator[ProxyReport]] | None = None,
+        path_reports: Callable[[], AsyncIterator[PathReport]] | None = None,
         boot_id: str = "",
         moved_to: Callable[[], str] = lambda: "",
         is_clone: Callable[[], bool] = lambda: False,
@@ -191,6 +193,7 @@ class Session:
         self._stats = stats
         self._machine_stats = machine_stats
         self._proxy_reports = proxy_reports
+        self._path_reports = path_reports
         self._clock = clock
         self._addr = addr
         self._boot_id = boot_id
@@ -416,6 +419,7 @@ class Session:
                 group.create_task(self._report_stats(stub, session))
                 group.create_task(self._report_description(stub, first))
                 group.create_task(self._report_proxy(stub, session))
+                group.create_task(self._report_paths(stub, session))
                 group.create_task(self._listen(stub, session))
         finally:
             self._current = None
@@ -530,6 +534,13 @@ class Session:
             async for report in self._proxy_reports():
                 await stub.unary(
                     "Dispatcher.UpdateStatus", UpdateStatusRequest(session_id=session, proxy=report)
+                )
+
+    async def _report_paths(self, stub: Stub, session: str) -> None:
+        if self._path_reports is not None:
+            async for report in self._path_reports():
+                await stub.unary(
+                    "Dispatcher.UpdateStatus", UpdateStatusRequest(session_id=session, paths=report)
                 )
 
     async def _listen(self, stub: Stub, session: str) -> None:

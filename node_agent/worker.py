@@ -220,6 +220,8 @@ class Worker:
         ):
             return True
         self._take_over(assignments)
+        if assignments.peers is not None:  # the next agent must not start from a table that encrypts less
+            self._records.save_assignment(self._dependencies.as_assignments())
         for task in assignments.tasks:
             self._assign(task)
         gone = set(assignments.removed_tasks)
@@ -479,15 +481,14 @@ class Worker:
 
     async def _apply_network(self) -> bool:
         local = {key: e.task for key, e in sorted(self._supervisors.items()) if not terminal(e.status.state)}
+        tables = self._dependencies.tables
         try:
-            await self._network.apply(
-                dict(self._dependencies.tables.networks), self._dependencies.tables.ingress, local
-            )
+            await self._network.apply(dict(tables.networks), tables.ingress, local, tables.peers)
         except (PyswarmError, OSError):
             _log.exception("cannot apply the network configuration; will retry")
             return False
         if self._proxy is not None:
-            self._proxy.take(self._dependencies.tables.proxy)
+            self._proxy.take(tables.proxy)
         return True
 
     async def _wait_for_proxy(self, assignments: Assignments) -> bool:
@@ -558,7 +559,8 @@ class Worker:
             self._take_over(kept)
         for task_id, remembered in self._records.load().items():
             self._supervisors[task_id] = await self._adopt_task(remembered, task_id in running)
-        if self._supervisors or self._dependencies.tables.proxy.services:
+        tables = self._dependencies.tables
+        if self._supervisors or tables.proxy.services or tables.peers is not None:
             await self._apply_network()
         for supervisor in list(self._supervisors.values()):
             self._start(supervisor)

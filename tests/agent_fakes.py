@@ -24,7 +24,17 @@ from node_agent.interfaces import (
     Paths,
 )
 from pyswarm.errors import Conflict, Invalid, NotFound
-from pyswarm.objects import Config, ContainerStats, IngressPort, NetworkTable, Reason, Secret, Task, Volume
+from pyswarm.objects import (
+    Config,
+    ContainerStats,
+    IngressPort,
+    NetworkTable,
+    PeerTable,
+    Reason,
+    Secret,
+    Task,
+    Volume,
+)
 from pyswarm.specs import Healthcheck, PortConfig
 
 
@@ -313,7 +323,11 @@ class FakeNetwork:
             del self._machine.host_ports[port]
 
     async def apply(
-        self, networks: Mapping[str, NetworkTable], ingress: Sequence[IngressPort], tasks: Mapping[str, Task]
+        self,
+        networks: Mapping[str, NetworkTable],
+        ingress: Sequence[IngressPort],
+        tasks: Mapping[str, Task],
+        peers: PeerTable | None = None,
     ) -> None:
         await self._machine.network_gate.wait()
         self._machine.journal.append("network apply")

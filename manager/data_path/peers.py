@@ -124,6 +124,7 @@ def _tunnel_entry(node: Node, endpoints: Sequence[str]) -> PeerEntry:
         addresses=_candidates(node),
         endpoints=tuple(dict.fromkeys(endpoints)) if node.addresses.translated else (),
         relay=_relays(node),
+        mtu=node.description.mtu,
         down=node.status.state == NodeState.DOWN,
     )
 

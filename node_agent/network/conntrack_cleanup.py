@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 
 from node_agent.network.conntrack import Connection, Conntrack
 from node_agent.network.netlink import family_of
+from node_agent.network.plan.data_path import NO_PEER_TABLE, DataPath
 from node_agent.network.plan.overlay import EMPTY_PLAN, NetworkPlan
 from node_agent.network.plan.published_ports import PortPlan
 from node_agent.network.resets import ResetSender
@@ -44,6 +45,7 @@ class Plans:
 
     networks: Mapping[str, NetworkPlan] = field(default_factory=dict[str, NetworkPlan])
     ports: PortPlan = field(default_factory=PortPlan)
+    data_path: DataPath = NO_PEER_TABLE
 
 
 def changed_networks(old: Plans, new: Plans) -> Iterator[tuple[NetworkPlan, NetworkPlan]]:

@@ -9,48 +9,44 @@ their networks while either is running."""
 from __future__ import annotations
 
 import contextlib
-import errno
 import ipaddress
-import logging
 import os
-import socket
 import threading
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import TypeVar
 
-from node_agent.network import dns, link_messages, namespaces, netlink, nft, resolver_rules, route_messages
+from node_agent.network import link_messages, namespaces, netlink, nft
 from node_agent.network.conntrack_cleanup import Plans, StaleConnections, TrackedConnections
 from node_agent.network.fabric_changes import (
     FAMILY_TABLE,
     FAMILY_TABLE6,
     alias_changes,
     any_lost,
-    links_only,
+    bridge_only,
     network_changes,
     peer_rule,
     rule_changes,
-    task_messages,
-    task_veth,
     tunnel_ends,
     whole_ruleset,
 )
 from node_agent.network.fabric_reading import Actual, read_actual
 from node_agent.network.host import load_bridge_filter, raise_neighbour_limits
 from node_agent.network.host_side import HostSide
-from node_agent.network.plan.addresses import Node, veth_name
-from node_agent.network.plan.interfaces import Interface, TaskPlan
-from node_agent.network.plan.overlay import EMPTY_PLAN, NetworkPlan, local_plan, sorted_peers, tunnel_mtu
+from node_agent.network.plan.addresses import Node
+from node_agent.network.plan.data_path import NO_PEER_TABLE, DataPath, plan_tunnel
+from node_agent.network.plan.overlay import NetworkPlan, local_plan, sorted_peers
 from node_agent.network.plan.published_ports import PortPlan
-from node_agent.network.plan.resolv_conf import RESOLVER
 from node_agent.network.plan.rules import merge
+from node_agent.network.plan.vxlan import device_indexes, plan_devices
 from node_agent.network.probe import LocalEndpoint
+from node_agent.network.task_links import NO_IPV6, TaskLinks
 from node_agent.network.tunnel import Tunnel
-from node_agent.network.tunnel.plan import TunnelNode, TunnelPlan
-from pyswarm.errors import Conflict, Fatal, Invalid, PyswarmError
-from pyswarm.validation.lan_networks import MODES
+from node_agent.network.vxlan_devices import VxlanDevices
+from pyswarm.errors import Fatal, Invalid, PyswarmError
 
-_log = logging.getLogger(__name__)
+T = TypeVar("T")
 _MAX_PREFIX = 11
 
 _FABRIC_SYSCTLS = {
@@ -68,15 +64,6 @@ _FABRIC_SYSCTLS = {
     "net/bridge/bridge-nf-call-ip6tables": "1",
     "net/bridge/bridge-nf-call-arptables": "0",
 }
-_TASK_SYSCTLS = {
-    "net/ipv4/ip_unprivileged_port_start": "0",
-    "net/ipv4/ping_group_range": "0 2147483647",
-    "net/ipv4/conf/all/rp_filter": "0",
-    "net/ipv4/conf/default/rp_filter": "2",
-}
-_RESOLVER_RULES = resolver_rules.resolver_rules(RESOLVER, dns.RESOLVER_PORT)
-_NO_IPV6 = {"net/ipv6/conf/default/disable_ipv6": "1"}
-"""The sysctls that disable IPv6. They apply only to links created later, so the loopback keeps ::1."""
 
 
 class _NamespaceHandles:
@@ -114,9 +101,12 @@ class Fabric:
         self._path = directory / "fabric"
         self._port = port
         self._prefix = prefix
-        self.node = Node(id=node_id, addr=addr, underlay_mtu=1500, host_address="", fabric_address="")
+        self.node = Node(
+            id=node_id, addr=addr, local_addr=addr, underlay_mtu=1500, host_address="", fabric_address=""
+        )
         self.tunnel = Tunnel(directory, port=port + 1)
-        self._local = EMPTY_PLAN
+        self._destinations: Mapping[str, str] = {}
+        """The addresses in the tunnel that the forwarding entries use, by node key."""
         self._lock = threading.Lock()
         self._stale = StaleConnections()
         self._listing: tuple[Sequence[str], Sequence[str]] | None = None
@@ -130,6 +120,8 @@ class Fabric:
         another program can change the rules between the write and the listing."""
         self._state: Plans | None = None
         """The plans that were last applied to the kernel; None until the first `change`."""
+        self._applied_node = self.node
+        """The value of `node` from which `_state` was planned."""
         self._in_sync = False
         """Whether the kernel is known to match `_state`, the network plans that were last applied.
 
@@ -138,6 +130,7 @@ class Fabric:
         """
         self._handles: _NamespaceHandles | None = None
         self._out: HostSide | None = None
+        self._devices: VxlanDevices | None = None
 
     # ------------------------------------------------------------------------------------ opening, closing
 
@@ -146,17 +139,19 @@ class Fabric:
         self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         self._out = HostSide(self._directory, self._prefix)
         self.node = self._out.complete_node(self.node)
-        self._local = local_plan(self.node)
         load_bridge_filter()
         raise_neighbour_limits()
         is_new = not namespaces.is_mounted(self._path)
         enter = namespaces.create if is_new else namespaces.run_in
         self._handles = enter(self._path, _create_handles)
+        self._devices = VxlanDevices(
+            self._handles.route, self._handles.descriptor, self._out, self.tunnel, self._port
+        )
         self._join()
         self._host.forward()
         if is_new:
             self._write_tables(Plans())
-            self._make_network(self._local)
+            self._make_network(self._local, NO_PEER_TABLE)
 
     def _join(self) -> bool:
         return self._host.join(self._path, self._open_handles.route, self._open_handles.descriptor)
@@ -171,7 +166,7 @@ class Fabric:
             if item is not None:
                 item.close()
         self.tunnel.close()
-        self._handles = self._out = None
+        self._handles = self._out = self._devices = None
         self._state, self._in_sync = None, False
 
     def remove(self) -> None:
@@ -197,22 +192,30 @@ class Fabric:
 
     @property
     def _open_handles(self) -> _NamespaceHandles:
-        if self._handles is None:
-            raise Fatal("the node's network was used before it was started, or after it was stopped")
-        return self._handles
+        return _opened(self._handles)
 
     @property
     def _host(self) -> HostSide:
-        if self._out is None:
-            raise Fatal("the node's network was used before it was started, or after it was stopped")
-        return self._out
+        return _opened(self._out)
+
+    @property
+    def _vxlan(self) -> VxlanDevices:
+        return _opened(self._devices)
+
+    @property
+    def _local(self) -> NetworkPlan:
+        return local_plan(self.node)
+
+    @property
+    def tasks(self) -> TaskLinks:
+        return TaskLinks(self._open_handles.route, self._host)
 
     def probe_endpoint(self, number: int) -> LocalEndpoint:
         """Return this node's VXLAN address, port and MTU for the connectivity test of `pyswarm doctor --all`.
 
         `number` identifies this node among the nodes that take part in the test (see `network.probe`).
         """
-        return LocalEndpoint(number, self.node.addr, self._port, self.node.underlay_mtu)
+        return LocalEndpoint(number, self.node.local_addr, self._port, self.node.underlay_mtu)
 
     def refresh_mtu(self) -> bool:
         """Read the MTU of the machine's network interface again, and return whether it changed.
@@ -221,35 +224,8 @@ class Fabric:
         before it calls `change` again.
         """
         with self._lock:
-            before, self.node = self.node, self._host.refresh_mtu()
-            if self.node == before:
-                return False
-            self._local, self._in_sync = local_plan(self.node), False
-            return True
-
-    def set_task_mtus(self, mtus: Mapping[str, int], tasks: Iterable[Path]) -> None:
-        """Set the MTU on both ends of each veth pair that connects a running task to the overlay namespace.
-
-        `mtus` maps the name of a pair's end in the overlay namespace to the new MTU. `tasks` are the paths of the
-        tasks' network namespaces, which hold the other ends.
-        """
-        route = self._open_handles.route
-        outdated = (link for link in route.links() if mtus.get(link.name, link.mtu) != link.mtu)
-        wanted = {link.index: mtus[link.name] for link in outdated}
-        if not wanted:
-            return
-
-        def set_inner_ends() -> None:
-            with contextlib.closing(netlink.Socket()) as inner:
-                ends = [link for link in inner.links() if link.kind == "veth" and link.peer in wanted]
-                inner.run(link_messages.link_mtu(link.index, wanted[link.peer]) for link in ends)
-
-        for path in tasks:
-            with contextlib.suppress(OSError, PyswarmError):  # the task is being removed
-                namespaces.run_in(path, set_inner_ends)
-        route.run(
-            link_messages.link_mtu(i, mtu)._replace(tolerate=(errno.ENODEV,)) for i, mtu in wanted.items()
-        )
+            before, self.node = self.node, replace(self.node, underlay_mtu=self._host.refresh_mtu())
+            return self.node != before
 
     def machine_subnets(self) -> tuple[str, ...]:
         """Return the subnets that the host has routes to. Containers cannot reach such a subnet if their own network
@@ -258,13 +234,17 @@ class Fabric:
 
     # ------------------------------------------------------------------------------------ networks, ports
 
-    def matches(self, networks: Mapping[str, NetworkPlan], ports: PortPlan) -> bool:
+    def matches(self, networks: Mapping[str, NetworkPlan], ports: PortPlan, data_path: DataPath) -> bool:
         """Return whether this configuration of networks and ports is known to be applied in the kernel already. Do not
         call this while `change` is running."""
-        return self._in_sync and self._state == Plans(networks={"": self._local, **networks}, ports=ports)
+        return self._in_sync and self._state == Plans({"": self._local, **networks}, ports, data_path)
 
     def change(
-        self, networks: Mapping[str, NetworkPlan], ports: PortPlan, veths: Mapping[str, int]
+        self,
+        networks: Mapping[str, NetworkPlan],
+        ports: PortPlan,
+        veths: Mapping[str, int],
+        data_path: DataPath = NO_PEER_TABLE,
     ) -> Mapping[str, str]:
         """Make the kernel match the desired state of all of this node's networks and published ports, changing only
         what differs.
@@ -275,9 +255,11 @@ class Fabric:
         Returns the networks that could not be created or changed, each with the reason. The next call retries them.
         """
         with self._lock:
-            before, exact = self._state or Plans(), self._in_sync
+            before, exact = self._state or Plans(), self._in_sync and self.node == self._applied_node
             self._in_sync, self._listing = False, None
-            wanted = Plans(networks={"": self._local, **networks}, ports=ports)
+            wanted = Plans({"": self._local, **networks}, ports, data_path)
+            # If this call fails, `repair` must not go back to a peer table that encrypts less.
+            self._state = self._state and replace(self._state, data_path=data_path)
             if not self._host.forwards6 and any(plan.leads_out6 for plan in wanted.networks.values()):
                 self._host.forward(v6=True)
                 self._join()
@@ -287,42 +269,56 @@ class Fabric:
             else:
                 failed = self._reconcile(wanted, veths)[1]
                 self._write_tables(wanted)
-            self._state = wanted
+            self._state, self._applied_node = wanted, self.node
             self._in_sync = not failed
             self._stale.note(before, wanted)
             return failed
 
-    def _connect(self, networks: Mapping[str, NetworkPlan]) -> tuple[bool, dict[str, str]]:
-        """Set up the WireGuard tunnel to the nodes of all encrypted networks.
+    def _connect(self, wanted: Plans) -> tuple[bool, dict[str, str]]:
+        """Configure the tunnel. The caller must then apply the devices of all networks.
 
-        Returns whether the tunnel had to be created, and the networks that cannot reach their other nodes,
-        each with the reason.
+        Returns whether it had to be created, and the encrypted networks that cannot reach their other nodes, each with
+        the reason. Other networks keep working within this node, and the tunnel reports their paths as down.
         """
-        encrypted = {key: plan for key, plan in networks.items() if plan.encrypted}
-        if not encrypted:
-            self.tunnel.remove()
+        if not _needs_tunnel(wanted):
             return False, {}
+        encrypted = {key: plan for key, plan in wanted.networks.items() if plan.encrypted}
         ends = {addr: key for plan in encrypted.values() for addr, key in plan.tunnel_ends.items()}
-        own = TunnelNode(addr=self.node.addr, key=ends.pop(self.node.addr, ""))
-        peers = tuple(TunnelNode(addr=addr, key=key) for addr, key in sorted(ends.items()))
         try:
-            return self.tunnel.connect(
-                self._host.route, TunnelPlan(own=own, peers=peers, mtu=tunnel_mtu(self.node))
-            ), {}
+            return self.tunnel.connect(self._host.route, plan_tunnel(wanted.data_path, self.node, ends)), {}
         except PyswarmError as exc:
             isolated = [key for key, plan in encrypted.items() if plan.tunnel_ends.keys() - {self.node.addr}]
             return False, dict.fromkeys(isolated, str(exc))
+        finally:
+            self._destinations = dict(self.tunnel.destinations)
+
+    def check_paths(self) -> None:
+        """Run one round of the tunnel's probes, and move the forwarding entries of the nodes whose path has changed."""
+        self.tunnel.check()
+        if self.tunnel.destinations == self._destinations:
+            return
+        with self._lock:
+            if self._state is None:
+                return
+            moved, self._destinations = self._destinations, dict(self.tunnel.destinations)
+            self._vxlan.redirect({moved[key]: to for key, to in self._destinations.items() if key in moved})
+
+    def _apply_devices(self, plan: NetworkPlan, data_path: DataPath) -> Sequence[str]:
+        return self._vxlan.apply(plan.vni, plan_devices(plan, self.node, data_path, self._destinations))
 
     def _advance(self, old: Plans, new: Plans) -> Mapping[str, str]:
         failed: dict[str, str] = {}
-        if tunnel_ends(old) != tunnel_ends(new):
-            failed = self._connect(new.networks)[1]
+        rerouted = old.data_path is not new.data_path or tunnel_ends(old) != tunnel_ends(new)
+        if rerouted:
+            self._vxlan.accept_from(new.data_path.senders)
+            failed = self._connect(new)[1]
         for network_id in sorted(new.networks):
             before, after = old.networks.get(network_id), new.networks[network_id]
             try:
                 if before is None:
-                    self._make_network(after)
-                elif before is not after:
+                    self._make_network(after, new.data_path)
+                elif rerouted or before is not after:
+                    self._apply_devices(after, new.data_path)
                     self._open_handles.route.run(network_changes(before, after))
             except PyswarmError as exc:
                 failed[network_id] = str(exc)
@@ -335,9 +331,11 @@ class Fabric:
         for network_id in sorted(old.networks):
             if network_id not in new.networks:
                 self._remove_network(old.networks[network_id])
+        if rerouted and not _needs_tunnel(new):
+            self.tunnel.remove()
         return failed
 
-    def _make_network(self, plan: NetworkPlan) -> None:
+    def _make_network(self, plan: NetworkPlan, data_path: DataPath) -> None:
         """Create a network. On failure, everything created so far is removed."""
         self._open_handles.route.run(
             [link_messages.bridge(plan.bridge, index=plan.index, mac=plan.mac, mtu=plan.mtu)]
@@ -346,37 +344,15 @@ class Fabric:
             if plan.ipv6:
                 key = f"net/ipv6/conf/{plan.bridge}/disable_ipv6"
                 namespaces.run_in(self._path, lambda: namespaces.write_sysctls({key: "0"}))
-            if plan.vxlan:
-                self._make_vxlan(plan)
-            self._open_handles.route.run(network_changes(links_only(plan), plan))
+            self._apply_devices(plan, data_path)
+            self._open_handles.route.run(network_changes(bridge_only(plan), plan))
         except PyswarmError:
             self._remove_network(plan)
             raise
 
-    def _make_vxlan(self, plan: NetworkPlan) -> None:
-        message = link_messages.vxlan(
-            plan.vxlan,
-            index=plan.vxlan_index,
-            vni=plan.vni,
-            port=self._port,
-            local=self.node.addr,
-            mtu=plan.mtu,
-            netns=self._open_handles.descriptor,
-            mac=plan.mac,
-        )
-        try:
-            (self.tunnel.route if plan.encrypted else self._host.route).run([message])
-        except netlink.NetlinkError as exc:
-            raise Conflict(
-                f"{exc}; another program or agent on this machine may use this VXLAN id on UDP port "
-                f"{self._port}: give one of them a different data path port"
-            ) from exc
-        self._open_handles.route.run(link_messages.enslave(plan.vxlan_index, plan.index, suppress=True))
-
     def _remove_network(self, plan: NetworkPlan) -> None:
+        self._vxlan.apply(plan.vni, ())
         messages = [link_messages.link_delete(index=plan.index)]
-        if plan.vxlan:
-            messages.append(link_messages.link_delete(index=plan.vxlan_index))
         messages += [peer_rule(peer, delete=True) for peer in sorted_peers(plan.peers)]
         self._open_handles.route.run(messages)
 
@@ -398,10 +374,7 @@ class Fabric:
         with self._lock:
             self._port = port
             self.tunnel.use_port(port + 1)
-            plans = self._state.networks.values() if self._state is not None else ()
-            self._open_handles.route.run(
-                link_messages.link_delete(index=plan.vxlan_index) for plan in plans if plan.vxlan
-            )
+            self._vxlan.use_port(port)
             self._in_sync = False
 
     # ------------------------------------------------------------------------------------------- repair
@@ -440,71 +413,48 @@ class Fabric:
         route = self._open_handles.route
         links = {link.index: link for link in route.links()}
         plans = wanted.networks.values()
-        ours = {plan.index for plan in plans} | {plan.vxlan_index for plan in plans if plan.vxlan}
+        ours = {plan.index for plan in plans} | {
+            index for plan in plans for index in device_indexes(plan.vni)
+        }
         unplanned = [
             i for i, link in sorted(links.items()) if link.kind in ("bridge", "vxlan") and i not in ours
         ]
         route.run(link_messages.link_delete(index=index) for index in unplanned)
         fixed += [f"link {links[index].name}" for index in unplanned]
-        created, failed = self._connect(wanted.networks)
-        fixed += ["tunnel to the nodes of encrypted networks"] if created else []
+        self._vxlan.read()
+        self._vxlan.accept_from(wanted.data_path.senders)
+        created, failed = self._connect(wanted)
+        fixed += ["tunnel to other nodes"] if created else []
         actual = read_actual(route)
         for network_id, plan in sorted(wanted.networks.items()):
             try:
-                fixed += self._reconcile_network(plan, links, actual)
+                fixed += self._reconcile_network(plan, wanted.data_path, links.get(plan.index), actual)
             except PyswarmError as exc:
                 failed[network_id] = str(exc)
-        fixed += self._reattach_veths(veths)
+        if not _needs_tunnel(wanted):
+            self.tunnel.remove()
+        fixed += self.tasks.reattach(veths)
         transit = self._host.transit_index
         aliases = [cidr for index, cidr in actual.addresses if index == transit and cidr.endswith("/32")]
         route.run(alias_changes(transit, frozenset(aliases), wanted.ports.aliases))
         return fixed, failed
 
-    def _reattach_veths(self, veths: Mapping[str, int]) -> Sequence[str]:
-        """Reattach tasks' veth ends to their bridges, which is needed after a bridge was recreated."""
-        links = self._open_handles.route.links()
-        bridges = {link.index for link in links if link.kind == "bridge"}
-        fixed: list[str] = []
-        for link in links:
-            bridge = veths.get(link.name, 0)
-            if bridge in bridges and link.master != bridge:
-                self._open_handles.route.run(
-                    [*link_messages.enslave(link.index, bridge), link_messages.hairpin(link.name)]
-                )
-                fixed.append(f"link {link.name}")
-        return fixed
-
     def _reconcile_network(
-        self, plan: NetworkPlan, links: Mapping[int, netlink.Link], actual: Actual
+        self, plan: NetworkPlan, data_path: DataPath, bridge: netlink.Link | None, actual: Actual
     ) -> Sequence[str]:
-        """Make one network's kernel state match its plan.
-
-        The VXLAN device is recreated if its MAC or its name differs from the plan. The MAC changes with the node's
-        address, and the name changes when encryption is turned on or off.
-        """
+        """Make one network's kernel state match its plan."""
         route = self._open_handles.route
-        vxlan = links.get(plan.vxlan_index) if plan.vxlan else None
-        same = vxlan is not None and (vxlan.mac, vxlan.name) == (plan.mac, plan.vxlan)
-        if vxlan is not None and not (same and plan.index in links):
-            route.run([link_messages.link_delete(index=vxlan.index)])
-            vxlan = None
-        if plan.index not in links:
-            self._make_network(plan)
+        if bridge is None:
+            self._make_network(plan, data_path)
             return [f"network {plan.bridge}"]
         fixed: list[str] = []
         found = actual.plan(plan)
-        if links[plan.index].mac != plan.mac or not links[plan.index].up:
+        if bridge.mac != plan.mac or not bridge.up:
             # The kernel flushes a link's neighbours when its MAC changes.
             found = replace(found, neighbours=frozenset(), peers=frozenset())
             route.run([link_messages.link_mac(plan.index, plan.mac)])
             fixed.append(f"link {plan.bridge}")
-        if plan.vxlan and vxlan is None:
-            self._make_vxlan(plan)
-            found = replace(found, forwards=frozenset())
-            fixed.append(f"link {plan.vxlan}")
-        elif vxlan is not None and (vxlan.master != plan.index or not vxlan.up):
-            route.run(link_messages.enslave(plan.vxlan_index, plan.index, suppress=True))
-            fixed.append(f"link {plan.vxlan}")
+        fixed += self._apply_devices(plan, data_path)
         messages = network_changes(found, plan)
         route.run(messages)
         return fixed + [message.what for message in messages if message.type != netlink.RTM_NEWROUTE]
@@ -521,120 +471,19 @@ class Fabric:
             if self._handles is not None and self._out is not None:
                 self._stale.flush(self._handles.tracked, self._out.tracked)
 
-    # -------------------------------------------------------------------------------------------- tasks
 
-    def attach(self, task_id: str, path: Path, plan: TaskPlan) -> dns.Sockets:
-        """Create and configure the task's namespace. A failure leaves nothing behind."""
-        if namespaces.is_mounted(path):
-            sockets = self._resume(path, plan)
-            if sockets is not None:
-                return sockets
-            namespaces.drop(path)
-        return namespaces.create(path, lambda: self._configure_namespace(task_id, plan))
-
-    def _configure_namespace(self, task_id: str, plan: TaskPlan) -> dns.Sockets:
-        """Set up sysctls, resolver sockets, links, addresses and routes in the new namespace."""
-        namespaces.write_sysctls(_TASK_SYSCTLS if plan.ipv6 else _TASK_SYSCTLS | _NO_IPV6)
-        with contextlib.closing(netlink.Socket(netlink.NETLINK_NETFILTER)) as rules:
-            rules.transaction(_RESOLVER_RULES)
-        with contextlib.closing(netlink.Socket()) as inner:
-            self._create_veths(task_id, plan)
-            # Assign the addresses last, because their presence marks the namespace as complete.
-            inner.run(task_messages(_by_index(plan.interfaces)))
-        return dns.open_sockets()
-
-    def _create_veths(self, task_id: str, plan: TaskPlan) -> None:
-        """Create one veth per interface, from the overlay namespace into the calling thread's namespace."""
-        if not plan.interfaces:
-            return
-        with namespaces.opened(namespaces.CURRENT) as descriptor:
-            pairs = [
-                message
-                for position, interface in enumerate(plan.interfaces)
-                if interface.lan is None
-                for message in task_veth(task_id, position, interface, descriptor)
-            ]
-            try:
-                self._open_handles.route.run(pairs)
-            except netlink.NetlinkError as exc:
-                if exc.code != errno.EEXIST:
-                    raise
-                names = [veth_name(task_id, position) for position in range(len(plan.interfaces))]
-                self._open_handles.route.run(link_messages.link_delete(name=name) for name in names)
-                self._open_handles.route.run(pairs)
-            self._host.join_lans(plan.interfaces, descriptor)
-
-    def reconnect(
-        self,
-        task_id: str,
-        path: Path,
-        gone: Iterable[int],
-        new: Mapping[int, Interface],
-        links: Sequence[Interface],
-    ) -> None:
-        """Change the networks of a running task, whose network namespace is at `path`.
-
-        Interfaces are identified by their position (0 for eth0). Those at the positions in `gone` are removed, and
-        those in `new` are added. `links` lists all interfaces that the task has after the change; they determine its
-        default routes.
-        """
-        # Delete the new veths too, because a failed attempt may have left them behind.
-        old = [veth_name(task_id, position) for position in (*gone, *new)]
-        self._open_handles.route.run([link_messages.link_delete(name=name) for name in old])
-
-        def connect() -> None:
-            if any(":" in cidr for link in new.values() for cidr in link.addresses):
-                namespaces.write_sysctls(dict.fromkeys(_NO_IPV6, "0"))
-            kept = {link.name for link in links} - {link.name for link in new.values()}
-            with contextlib.closing(netlink.Socket()) as inner:
-                stray = [link for link in inner.links() if link.kind in MODES and link.name not in kept]
-                inner.run(link_messages.link_delete(index=link.index) for link in stray)
-            with namespaces.opened(namespaces.CURRENT) as descriptor:
-                for position, link in sorted(new.items()):
-                    if link.lan is None:
-                        self._open_handles.route.run(task_veth(task_id, position, link, descriptor))
-                self._host.join_lans(new.values(), descriptor)
-            with contextlib.closing(netlink.Socket()) as inner:
-                inner.run(task_messages(_by_index(new.values())))
-                inner.run(
-                    [
-                        route_messages.route(
-                            "default", gateway=gateway, index=socket.if_nametoindex(link.name)
-                        )
-                        for link in links
-                        for gateway in link.gateways
-                    ]
-                )
-
-        namespaces.run_in(path, connect)
-
-    def _resume(self, path: Path, plan: TaskPlan) -> dns.Sockets | None:
-        """Reopen the DNS resolver's sockets in a task's network namespace that an earlier `attach` created. Returns
-        None if that call did not finish configuring the namespace.
-        """
-
-        def reopen_if_complete() -> dns.Sockets | None:
-            with contextlib.closing(netlink.Socket()) as inner:
-                present = {cidr for _, cidr in inner.addresses()}
-            if not all(a in present for interface in plan.interfaces for a in interface.addresses):
-                return None
-            return dns.open_sockets()
-
-        return namespaces.run_in(path, reopen_if_complete)
-
-    def adopt(self, path: Path) -> dns.Sockets:
-        """Open the DNS resolver's sockets in the network namespace (`path`) of a task that kept running across an agent
-        restart."""
-        return namespaces.run_in(path, dns.open_sockets)
+def _needs_tunnel(plans: Plans) -> bool:
+    return bool(plans.data_path.tunnel_peers or tunnel_ends(plans))
 
 
-def _by_index(interfaces: Iterable[Interface]) -> dict[int, Interface]:
-    """Return the interfaces keyed by the indexes that the kernel gave them in the calling thread's namespace."""
-    return {socket.if_nametoindex(interface.name): interface for interface in interfaces}
+def _opened(part: T | None) -> T:
+    if part is None:
+        raise Fatal("the node's network was used before it was started, or after it was stopped")
+    return part
 
 
 def _create_handles() -> _NamespaceHandles:
-    namespaces.write_sysctls(_FABRIC_SYSCTLS | _NO_IPV6)
+    namespaces.write_sysctls(_FABRIC_SYSCTLS | NO_IPV6)
     liberal = Path("/proc/sys/net/netfilter/nf_conntrack_tcp_be_liberal")
     if liberal.exists():
         liberal.write_text("1")

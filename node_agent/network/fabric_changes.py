@@ -28,19 +28,9 @@ def whole_ruleset(state: Plans) -> Ruleset:
     return merge([*networks, state.ports.fabric])
 
 
-def links_only(plan: NetworkPlan) -> NetworkPlan:
-    """Return a network's plan with only its bridge and VXLAN device, without addresses or neighbour and
-    forwarding entries.
-    """
-    empty = frozenset[tuple[str, str]]()
-    return replace(
-        plan,
-        addresses=frozenset(),
-        routes=frozenset(),
-        neighbours=empty,
-        forwards=empty,
-        peers=frozenset(),
-    )
+def bridge_only(plan: NetworkPlan) -> NetworkPlan:
+    """Return a network's plan as it is when its bridge has just been created."""
+    return replace(plan, addresses=frozenset(), routes=frozenset(), neighbours=frozenset(), peers=frozenset())
 
 
 def rule_changes(old: Plans, new: Plans) -> str:
@@ -69,24 +59,14 @@ def any_lost(state: Plans) -> bool:
 
 
 def network_changes(old: NetworkPlan, new: NetworkPlan) -> list[netlink.Message]:
-    """Return the netlink messages that change a network's addresses, neighbours and forwarding entries from
+    """Return the netlink messages that change a bridge's MTU, addresses, routes and neighbours from
     `old` to `new`, additions first.
     """
     index = new.index
     messages = [route_messages.address(index, cidr) for cidr in _by_prefix(new.addresses - old.addresses)]
     if old.mtu != new.mtu:
-        messages += [
-            link_messages.link_mtu(i, new.mtu) for i in ((index, new.vxlan_index) if new.vxlan else (index,))
-        ]
+        messages.append(link_messages.link_mtu(index, new.mtu))
     messages += [route_messages.route(subnet, index=index) for subnet in sorted(new.routes - old.routes)]
-    gone_forwards = {mac for mac, _ in old.forwards - new.forwards} - {mac for mac, _ in new.forwards}
-    old_remote = dict(old.forwards)
-    for mac in sorted(gone_forwards):
-        messages.append(route_messages.forward(new.vxlan_index, mac, old_remote[mac], delete=True))
-    for mac, remote in sorted(new.forwards - old.forwards):
-        if mac in old_remote:
-            messages.append(route_messages.forward(new.vxlan_index, mac, old_remote[mac], delete=True))
-        messages.append(route_messages.forward(new.vxlan_index, mac, remote))
     kept = {ip for ip, _ in new.neighbours}
     gone = sorted((ip, mac) for ip, mac in old.neighbours - new.neighbours if ip not in kept)
     messages += [route_messages.neighbour(index, ip, mac, delete=True) for ip, mac in gone]

@@ -15,7 +15,6 @@ class Actual:
 
     addresses: Sequence[tuple[int, str]]
     neighbours: Sequence[tuple[int, str, str]]
-    forwards: Sequence[tuple[int, str, str]]
     marks: Sequence[tuple[int, int]]
     mtus: Mapping[int, int]
 
@@ -23,7 +22,7 @@ class Actual:
         """Return a network's actual state in the kernel as a `NetworkPlan`, for comparison with the desired state
         `wanted`.
 
-        The result is a copy of `wanted` with the addresses, neighbour entries and forwarding entries that really exist.
+        The result is a copy of `wanted` with the addresses and neighbour entries that really exist.
         Routes are not read from the kernel. The result lists none, which makes the caller set all routes again.
         """
         present = {mark for mark, table in self.marks if mark == table}
@@ -38,7 +37,6 @@ class Actual:
             addresses=frozenset(cidr for i, cidr in self.addresses if i == wanted.index and _assigned(cidr)),
             routes=frozenset(),
             neighbours=frozenset((ip, mac) for ip, mac in entries if ip not in gateways),
-            forwards=frozenset((mac, to) for i, mac, to in self.forwards if i == wanted.vxlan_index),
             peers=peers,
         )
 
@@ -54,7 +52,6 @@ def read_actual(route: netlink.Socket) -> Actual:
     return Actual(
         addresses=route.addresses(),
         neighbours=route.neighbours(),
-        forwards=route.forwards(),
         marks=route.marks(),
         mtus={link.index: link.mtu for link in route.links()},
     )

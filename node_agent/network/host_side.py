@@ -7,7 +7,7 @@ ports and outbound connections need.
 from __future__ import annotations
 
 import socket
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
@@ -42,8 +42,10 @@ class HostSide:
         self._table = f"pyswarm_{prefix}"
         self._forwarding = Forwarding(directory)
         self._forwarding6 = Forwarding(directory, v6=True)
-        self._node = Node(id="", addr="", underlay_mtu=0, host_address="", fabric_address="")
+        self._node = Node(id="", addr="", local_addr="", underlay_mtu=0, host_address="", fabric_address="")
         self._nft = nft.Nft()
+        self._vxlan_filter = ""
+        """The commands that last wrote the filter for plain VXLAN."""
         self.route = netlink.Socket()
         self.tracked = TrackedConnections()
         self.transit_index = 0
@@ -71,7 +73,7 @@ class HostSide:
     def complete_node(self, node: Node) -> Node:
         """Fill in the node's MTU and veth addresses, and return the updated `node`.
 
-        The MTU is taken from the interface that has the node's VXLAN address. It is 1500 if no interface, or only the
+        The MTU is taken from the interface that has the node's local address. It is 1500 if no interface, or only the
         loopback, has that address.
 
         The veth pair links the host to the overlay namespace. If it already exists, it keeps its addresses. Otherwise
@@ -89,18 +91,18 @@ class HostSide:
         host, fabric = transit_addresses(self._prefix, taken)
         if own_address.endswith(".1"):
             host, fabric = own_address, own_address[:-1] + "2"
-        mtu = self._underlay_mtu(node.addr) or DEFAULT_MTU
+        mtu = self._underlay_mtu(node.local_addr) or DEFAULT_MTU
         self._node = replace(node, underlay_mtu=mtu, host_address=host, fabric_address=fabric)
         return self._node
 
-    def refresh_mtu(self) -> Node:
-        """Return the node's network settings with the current MTU of its interface.
+    def refresh_mtu(self) -> int:
+        """Return the current MTU of the node's interface.
 
         The previous MTU is kept while no interface has the node's address.
         """
-        mtu = self._underlay_mtu(self._node.addr) or self._node.underlay_mtu
+        mtu = self._underlay_mtu(self._node.local_addr) or self._node.underlay_mtu
         self._node = replace(self._node, underlay_mtu=mtu)
-        return self._node
+        return mtu
 
     def _underlay_mtu(self, address: str) -> int:
         """Return the MTU of the link that has this address; 0 if that is the loopback, or there is none."""
@@ -222,7 +224,7 @@ class HostSide:
         base = nft.host_base(self._table, self._link, self._node.host_address, closed)
         if self._node.ipv6_only:
             base += nft.reject_unroutable(self._table, self._link)
-        self._nft.run(nft.replace(f"ip {self._table}", base, ports.host))
+        self._nft.run(nft.replace(f"ip {self._table}", base, ports.host) + self._vxlan_filter)
         self.write6(ports)
 
     def write6(self, ports: PortPlan) -> None:
@@ -230,6 +232,13 @@ class HostSide:
             closed = self._forwarding6.blocked_pairs
             base = nft.host6_base(self._table, self._link, self._node.host_address6, closed)
             self._nft.run(nft.replace(f"ip6 {self._table}", base, ports.host6))
+
+    def filter_vxlan(self, port: int, vnis: Collection[int], senders: Collection[str] | None) -> None:
+        """Accept plain VXLAN with these VNIs only from the addresses `senders`, or from any with None."""
+        commands = nft.vxlan_filter(self._table, self._link, self._node.local_addr, port, vnis, senders)
+        if commands != self._vxlan_filter:
+            self._nft.run(commands)
+            self._vxlan_filter = commands
 
     def change(self, old: PortPlan, new: PortPlan) -> None:
         self._nft.run(nft.change(f"ip {self._table}", old.host, new.host))

@@ -75,6 +75,12 @@ def vxlan(
     return _new_link(body, up=False, description=f"add vxlan {name} (id {vni}, port {port})", index=index)
 
 
+def vxlan_any_source(index: int) -> Message:
+    """Let routes choose the source address of an IPv4 VXLAN device's packets."""
+    body = _info("vxlan", attr(4, bytes(4)))
+    return _new_link(body, up=False, description=f"clear source of {index}", index=index, create=False)
+
+
 def wireguard(name: str) -> Message:
     """Return the netlink message that creates a WireGuard device in the down state.
 
@@ -96,13 +102,16 @@ def enslave(index: int, master: int, *, suppress: bool = False) -> Sequence[Mess
     """Return the netlink messages that attach the link `index` to the bridge `master` and bring the link up.
 
     With `suppress`, the bridge itself answers ARP requests for addresses behind the link. It also learns no MAC
-    addresses from the link, and does not flood frames for unknown destinations to it.
+    addresses from the link, and does not flood frames for unknown destinations to it. Such ports are isolated:
+    no frame passes from one to another.
     """
     messages = [
-        _new_link(attr(10, u32(master)), up=True, description=f"enslave {index}", index=index, create=False)
+        _new_link(
+            attr(10, u32(master)), up=not suppress, description=f"enslave {index}", index=index, create=False
+        )
     ]
     if suppress:
-        port = attr(32, b"\1") + attr(8, b"\0") + attr(9, b"\0") + attr(27, b"\0")
+        port = attr(32, b"\1") + attr(8, b"\0") + attr(9, b"\0") + attr(27, b"\0") + attr(33, b"\1")
         info = attr(18, attr(4, b"bridge") + attr(5, port))
         messages.append(
             _new_link(info, up=True, description=f"bridge port {index}", index=index, create=False)

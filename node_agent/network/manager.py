@@ -13,15 +13,17 @@ import asyncio
 import contextlib
 import logging
 import socket
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from node_agent.interfaces import BindMount, Paths
 from node_agent.network import dns, fabric, host_events, namespaces
 from node_agent.network.attached_tasks import AttachedTask, AttachedTasks
 from node_agent.network.container_files import ContainerFiles
+from node_agent.network.encryption_marker import EncryptionMarker
 from node_agent.network.listening import ListeningPorts
+from node_agent.network.path_monitor import PathMonitor
 from node_agent.network.plan import (
     addresses,
     interfaces,
@@ -29,6 +31,7 @@ from node_agent.network.plan import (
     published_ports,
     service_names,
 )
+from node_agent.network.plan.data_path import NO_PEER_TABLE, plan_data_path
 from node_agent.network.plan.managers import ManagerPorts, block_manager_ports
 from node_agent.network.plan.proxy_ports import Endpoint, with_proxy_ports
 from node_agent.network.port_claims import PortClaims, port_in_use_message
@@ -38,7 +41,7 @@ from node_agent.network.relay import Relay
 from pyswarm.concurrency import Background, unbroken, within
 from pyswarm.docker import labels
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
-from pyswarm.objects import IngressPort, NetworkTable, Task, single_ports
+from pyswarm.objects import IngressPort, NetworkTable, PathReport, PeerTable, Task, single_ports
 from pyswarm.specs import PortConfig
 
 _log = logging.getLogger(__name__)
@@ -106,6 +109,11 @@ class NetworkManager:
         """By network: the addresses of recently removed tasks."""
         self._ingress: tuple[IngressPort, ...] = ()
         self._tasks: Mapping[str, Task] = {}
+        self._peers: PeerTable | None = None
+        self._data_path = NO_PEER_TABLE
+        self._encrypts = EncryptionMarker(paths.state / "encrypted-paths")
+        self._mtus_outdated = True
+        """Whether running tasks may have another MTU than their networks."""
         self._claims = PortClaims()
         self._port_plan: tuple[_PortInputs, published_ports.PortPlan] | None = None
         self._managers = ManagerPorts()
@@ -129,10 +137,10 @@ class NetworkManager:
         self._repair_interval = repair_interval
         self._flushing: asyncio.Task[None] | None = None
         self._repairing: asyncio.Task[None] | None = None
-        self._watching: asyncio.Task[None] | None = None
         self._jobs = Background()
         self._broken = asyncio.Event()
         """Set when something is known to need repair."""
+        self._monitor = PathMonitor(self._fabric, self._jobs, self._broken.set)
         self._links_changed = asyncio.Event()
         self._subscriptions: list[socket.socket] = []
 
@@ -162,6 +170,7 @@ class NetworkManager:
             directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         self._fabric.open()
         self.wireguard_key = self._fabric.tunnel.offered_key()
+        self._encrypts.load()
         self._attached.load()
         self._proxy_ports.load()
 
@@ -180,6 +189,14 @@ class NetworkManager:
         """Return the subnets that this machine is connected to, so that the managers can avoid them."""
         return self._fabric.machine_subnets()
 
+    def link_mtu(self) -> int:
+        """Return the MTU of the interface that carries overlay traffic."""
+        return self._fabric.node.underlay_mtu
+
+    def path_reports(self) -> AsyncIterator[PathReport]:
+        """Yield the state of this node's paths, at once and then after each change."""
+        return self._monitor.reports()
+
     def host_address(self) -> str:
         return self._fabric.node.host_address
 
@@ -187,7 +204,7 @@ class NetworkManager:
         """Stop serving DNS. With `remove`, also delete all of this agent's namespaces, links and rules."""
         await self._dns.close()
         await self._relay.close()
-        self._flushing = self._repairing = self._watching = None
+        self._flushing = self._repairing = None
         await self._jobs.end()
         while self._subscriptions:
             self._subscriptions.pop().close()
@@ -208,6 +225,8 @@ class NetworkManager:
         self._attached.remove()
         self._proxy_ports.assign(())
         self._fabric.remove()
+        self._encrypts.is_set = False
+        self._encrypts.save()
         with contextlib.suppress(OSError):
             (self._paths.run / "netns").rmdir()
 
@@ -223,26 +242,57 @@ class NetworkManager:
     # ------------------------------------------------------------------------------------------- tables
 
     async def apply(
-        self, networks: Mapping[str, NetworkTable], ingress: Sequence[IngressPort], tasks: Mapping[str, Task]
+        self,
+        networks: Mapping[str, NetworkTable],
+        ingress: Sequence[IngressPort],
+        tasks: Mapping[str, Task],
+        peers: PeerTable | None = None,
     ) -> None:
         """Update the kernel and the tasks' DNS resolvers to match the managers' network data, changing only what
         differs.
 
         The arguments are the complete state, not a delta: the table (tasks, VIPs and DNS names) of each network, the
-        routing mesh's ports, and this node's tasks.
+        routing mesh's ports, this node's tasks, and the peer table, which a 0.3.0 leader does not send.
 
         The first call after `start` also resumes DNS for the tasks that a previous agent attached, and removes the
         network namespaces of tasks that are not in `tasks`.
         """
         async with self._changing:
             self._tasks = tasks
+            self._apply_peers(peers)
             self._apply_tables(networks, tuple(ingress))
-            taking_over = not self._adopted
-            if taking_over:
+            if not self._adopted:
                 await self._adopt(tasks)
+                self._mtus_outdated = True
             await self._change()
-            if taking_over:  # the link's MTU may have changed while no agent ran
+            if self._mtus_outdated:
                 await self._set_task_mtus()
+            if not self._kernel_failures:
+                self._monitor.publish(self._data_path.serial)
+
+    def _apply_peers(self, peers: PeerTable | None) -> None:
+        if peers is None and self._encrypts.is_set:
+            peers = PeerTable()  # every node is unknown, and gets no traffic
+        if peers is self._peers or peers == self._peers:
+            return
+        before = self._fabric.node
+        self._peers, self._data_path = peers, plan_data_path(peers, before)
+        node_addr = self._data_path.node_addr
+        if node_addr and self._encrypts.is_set != bool(self._data_path.encrypted):
+            self._encrypts.is_set = bool(self._data_path.encrypted)
+            self._jobs.start(unbroken(asyncio.to_thread(self._encrypts.save)), name="record encryption")
+        self._fabric.node = replace(
+            before, addr=node_addr or before.local_addr, shared_mtu=self._data_path.shared_mtu
+        )
+        if self._fabric.node != before:
+            self._plan_again()
+
+    def _plan_again(self) -> None:
+        """Plan all networks again, after the node's key or an MTU has changed."""
+        self._plans[""] = overlay.local_plan(self._fabric.node)
+        for network_id, table in list(self._tables.items()):
+            self._apply_table(network_id, table)
+        self._mtus_outdated = True
 
     def _apply_tables(self, networks: Mapping[str, NetworkTable], ingress: tuple[IngressPort, ...]) -> None:
         """Recompute the desired kernel state of each network whose data from the managers (tasks, VIPs and DNS names)
@@ -390,9 +440,11 @@ class NetworkManager:
         """Apply the current plans to the kernel. The caller holds `_changing`."""
         ports = await self._plan_ports()
         plans = {network_id: p for network_id, p in self._plans.items() if network_id and p.lan is None}
-        if self._fabric.matches(plans, ports):
+        if self._fabric.matches(plans, ports, self._data_path):
             return  # most updates change only tasks and names, so avoid the cost of a thread
-        failed = await asyncio.to_thread(self._fabric.change, plans, ports, self._task_veths())
+        failed = await asyncio.to_thread(
+            self._fabric.change, plans, ports, self._task_veths(), self._data_path
+        )
         for network_id, reason in failed.items():
             if self._kernel_failures.get(network_id) != reason:
                 _log.error("network %s cannot be created on this node: %s", network_id, reason)
@@ -401,23 +453,7 @@ class NetworkManager:
         await self._relay.serve(published_ports.relayed(ports))
         if self._fabric.has_stale and (self._flushing is None or self._flushing.done()):
             self._flushing = self._jobs.start(self._flush(), name="remove stale connections")
-        self._watch_tunnel()
-
-    def _watch_tunnel(self) -> None:
-        """If the WireGuard tunnel is run by a wireguard-go process, watch that process. When the process exits, repair
-        the network immediately."""
-        control = self._fabric.tunnel.control
-        if control is not None and (self._watching is None or self._watching.done()):
-            self._watching = self._jobs.start(self._repair_after_exit(control), name="watch wireguard-go")
-
-    async def _repair_after_exit(self, control: Path) -> None:
-        with contextlib.suppress(OSError):
-            reader, writer = await asyncio.open_unix_connection(control)
-            try:
-                await reader.read()
-            finally:
-                writer.close()
-        self._broken.set()
+        self._monitor.watch()
 
     async def use_port(self, port: int) -> None:
         """Switch overlay traffic to another UDP port after the cluster's data path port has changed."""
@@ -465,7 +501,7 @@ class NetworkManager:
                 await asyncio.to_thread(namespaces.drop, self._paths.netns(task_id))
                 continue
             try:
-                sockets = await asyncio.to_thread(self._fabric.adopt, self._paths.netns(task_id))
+                sockets = await asyncio.to_thread(self._fabric.tasks.adopt, self._paths.netns(task_id))
             except OSError as exc:
                 _log.warning("task %s: cannot start its DNS resolver yet: %s", task_id, exc)
                 complete = False
@@ -484,6 +520,8 @@ class NetworkManager:
         number.
         """
         endpoint = self._fabric.probe_endpoint(number)
+        if (plain := self._data_path.plain) is not None:
+            peers = [peer for peer in peers if peer.address in plain.values()]
         return await asyncio.to_thread(probe, self._directory / "probe", endpoint, peers, seconds)
 
     async def repair(self) -> Sequence[str]:
@@ -494,8 +532,8 @@ class NetworkManager:
                 await self._adopt(self._tasks)
             self._broken.clear()
             fixed = await asyncio.to_thread(self._fabric.repair, self._task_veths())
-            self._watch_tunnel()
-            return fixed
+            self._monitor.watch()
+            return [*fixed, *await self._set_task_mtus()]
 
     async def _repair_regularly(self) -> None:
         while True:
@@ -531,18 +569,18 @@ class NetworkManager:
     async def _apply_mtu(self) -> None:
         """Plan all networks again for the current MTU. The caller holds `_changing`."""
         _log.info("the MTU of this node's network interface is now %d", self._fabric.node.underlay_mtu)
-        self._plans[""] = overlay.local_plan(self._fabric.node)
-        for network_id, table in list(self._tables.items()):
-            self._apply_table(network_id, table)
+        self._plan_again()
         if self._adopted:  # otherwise the plans are applied together with the first network tables
             await self._change()
             await self._set_task_mtus()
 
-    async def _set_task_mtus(self) -> None:
+    async def _set_task_mtus(self) -> Sequence[str]:
         by_bridge = {plan.index: plan.mtu for plan in self._plans.values() if plan.lan is None}
         mtus = {name: by_bridge[bridge] for name, bridge in self._task_veths().items()}
         tasks = [self._paths.netns(client.task_id) for client in self._dns.clients()]
-        await asyncio.to_thread(self._fabric.set_task_mtus, mtus, tasks)
+        changed = await asyncio.to_thread(self._fabric.tasks.set_mtus, mtus, tasks)
+        self._mtus_outdated = False
+        return changed
 
     async def _claim_freed(self) -> None:
         """Retry opening the published ports that were in use by other programs on this node, in case they are
@@ -565,6 +603,7 @@ class NetworkManager:
             self._attached.save(task.id, record)
         await self._networks_ready(task)
         wanted = interfaces.plan_task(task, self._tables, self._plans, record.local_address)
+        planned_for = self._fabric.node
         job = asyncio.get_running_loop().run_in_executor(None, self._attach, task, wanted)
         self._attaching[task.id] = job
         try:
@@ -576,6 +615,9 @@ class NetworkManager:
             if job.done():
                 self._attaching.pop(task.id, None)
         self._serve(task, sockets, forwards=wanted.forwards_dns)
+        if self._fabric.node != planned_for:
+            async with self._changing:
+                await self._set_task_mtus()
         return mounts
 
     async def _networks_ready(self, task: Task) -> None:
@@ -600,7 +642,7 @@ class NetworkManager:
         if client is not None and client.udp is not None and client.tcp is not None:
             sockets = dns.Sockets(client.udp.dup(), client.tcp.dup())
         else:
-            sockets = self._fabric.attach(task.id, self._paths.netns(task.id), wanted)
+            sockets = self._fabric.tasks.attach(task.id, self._paths.netns(task.id), wanted)
         try:
             return sockets, self._write_files(task, wanted)
         except BaseException:
@@ -651,7 +693,7 @@ class NetworkManager:
         gone = [n for n, id in enumerate(client.networks) if id != interfaces.NOWHERE and order[n] != id]
         new = {n: link for n, link in links.items() if order[n] not in client.networks}
         netns = self._paths.netns(task.id)
-        await asyncio.to_thread(self._fabric.reconnect, task.id, netns, gone, new, list(links.values()))
+        await asyncio.to_thread(self._fabric.tasks.reconnect, task.id, netns, gone, new, list(links.values()))
         client.networks, record.places, client.links = order, order, _links(task)
         client.search = service_names.by_priority(task)
         client.cache.clear()

@@ -125,6 +125,10 @@ class Link:
     kind: str
     peer: int = 0
     """For a veth, the index of its other end in that end's namespace."""
+    local: str = ""
+    """For a VXLAN device, its source address if it has one."""
+    isolated: bool = False
+    """For a VXLAN device, whether it is an isolated port of a bridge."""
 
 
 class Socket:
@@ -279,13 +283,13 @@ class Socket:
         return found
 
     def forwards(self) -> list[tuple[int, str, str]]:
-        """Return (link index, MAC, VXLAN endpoint) for the forwarding entries of VXLAN devices."""
+        """Return (link index, MAC, VXLAN endpoint) for all forwarding entries. A bridge's have the endpoint ""."""
         found: list[tuple[int, str, str]] = []
         for body in self.dump(_RTM_GETNEIGH, LINK.pack(AF_BRIDGE, 0, 0, 0, 0, 0)):
             _family, _, _, index, _state, _flags, _type = NEIGH.unpack_from(body)
             parts = dict(attrs(body, NEIGH.size))
-            if 1 in parts and 2 in parts:
-                found.append((index, parts[2].hex(":"), str(ipaddress.ip_address(parts[1]))))
+            if 2 in parts:
+                found.append((index, parts[2].hex(":"), _address(parts.get(1))))
         return found
 
     def marks(self) -> list[tuple[int, int]]:
@@ -327,10 +331,16 @@ def _ext_ack(flags: int, body: bytes) -> str:
     return ""
 
 
+def _address(packed: bytes | None) -> str:
+    return str(ipaddress.ip_address(packed)) if packed else ""
+
+
 def _link(body: bytes) -> Link:
     _family, _, _type, index, flags, _change = LINK.unpack_from(body)
     parts = dict(attrs(body, LINK.size))
     info = dict(attrs(parts.get(18, b"")))
+    kind = info.get(1, b"").rstrip(b"\0").decode()
+    vxlan, port = (dict(attrs(info.get(part, b"") if kind == "vxlan" else b"")) for part in (2, 5))
     return Link(
         index=index,
         name=parts.get(3, b"").rstrip(b"\0").decode(),
@@ -338,6 +348,8 @@ def _link(body: bytes) -> Link:
         mac=parts.get(1, b"").hex(":"),
         up=bool(flags & IFF_UP),
         master=struct.unpack("=I", parts[10])[0] if 10 in parts else 0,
-        kind=info.get(1, b"").rstrip(b"\0").decode(),
+        kind=kind,
+        local=_address(vxlan.get(4) or vxlan.get(17)),
+        isolated=port.get(33) == b"\1",
         peer=struct.unpack("=I", parts[5])[0] if 5 in parts else 0,
     )

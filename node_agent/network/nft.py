@@ -10,7 +10,7 @@ import contextlib
 import ctypes
 import re
 import threading
-from collections.abc import Generator, Mapping, Sequence
+from collections.abc import Collection, Generator, Mapping, Sequence
 
 from node_agent.network.plan.addresses import TRANSIT6_PREFIX, Node
 from node_agent.network.plan.rules import TO_HOST, TRANSIT, TRANSIT_MARK, Ruleset
@@ -24,6 +24,8 @@ class NftError(PyswarmError):
 
 
 FABRIC_TABLE = "pyswarm"
+_VNI = "@th,96,24"
+"""The VNI of a VXLAN packet: 24 bits, after the UDP header and four bytes of flags (RFC 7348)."""
 _RESET_CHAIN = f"""  chain prompts {{
     type filter hook output priority -300; policy accept;
     meta mark {MARK:#x} notrack
@@ -267,6 +269,29 @@ table ip6 {table} {{
   }}
 }}
 """
+
+
+def vxlan_filter(
+    table: str, transit: str, local: str, port: int, vnis: Collection[int], senders: Collection[str] | None
+) -> str:
+    """Return the commands that accept plain VXLAN only from `senders` to the address `local`. None accepts any.
+
+    Plain VXLAN devices listen only on IPv4. Packets with other VNIs pass, because Docker or another agent may share the
+    port. Containers cannot send to the port of these nodes, because masquerading would give them a node's address.
+    """
+    rules: dict[str, list[str]] = {"input": [], "forward": []}
+    if senders:
+        nodes = ", ".join(sorted(senders))
+        rules["forward"].append(f'iifname "{transit}" ip daddr {{ {nodes} }} drop')
+        rules["input"].append(f'ip saddr {{ {nodes} }} ip daddr {local} iifname != "{transit}" accept')
+    if senders is not None and vnis:
+        rules["input"].append(f"{_VNI} {{ {', '.join(map(str, sorted(vnis)))} }} drop")
+    lines = [f"add table ip {table}"]
+    for hook, statements in rules.items():
+        chain = f"ip {table} vxlan_{hook}"
+        lines += [f"add chain {chain} {{ type filter hook {hook} priority -1; }}", f"flush chain {chain}"]
+        lines += [f"add rule {chain} udp dport {port} {statement}" for statement in statements]
+    return "\n".join(lines) + "\n"
 
 
 def _to_proxy(transit: str, family: str) -> str:

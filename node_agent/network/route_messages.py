@@ -31,8 +31,8 @@ from node_agent.network.netlink import (
 _NLM_F_REPLACE = 0x100
 _NUD_REACHABLE = 0x02
 _NUD_NOARP = 0x40
-_NTF_SELF = 2
-_NTF_MASTER = 4
+ON_DEVICE, ON_BRIDGE = 2, 4
+"""The tables that hold forwarding entries: NTF_SELF and NTF_MASTER."""
 
 
 def address(index: int, cidr: str, *, delete: bool = False) -> Message:
@@ -112,12 +112,13 @@ def neighbour(index: int, ip: str, mac: str, *, delete: bool = False) -> Message
     return Message(RTM_NEWNEIGH, NLM_F_CREATE | _NLM_F_REPLACE, body, f"add neighbour {ip}")
 
 
-def forward(index: int, mac: str, remote: str, *, delete: bool = False) -> Message:
-    """Add or delete the forwarding entry that sends `mac` to the VXLAN endpoint `remote`, on both the device and its
-    bridge."""
+def forward(
+    index: int, mac: str, remote: str, *, on: int = ON_DEVICE | ON_BRIDGE, delete: bool = False
+) -> Message:
+    """Add, replace or delete the forwarding entry that sends `mac` to the VXLAN endpoint `remote`."""
     # The bridge needs NOARP for a static entry that is not its own; the device needs REACHABLE or PERMANENT.
     state = _NUD_NOARP | _NUD_REACHABLE
-    head = NEIGH.pack(AF_BRIDGE, 0, 0, index, state, _NTF_SELF | _NTF_MASTER, 0)
+    head = NEIGH.pack(AF_BRIDGE, 0, 0, index, state, on, 0)
     body = head + attr(2, mac_bytes(mac)) + attr(1, packed_address(remote))
     if delete:
         return Message(RTM_DELNEIGH, 0, body, f"delete forwarding of {mac}", (2, 19))

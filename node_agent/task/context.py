@@ -102,6 +102,7 @@ class Dependencies:
             volumes=tuple(self.volumes.values()),
             networks=tuple(self.tables.networks.values()),
             ingress=self.tables.ingress,
+            peers=self.tables.peers,
             proxy=self.tables.proxy if self.tables.proxy.services else None,
         )
 

@@ -88,6 +88,8 @@ class NodeDescription(Message):
     cannot."""
     project_files: bool = False
     """Whether the agent supports mounts with a `project_path`. Agents before 0.4.0 do not."""
+    mtu: int = 0
+    """The MTU of the interface that carries overlay traffic; 0 if unknown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -63,6 +63,8 @@ class PeerEntry(Message):
     """Whether it forwards traffic between other nodes."""
     down: bool = False
     """Whether the node is Down. Its containers may still run."""
+    mtu: int = 0
+    """See `NodeDescription.mtu`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1053,7 +1053,7 @@ class Finding(_message.Message):
     def __init__(self, check: _Optional[str] = ..., text: _Optional[str] = ..., remedy: _Optional[str] = ..., severe: _Optional[bool] = ...) -> None: ...
 
 class NodeDescription(_message.Message):
-    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "plugins", "root_ca", "store_roots", "certificate_issuer", "kernel", "os_name", "cgroup", "wireguard_key", "devices", "subnets", "findings", "volumes", "volume_filesystem", "volume_reflinks", "docker_socket", "inherited_volumes", "preflight", "project_files")
+    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "plugins", "root_ca", "store_roots", "certificate_issuer", "kernel", "os_name", "cgroup", "wireguard_key", "devices", "subnets", "findings", "volumes", "volume_filesystem", "volume_reflinks", "docker_socket", "inherited_volumes", "preflight", "project_files", "mtu")
     class EngineLabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1091,6 +1091,7 @@ class NodeDescription(_message.Message):
     INHERITED_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     PREFLIGHT_FIELD_NUMBER: _ClassVar[int]
     PROJECT_FILES_FIELD_NUMBER: _ClassVar[int]
+    MTU_FIELD_NUMBER: _ClassVar[int]
     hostname: str
     platform: Platform
     resources: Resources
@@ -1114,7 +1115,8 @@ class NodeDescription(_message.Message):
     inherited_volumes: _containers.ScalarMap[str, str]
     preflight: bool
     project_files: bool
-    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[Platform, _Mapping]] = ..., resources: _Optional[_Union[Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., plugins: _Optional[_Iterable[str]] = ..., root_ca: _Optional[str] = ..., store_roots: _Optional[str] = ..., certificate_issuer: _Optional[str] = ..., kernel: _Optional[str] = ..., os_name: _Optional[str] = ..., cgroup: _Optional[str] = ..., wireguard_key: _Optional[str] = ..., devices: _Optional[_Iterable[str]] = ..., subnets: _Optional[_Iterable[str]] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ..., volumes: _Optional[_Iterable[str]] = ..., volume_filesystem: _Optional[str] = ..., volume_reflinks: _Optional[bool] = ..., docker_socket: _Optional[bool] = ..., inherited_volumes: _Optional[_Mapping[str, str]] = ..., preflight: _Optional[bool] = ..., project_files: _Optional[bool] = ...) -> None: ...
+    mtu: int
+    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[Platform, _Mapping]] = ..., resources: _Optional[_Union[Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., plugins: _Optional[_Iterable[str]] = ..., root_ca: _Optional[str] = ..., store_roots: _Optional[str] = ..., certificate_issuer: _Optional[str] = ..., kernel: _Optional[str] = ..., os_name: _Optional[str] = ..., cgroup: _Optional[str] = ..., wireguard_key: _Optional[str] = ..., devices: _Optional[_Iterable[str]] = ..., subnets: _Optional[_Iterable[str]] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ..., volumes: _Optional[_Iterable[str]] = ..., volume_filesystem: _Optional[str] = ..., volume_reflinks: _Optional[bool] = ..., docker_socket: _Optional[bool] = ..., inherited_volumes: _Optional[_Mapping[str, str]] = ..., preflight: _Optional[bool] = ..., project_files: _Optional[bool] = ..., mtu: _Optional[int] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
     __slots__ = ("state", "message", "addr", "since", "restarting_since", "answers", "reason", "boot_id")
@@ -1652,7 +1654,7 @@ class EncryptionState(_message.Message):
     def __init__(self, policy: _Optional[_Union[EncryptionPolicy, _Mapping]] = ..., failures: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ...) -> None: ...
 
 class PeerEntry(_message.Message):
-    __slots__ = ("node_id", "hostname", "node_addr", "local_addr", "number", "private", "legacy", "key", "addresses", "endpoints", "relay", "down")
+    __slots__ = ("node_id", "hostname", "node_addr", "local_addr", "number", "private", "legacy", "key", "addresses", "endpoints", "relay", "down", "mtu")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     HOSTNAME_FIELD_NUMBER: _ClassVar[int]
     NODE_ADDR_FIELD_NUMBER: _ClassVar[int]
@@ -1665,6 +1667,7 @@ class PeerEntry(_message.Message):
     ENDPOINTS_FIELD_NUMBER: _ClassVar[int]
     RELAY_FIELD_NUMBER: _ClassVar[int]
     DOWN_FIELD_NUMBER: _ClassVar[int]
+    MTU_FIELD_NUMBER: _ClassVar[int]
     node_id: str
     hostname: str
     node_addr: str
@@ -1677,7 +1680,8 @@ class PeerEntry(_message.Message):
     endpoints: _containers.RepeatedScalarFieldContainer[str]
     relay: bool
     down: bool
-    def __init__(self, node_id: _Optional[str] = ..., hostname: _Optional[str] = ..., node_addr: _Optional[str] = ..., local_addr: _Optional[str] = ..., number: _Optional[int] = ..., private: _Optional[bool] = ..., legacy: _Optional[bool] = ..., key: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ..., endpoints: _Optional[_Iterable[str]] = ..., relay: _Optional[bool] = ..., down: _Optional[bool] = ...) -> None: ...
+    mtu: int
+    def __init__(self, node_id: _Optional[str] = ..., hostname: _Optional[str] = ..., node_addr: _Optional[str] = ..., local_addr: _Optional[str] = ..., number: _Optional[int] = ..., private: _Optional[bool] = ..., legacy: _Optional[bool] = ..., key: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ..., endpoints: _Optional[_Iterable[str]] = ..., relay: _Optional[bool] = ..., down: _Optional[bool] = ..., mtu: _Optional[int] = ...) -> None: ...
 
 class PeerTable(_message.Message):
     __slots__ = ("complete", "policy", "peers", "removed")

@@ -2,7 +2,7 @@
 DNS names, and each task's interfaces and files.
 
 All of a node's overlay networks are in one separate network namespace, called the *fabric* or the overlay
-namespace. Each network has a bridge, a VXLAN device (whose outer packets use the host's namespace) and one veth end
+namespace. Each network has a bridge, one or two VXLAN devices (see `vxlan`) and one veth end
 per local task. One veth pair, the *transit*, connects the fabric to the host. As a result, overlay subnets never
 appear in the host's routing table and may overlap with its LAN, the host's firewall sees a single link, and the
 rules for VIPs and published ports are written once per node: attaching a task needs no new rule.

@@ -27,7 +27,11 @@ class Node:
 
     id: str
     addr: str
-    """The node's IP address for VXLAN traffic."""
+    """The node's key: its `node_addr` in the network tables, from which MAC addresses and marks are derived."""
+    local_addr: str
+    """The address on one of the machine's interfaces that plain VXLAN uses."""
+    shared_mtu: int = 0
+    """The MTU of the overlay networks on all nodes, if the cluster encrypts any path; otherwise 0."""
     underlay_mtu: int
     host_address: str
     """The host's address on the transit (its link to the overlay namespace), in a /24."""
@@ -57,7 +61,7 @@ class Node:
 
         Without SNAT, every node's proxy would have the same source address: that of the veth pair between the host and
         the overlay networks' namespace. Connections from two nodes to one task could then be mistaken for each other.
-        So this address is derived from the node's own IP address.
+        So this address is derived from the node's key.
         """
         return str(ipaddress.IPv4Address(node_key(self.addr)))
 
@@ -82,8 +86,8 @@ def node_key(addr: str) -> int:
 
 @lru_cache(maxsize=4096)
 def node_mac(addr: str) -> str:
-    """Return the MAC address of a node's overlay bridges. It is computed from `addr`, the node's VXLAN endpoint
-    address, so other nodes can compute it too."""
+    """Return the MAC address of a node's overlay bridges. It is computed from `addr`, the node's key,
+    so other nodes can compute it too."""
     return (b"\x02\x43" + node_key(addr).to_bytes(4, "big")).hex(":")
 
 

@@ -1,4 +1,4 @@
-"""Plans one network, usually an overlay network, on this node: its bridge and VXLAN device, forwarding entries, and the
+"""Plans one network, usually an overlay network, on this node: its bridge, remote MAC addresses, and the
 load balancer rules for each service's virtual IP (VIP)."""
 
 from __future__ import annotations
@@ -20,6 +20,12 @@ from node_agent.network.plan.addresses import (
     short_hash,
     task_mac,
 )
+from node_agent.network.plan.data_path import (
+    MIN_IPV6_MTU,
+    VXLAN6_OVERHEAD,
+    VXLAN_OVERHEAD,
+    wireguard_overhead,
+)
 from node_agent.network.plan.rules import Ruleset, balance, gateways_to_host
 from pyswarm.errors import Invalid
 from pyswarm.objects import IngressPort, Member, Network, NetworkTable, ServiceEntry
@@ -27,7 +33,6 @@ from pyswarm.validation.lan_networks import Lan, lan_of
 
 LOCAL_BRIDGE = "local"
 LOCAL_INDEX = 1 << 28
-_MIN_IPV6_MTU = 1280
 MTU_OPTION = "com.docker.network.driver.mtu"
 
 
@@ -54,14 +59,10 @@ class NetworkPlan:
 
     network_id: str
     bridge: str
-    vxlan: str
-    """The VXLAN device's name, or "" for a node-local network without a VNI. Encrypted networks use a different name,
-    so that an unencrypted device is never reused for them."""
     index: int
-    """The bridge's interface index; `vxlan_index` is the VXLAN device's. We choose both, which saves looking them
-    up."""
-    vxlan_index: int
+    """The bridge's interface index. We choose it, which saves looking it up."""
     vni: int
+    """0 for a node-local network."""
     mac: str
     mtu: int
     ipv6: bool
@@ -74,7 +75,7 @@ class NetworkPlan:
     neighbours: frozenset[tuple[str, str]] = frozenset()
     """The (IP address, MAC) of every task on the network."""
     forwards: frozenset[tuple[str, str]] = frozenset()
-    """The (MAC, VXLAN endpoint) of the network's tasks on other nodes."""
+    """The (MAC, node key) of the network's tasks on other nodes."""
     peers: frozenset[Peer] = frozenset()
     rules: Ruleset = field(default_factory=Ruleset)
     rules6: Ruleset = field(default_factory=Ruleset)
@@ -87,7 +88,7 @@ class NetworkPlan:
     lan: Lan | None = None
     """Set for a macvlan or ipvlan network, for which only the tasks' own links are created."""
     tunnel_ends: Mapping[str, str] = field(default_factory=dict[str, str])
-    """VXLAN endpoint -> WireGuard public key, for all nodes on an encrypted network including this one."""
+    """Node key -> WireGuard public key, for all nodes on an encrypted network including this one."""
 
     @property
     def leads_out6(self) -> bool:
@@ -95,36 +96,26 @@ class NetworkPlan:
         return bool(self.rules6.elements.get("egress"))
 
 
-EMPTY_PLAN = NetworkPlan(
-    network_id="", bridge="", vxlan="", index=0, vxlan_index=0, vni=0, mac="", mtu=0, ipv6=False
-)
-
-
-def tunnel_mtu(node: Node) -> int:
-    """Return the MTU of the WireGuard tunnel that carries encrypted overlay networks.
-
-    It is the underlay MTU minus the WireGuard (32 bytes), UDP and IP headers. Room is also left for up to 15 bytes of
-    padding, which wireguard-go adds even if the packet then exceeds the MTU.
-    """
-    return node.underlay_mtu - (96 if ":" in node.addr else 80)
+EMPTY_PLAN = NetworkPlan(network_id="", bridge="", index=0, vni=0, mac="", mtu=0, ipv6=False)
 
 
 def overlay_mtu(network: Network, node: Node) -> int:
-    """Return the MTU of an overlay network.
+    """Return the MTU of an overlay network. Raises Invalid if its MTU driver option is not a valid number.
 
-    The network's MTU driver option is used if it is set. Raises Invalid if that is not a valid number. The default is
-    the underlay MTU minus the VXLAN overhead (50 bytes, or 70 over IPv6). On an encrypted network, WireGuard's overhead
-    is subtracted too.
+    In a cluster that encrypts any path, it is the nodes' shared MTU, or the option if that is smaller. Otherwise it is
+    the option, or what the node's interface leaves after the headers of VXLAN and, if it is encrypted, of WireGuard.
     """
     option = network.spec.driver.options.get(MTU_OPTION, "")
-    if not option:
-        underlay = tunnel_mtu(node) if network.spec.encrypted else node.underlay_mtu
-        return underlay - (70 if ":" in node.addr else 50)
-    if not option.isdigit() or not 68 <= int(option) <= 65535:
+    if option and not (option.isdecimal() and 68 <= int(option) <= 65535):
         raise Invalid(
             f"network {network.spec.name}: option {MTU_OPTION} is {option!r}; use a number from 68 to 65535"
         )
-    return int(option)
+    if node.shared_mtu and network.vni:
+        return min(int(option or node.shared_mtu), node.shared_mtu)
+    if option:
+        return int(option)
+    tunnel = wireguard_overhead(node.local_addr) if network.spec.encrypted else 0
+    return node.underlay_mtu - tunnel - (VXLAN_OVERHEAD if is_v4(node.local_addr) else VXLAN6_OVERHEAD)
 
 
 def unreachable_peers(table: NetworkTable, node: Node) -> Sequence[str]:
@@ -160,7 +151,7 @@ def gone_addresses(
 def plan_network(
     table: NetworkTable, node: Node, ingress: Sequence[IngressPort] = (), gone: Iterable[str] = ()
 ) -> NetworkPlan:
-    """Plan a network's bridge, VXLAN device and nftables rules on this node, from `table`, the managers' description
+    """Plan a network's bridge and nftables rules on this node, from `table`, the managers' description
     of the network and its tasks.
 
     `ingress` lists the routing mesh's ports, and matters only for the ingress network. `gone` are the addresses of
@@ -182,9 +173,7 @@ def plan_network(
     plan = NetworkPlan(
         network_id=network.id,
         bridge=name,
-        vxlan=f"{'wx' if network.spec.encrypted else 'vx'}{network.vni}" if network.vni else "",
         index=index,
-        vxlan_index=(1 << 27) + network.vni,
         vni=network.vni,
         mac=node_mac(node.addr),
         mtu=overlay_mtu(network, node),
@@ -216,7 +205,7 @@ def _with_outbound6(plan: NetworkPlan, node: Node) -> NetworkPlan:
     """Let the tasks of an IPv4 network call out from a host without IPv4. Service names keep resolving to IPv4 only,
     and other nodes are not affected."""
     egress = plan.rules.elements.get("egress")
-    if not node.ipv6_only or plan.ipv6 or not egress or plan.mtu < _MIN_IPV6_MTU:
+    if not node.ipv6_only or plan.ipv6 or not egress or plan.mtu < MIN_IPV6_MTU:
         return plan
     gateways = {outbound6(address) for address in plan.addresses if not address.endswith("/32")}
     return replace(
@@ -244,9 +233,7 @@ def local_plan(node: Node) -> NetworkPlan:
     plan = NetworkPlan(
         network_id="",
         bridge=LOCAL_BRIDGE,
-        vxlan="",
         index=LOCAL_INDEX,
-        vxlan_index=0,
         vni=0,
         mac=node_mac(node.addr),
         mtu=node.underlay_mtu,

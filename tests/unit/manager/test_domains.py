@@ -352,7 +352,12 @@ def test_private_ports_are_stable_and_are_not_reused_soon():
 
 def test_the_private_port_of_a_lost_task_is_unmapped():
     node = Node(
-        id="n", addr="192.0.2.1", underlay_mtu=1500, host_address="169.254.1.1", fabric_address="169.254.1.2"
+        id="n",
+        addr="192.0.2.1",
+        local_addr="192.0.2.1",
+        underlay_mtu=1500,
+        host_address="169.254.1.1",
+        fabric_address="169.254.1.2",
     )
     ports = {("10.0.0.5", 80): 1024, ("10.0.0.6", 80): 1025}
     plan = with_proxy_ports(PortPlan(), ports, node, {"10.0.0.5": "10.0.1.5"}, reachable={"10.0.0.5"})

@@ -69,7 +69,12 @@ def test_a_range_shares_one_chain():
     first, *more = _ports(COUNT)
     target = IngressTarget(address="10.0.0.5", node_addr="192.0.2.1", node_id="n")
     node = Node(
-        id="n", addr="192.0.2.1", underlay_mtu=1500, host_address="169.254.1.1", fabric_address="169.254.1.2"
+        id="n",
+        addr="192.0.2.1",
+        local_addr="192.0.2.1",
+        underlay_mtu=1500,
+        host_address="169.254.1.1",
+        fabric_address="169.254.1.2",
     )
     plan = plan_ports(
         [IngressPort(service_id="s", port=first, more_ports=tuple(more), targets=(target,))], [], node

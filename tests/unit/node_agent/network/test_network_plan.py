@@ -32,7 +32,12 @@ from pyswarm.specs import ContainerSpec, Driver, NetworkAttachmentSpec, NetworkS
 
 HERE, THERE = "192.0.2.1", "192.0.2.2"
 NODE = addresses.Node(
-    id="here", addr=HERE, underlay_mtu=1500, host_address="169.254.9.1", fabric_address="169.254.9.2"
+    id="here",
+    addr=HERE,
+    local_addr=HERE,
+    underlay_mtu=1500,
+    host_address="169.254.9.1",
+    fabric_address="169.254.9.2",
 )
 
 
@@ -76,7 +81,7 @@ def test_macs_follow_dockers_scheme_and_differ_between_nodes() -> None:
 
 def test_network_with_a_local_and_a_remote_member() -> None:
     found = overlay.plan_network(table(LOCAL, REMOTE, services=(WEB,)), NODE)
-    assert (found.bridge, found.vxlan, found.mtu) == ("br4097", "vx4097", 1450)
+    assert (found.bridge, found.vni, found.mtu) == ("br4097", 4097, 1450)
     assert found.addresses == {"10.0.1.1/24", "10.0.1.2/32"}
     assert found.forwards == {("02:42:0a:00:01:0b", THERE)}
     assert found.neighbours == {("10.0.1.10", "02:42:0a:00:01:0a"), ("10.0.1.11", "02:42:0a:00:01:0b")}
@@ -110,9 +115,9 @@ def test_an_encrypted_network_uses_the_tunnel_and_a_smaller_mtu() -> None:
         secret, tunnel_ends=(TunnelEnd(node_addr=HERE, key="h"), TunnelEnd(node_addr=THERE, key="t"))
     )
     found = overlay.plan_network(secret, NODE)
-    assert (found.vxlan, found.mtu, found.encrypted) == ("wx4097", 1370, True)
+    assert (found.mtu, found.encrypted) == (1370, True)
     assert found.tunnel_ends == {HERE: "h", THERE: "t"}
-    assert overlay.overlay_mtu(secret.network, replace(NODE, addr="2001:db8::1")) == 1500 - 96 - 70
+    assert overlay.overlay_mtu(secret.network, replace(NODE, local_addr="2001:db8::1")) == 1500 - 96 - 70
     assert (overlay.unreachable_peers(secret, NODE), overlay.unreachable_peers(plain, NODE)) == (
         ["192.0.2.3"],
         (),
@@ -170,7 +175,7 @@ def test_mtu_option_and_underlay() -> None:
 
     assert mtu("") == 1450 and mtu("9000") == 9000
     assert mtu("", replace(NODE, underlay_mtu=9001)) == 8951
-    assert mtu("", replace(NODE, addr="2001:db8::1")) == 1430
+    assert mtu("", replace(NODE, local_addr="2001:db8::1")) == 1430
     for wrong in ("big", "-5", "10", "70000"):
         with pytest.raises(Invalid, match="68 to 65535"):
             mtu(wrong)
@@ -179,7 +184,7 @@ def test_mtu_option_and_underlay() -> None:
 def test_network_without_a_vni_stays_on_the_node() -> None:
     bare = table(LOCAL, REMOTE)
     found = overlay.plan_network(replace(bare, network=replace(bare.network, vni=0)), NODE)
-    assert found.vxlan == "" and not found.forwards and found.bridge.startswith("br-")
+    assert not found.vni and not found.forwards and found.bridge.startswith("br-")
     assert len(found.bridge) <= 15
 
 

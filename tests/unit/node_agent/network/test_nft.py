@@ -69,6 +69,7 @@ def test_replacing_a_table_is_one_transaction() -> None:
             Node(
                 id="n",
                 addr="192.0.2.1",
+                local_addr="192.0.2.1",
                 underlay_mtu=1500,
                 host_address="169.254.1.1",
                 fabric_address="169.254.1.2",

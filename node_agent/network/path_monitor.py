@@ -1,0 +1,79 @@
+"""Runs the tunnel's probes, and provides this node's path reports for the leader."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import AsyncIterator, Callable
+from pathlib import Path
+
+from node_agent.network.fabric import Fabric
+from node_agent.network.tunnel import CHECK_INTERVAL
+from pyswarm.concurrency import Background, unbroken
+from pyswarm.errors import PyswarmError
+from pyswarm.objects import PathReport
+
+_log = logging.getLogger(__name__)
+
+
+class PathMonitor:
+    """Watches the tunnel while it has peers, and calls `broken` when it needs repair."""
+
+    def __init__(self, fabric: Fabric, jobs: Background, broken: Callable[[], None]) -> None:
+        self._fabric = fabric
+        self._jobs = jobs
+        self._broken = broken
+        self._checking: asyncio.Task[None] | None = None
+        self._watching: asyncio.Task[None] | None = None
+        self._report = PathReport()
+        self._changed = asyncio.Event()
+        """Set and replaced when the report changes."""
+
+    def watch(self) -> None:
+        """Start what the tunnel needs after a change of the fabric."""
+        tunnel = self._fabric.tunnel
+        if tunnel.active and (self._checking is None or self._checking.done()):
+            self._checking = self._jobs.start(self._check_regularly(), name="check the paths")
+        if (control := tunnel.control) is not None and (self._watching is None or self._watching.done()):
+            self._watching = self._jobs.start(self._repair_after_exit(control), name="watch wireguard-go")
+        self.publish(self._report.applied)
+
+    async def reports(self) -> AsyncIterator[PathReport]:
+        """Yield the current report, and then each changed one."""
+        while True:
+            changed = self._changed
+            yield self._report
+            await changed.wait()
+
+    def publish(self, applied: int) -> None:
+        """Update the report. `applied` is the serial number of the policy that all networks follow."""
+        tunnel = self._fabric.tunnel
+        report = PathReport(paths=tunnel.paths, applied=applied, implementation=tunnel.implementation)
+        if report != self._report:
+            self._report = report
+            self._changed.set()
+            self._changed = asyncio.Event()
+
+    async def _check_regularly(self) -> None:
+        failure = ""
+        while self._fabric.tunnel.active:
+            try:
+                await unbroken(asyncio.to_thread(self._fabric.check_paths))
+                failure = ""
+            except (PyswarmError, OSError) as exc:
+                if str(exc) != failure:
+                    _log.warning("cannot check the paths to other nodes: %s", exc)
+                    self._broken()
+                failure = str(exc)
+            self.publish(self._report.applied)
+            await asyncio.sleep(CHECK_INTERVAL)
+
+    async def _repair_after_exit(self, control: Path) -> None:
+        with contextlib.suppress(OSError):
+            reader, writer = await asyncio.open_unix_connection(control)
+            try:
+                await reader.read()
+            finally:
+                writer.close()
+        self._broken()
