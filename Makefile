@@ -61,7 +61,7 @@ BY_MODULE := --dist loadfile --no-loadscope-reorder
 test: deps-test .venv/installed-test ## Run the fast tests and, as root, real containers on one node and on three
 	$(BIN)/python -m pytest -q -n $(WORKERS) $(BY_MODULE) -m "fast or core" $(ARGS)
 
-test-all: deps-dev test test-long test-gitops test-ssh test-project test-migrate ## Run `test` and the long, git, SSH fault, WordPress and migration tests (as root)
+test-all: deps-dev test test-long test-gitops test-ssh test-project test-encryption test-migrate ## Run `test` and the long, git, SSH fault, WordPress, encryption and migration tests (as root)
 
 # Run the other cluster and browser tests, the simulation and the comparisons with Docker (as root)
 test-long: deps-dev .venv/installed-dev test-runtimes
@@ -105,6 +105,10 @@ test-machines: deps-machines .venv/installed-dev ## Test on Debian 12 and 13 gue
 test-machines-short: deps-machines .venv/installed-dev
 	$(GUEST_TESTS) tests/machines/test_one_node.py $(ARGS)
 
+# Run the part of test-machines that covers direct and relayed paths with the kernel's WireGuard (as root)
+test-wireguard: deps-machines .venv/installed-dev
+	$(GUEST_TESTS) -s tests/machines/test_kernel_wireguard.py $(ARGS)
+
 # Test installation over SSH with a connection cut at each step, and failover (as root)
 test-ssh: deps-dev .venv/installed-dev
 	$(BIN)/python -m pytest tests/e2e/ssh_faults.py $(ARGS)
@@ -112,6 +116,10 @@ test-ssh: deps-dev .venv/installed-dev
 # Deploy the WordPress example over SSH to three servers, then drain, deploy again and roll back (as root)
 test-project: deps-dev .venv/installed-dev
 	$(BIN)/python -m pytest tests/e2e/real_project.py $(ARGS)
+
+# Upgrade a 0.3.0 cluster on public addresses, and switch it to encryption under load (as root)
+test-encryption: deps-dev .venv/installed-dev
+	$(BIN)/python -m pytest -s tests/e2e/encryption_switch.py $(ARGS)
 
 # Run the image, build and runtime tests with Debian 12's packages and Python (as root)
 test-debian12: deps-machines .venv/installed-dev

@@ -25,6 +25,7 @@ LONGEST_FIRST = (
     "e2e/test_systemd.py",
     "e2e/test_installing.py",
     "e2e/test_ingress.py",
+    "e2e/test_across_nat.py",
     "e2e/test_volumes.py",
     "e2e/test_gitops.py",
     "e2e/test_ssh.py",

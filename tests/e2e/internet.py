@@ -55,6 +55,14 @@ class Namespace:
     def nft(self, script: str) -> None:
         subprocess.run(self.argv("nft", "-f", "-"), input=script, text=True, check=True)
 
+    def request(self, address: str, url: str, body: str = "", seconds: float = 30) -> str:
+        """Request a URL from the server at `address`, by POST if there is a body. Returns "" on any failure."""
+        curl = ("curl", "-sfk", "--noproxy", "*", "--max-time", str(seconds))
+        post = ("--data-binary", "@-") if body else ()
+        command = self.argv(*curl, *post, "--connect-to", f"::{url_host(address)}:", url)
+        result = subprocess.run(command, input=body, capture_output=True, text=True, check=False)
+        return "" if result.returncode else result.stdout
+
 
 @dataclass
 class Site:
@@ -160,6 +168,10 @@ _CLOUD_RULES = """table ip cloud {{
     chain outbound {{ type nat hook postrouting priority 100; oifname wan masquerade; }}
     chain inbound {{ type nat hook prerouting priority -100; iifname wan dnat to {local}; }}
 }}"""
+
+
+def url_host(address: str) -> str:
+    return f"[{address}]" if ":" in address else address
 
 
 def _create_router(path: Path) -> Namespace:

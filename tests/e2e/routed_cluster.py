@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from cli.machine.lab import Machine
-from tests.e2e.internet import Internet, Uplink
+from pyswarm.api import PathsResponse
+from tests.e2e.internet import Internet, Uplink, url_host
 from tests.e2e.lab_cluster import LabCluster
 
 
@@ -31,22 +31,28 @@ class RoutedCluster(LabCluster):
 
     def _join(self, machine: Machine) -> None:
         token = self.cli("join-token", "-q", machine.role).strip()
-        manager = _url_host(self.internet.sites[self.first.name].public_address)
+        manager = url_host(self.internet.sites[self.first.name].public_address)
         machine.pyswarm("join", "--token", token, *isolation_flags(machine), f"{manager}:2377")
 
-    def get(self, name: str, url: str, *curl_options: str, seconds: float = 30) -> str:
+    def get(self, name: str, url: str, seconds: float = 30) -> str:
         """Request a URL from a machine, as a visitor on its own network. Returns "" if the request fails."""
         site = self.internet.sites[name]
-        curl = ("curl", "-sfk", "--noproxy", "*", "--max-time", str(seconds), *curl_options)
-        target = ("--connect-to", f"::{_url_host(site.local_address)}:", url)
-        result = subprocess.run(site.router.argv(*curl, *target), capture_output=True, text=True, check=False)
-        return "" if result.returncode else result.stdout
+        return site.router.request(site.local_address, url, seconds=seconds)
+
+    def paths(self) -> PathsResponse:
+        return self.ask(lambda client: client.paths())  # type: ignore[return-value]
+
+    def path_states(self) -> dict[tuple[str, str], str]:
+        """Return the reported state of each encrypted path, by the names of its source and target."""
+        names = {node.id: name for name, node in self.nodes().items()}
+        return {
+            (names[report.node_id], names[path.peer_id]): path.state
+            for report in self.paths().reports
+            for path in report.paths
+            if path.encrypted
+        }
 
 
 def isolation_flags(machine: Machine) -> list[str]:
     """Return the flags that keep apart the cgroups and links of machines on one host."""
     return ["--cgroup-parent", machine.cgroup, "--link-prefix", machine.link.replace("-", "")]
-
-
-def _url_host(address: str) -> str:
-    return f"[{address}]" if ":" in address else address

@@ -1,0 +1,116 @@
+"""A 0.3.0 cluster on public addresses is upgraded and switched to encryption under load (`make test-encryption`)."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from tests.e2e import versions
+from tests.e2e.cluster import until
+from tests.e2e.echo_stack import DOMAIN_URL, PORT_URL, SECRET, SERVICE, EchoStack
+from tests.e2e.internet import Uplink
+from tests.e2e.routed_cluster import RoutedCluster
+from tests.e2e.test_week import current_cli
+
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(1200)]
+
+BODY = "order," * 5000
+"""Needs packets of the largest size, which the switch lowers."""
+
+
+class Load:
+    """Posts to each node's domain and published port, and between all tasks. No client repeats a failed request."""
+
+    def __init__(self, stack: EchoStack) -> None:
+        self._requests: dict[str, Callable[[], object]] = {
+            f"{url} on {entry}": partial(stack.visit, entry, url, BODY)
+            for entry in stack.names
+            for url in (DOMAIN_URL, PORT_URL)
+        } | {" to ".join(pair): partial(stack.reaches, *pair, BODY) for pair in stack.pairs}
+        self._answers: Counter[str] = Counter(dict.fromkeys(self._requests, 0))
+        self._failures: list[str] = []
+        self._durations: list[float] = []
+        self._stopping = threading.Event()
+        self._threads = [threading.Thread(target=self._repeat, args=(client,)) for client in self._requests]
+
+    def __enter__(self) -> Load:
+        for thread in self._threads:
+            thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stopping.set()
+        for thread in self._threads:
+            thread.join()
+
+    def _repeat(self, client: str) -> None:
+        while not self._stopping.wait(0.3):
+            start = time.monotonic()
+            if self._requests[client]():
+                self._answers[client] += 1
+            else:
+                self._failures.append(f"{client} at {time.strftime('%X')}")
+            self._durations.append(time.monotonic() - start)
+
+    def check(self, step: str) -> None:
+        """Wait for more answers to every client, and fail if any request has failed so far."""
+        before = self._answers.copy()
+        until(
+            lambda: self._failures or all(self._answers[client] > before[client] + 3 for client in before),
+            f"traffic after {step}",
+        )
+        assert not self._failures, step
+        print(f"{step}: {len(self._durations)} requests, the slowest in {max(self._durations):.1f} s")
+        self._durations.clear()
+
+
+@pytest.fixture
+def stack(tmp_path: Path) -> Iterator[EchoStack]:
+    swarm = RoutedCluster("j", Uplink.PUBLIC, Uplink.PUBLIC, Uplink.PUBLIC)
+    try:
+        versions.install(swarm.lab.machines, versions.previous_wheel(tmp_path, versions.CODE_0_3))
+        swarm.init()
+        stack = EchoStack(swarm)
+        stack.wait_for_tasks()
+        for entry in stack.names:
+            for url in (DOMAIN_URL, PORT_URL):
+                stack.wait_for_visits(entry, url, BODY)
+        yield stack
+    finally:
+        swarm.keep_logs(tmp_path / "logs")
+        swarm.leave()
+
+
+def is_readable(stack: EchoStack) -> bool:
+    with stack.swarm.internet.capture() as packets:
+        stack.send_datagram("w1", "w2")
+        assert stack.reaches("w1", "w2", BODY)
+    return SECRET.encode() in packets
+
+
+def test_no_request_fails_and_no_task_restarts(stack: EchoStack, tmp_path: Path) -> None:
+    swarm = stack.swarm
+    with Load(stack) as load:
+        upgrade = current_cli(swarm, "upgrade", str(versions.current_wheel(tmp_path)))
+        assert upgrade.returncode == 0, upgrade.stdout + upgrade.stderr
+        load.check("the upgrade")
+        assert is_readable(stack), "an upgrade does not change the data path"
+        assert "--data-path-encryption" in upgrade.stdout + upgrade.stderr, "the upgrade warns"
+
+        with stack.open_request("w1", "w2"):
+            swarm.cli("swarm", "update", "--data-path-encryption", "auto")
+        stack.check_no_payload_is_readable()
+        stack.wait_for_paths()
+        load.check("the switch to encryption")
+
+        with stack.open_request("w1", "w2"):
+            swarm.cli("swarm", "update", "--data-path-encryption", "off")
+        assert is_readable(stack)
+        load.check("the switch back")
+    assert {task.id for task in swarm.running(SERVICE)} == {task.id for task in stack.tasks.values()}
