@@ -1,8 +1,8 @@
-"""Measure network speed between containers on different machines, compared with Docker Swarm's overlay.
+"""Measure network speed between containers on different machines, compared with a baseline.
 
-`python benchmarks/network_speed.py [--peer] [--rounds N] [--seconds S]`, as root. `--peer` needs docker.io. Both
-clusters run in labs on this machine at the same time, with the same client and server. They take turns, so other load
-affects both equally. The results are medians.
+`python benchmarks/network_speed.py [--peer | --previous | --encrypted] [--rounds N] [--seconds S]`, as root. `--peer`
+needs docker.io. Both sides run in labs on this machine at the same time, with the same client and server. They take
+turns, so other load affects both equally. The results are medians.
 """
 
 from __future__ import annotations
@@ -15,20 +15,28 @@ import statistics
 import subprocess
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 
 import dnslib
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
+from node_agent.network.tunnel.device import enlarge_buffers
+
 from benchmarks.recovery import SERVICE, Cluster, DockerSwarm, Pyswarm, wait_until
+from cli.machine.lab import Machine
+from cli.machine.lab_hardware import call
 from node_agent.network import namespaces, netlink
+from tests.e2e import versions
+from tests.e2e.internet import Namespace
+from tests.e2e.lab_cluster import LabCluster
 
-_TRAFFIC = Path(__file__).parent / "network_traffic.py"
+_TRAFFIC = (sys.executable, str(Path(__file__).parent / "network_traffic.py"))
+_WIREGUARD_PORT = "51820"
 
-
-def _in_namespace(pid: int, *arguments: str) -> Sequence[str]:
-    return ("nsenter", f"--net=/proc/{pid}/ns/net", sys.executable, str(_TRAFFIC), *arguments)
+Measure = Callable[[float], dict[str, float]]
+"""Measures each kind of traffic for the given seconds."""
 
 
 def _address(pid: int) -> str:
@@ -48,21 +56,16 @@ def _address(pid: int) -> str:
 
 
 @contextlib.contextmanager
-def _pair(cluster: Cluster) -> Iterator[Callable[[float], dict[str, float]]]:
-    """Start two containers on different machines. Returns a function that measures each kind of traffic between them
-    for a given time."""
-    cluster.create(2)
-    wait_until(lambda: cluster.running() == 2 == cluster.containers(), f"two containers of {cluster.title}")
-    client, server = cluster.pids()
-    address = _address(server)
+def _traffic(client: Namespace, server: Namespace, address: str, dns_name: str = "") -> Iterator[Measure]:
+    """Start the server, which the client reaches at `address`."""
     with subprocess.Popen(
-        _in_namespace(server, "serve"), stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        server.argv(*_TRAFFIC, "serve"), stdin=subprocess.PIPE, stdout=subprocess.PIPE
     ) as process:
         assert process.stdout is not None
         process.stdout.readline()
 
         def measure(seconds: float) -> dict[str, float]:
-            command = _in_namespace(client, "call", address, str(seconds), SERVICE)
+            command = client.argv(*_TRAFFIC, "call", address, str(seconds), dns_name)
             return json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE, timeout=300).stdout)
 
         try:
@@ -71,14 +74,72 @@ def _pair(cluster: Cluster) -> Iterator[Callable[[float], dict[str, float]]]:
             process.kill()
 
 
+@contextlib.contextmanager
+def _containers(make: Callable[[], Cluster]) -> Iterator[Measure]:
+    """Start a cluster with two containers on different machines."""
+    with contextlib.closing(make()) as cluster:
+        cluster.create(2)
+        wait_until(
+            lambda: cluster.running() == 2 == cluster.containers(), f"two containers of {cluster.title}"
+        )
+        pids = cluster.pids()
+        client, server = (Namespace(Path(f"/proc/{pid}/ns/net")) for pid in pids)
+        with _traffic(client, server, _address(pids[1]), SERVICE) as measure:
+            yield measure
+
+
+@contextlib.contextmanager
+def _bare_tunnel() -> Iterator[Measure]:
+    """Connect two empty machines by WireGuard alone."""
+    with contextlib.ExitStack() as stack:
+        empty = LabCluster("j", 1, 1)
+        stack.callback(empty.leave)
+        client, server = empty.lab.machines
+        client_key = stack.enter_context(_wireguard(client, "10.99.0.1"))
+        server_key = stack.enter_context(_wireguard(server, "10.99.0.2"))
+        for machine, peer, key in ((client, server, server_key), (server, client, client_key)):
+            route = ("allowed-ips", "10.99.0.0/24", "endpoint", f"{peer.address}:{_WIREGUARD_PORT}")
+            call(*machine.argv(["wg", "set", machine.link, "peer", key, *route]))
+            enlarge_buffers(machine.link)
+        yield stack.enter_context(_traffic(Namespace.of(client), Namespace.of(server), "10.99.0.2"))
+
+
+@contextlib.contextmanager
+def _wireguard(machine: Machine, address: str) -> Iterator[str]:
+    """Create a WireGuard device, in the kernel if possible, as an agent does. Yields its public key."""
+    device, key = machine.link, machine.directory / "key"
+    if machine.exec("ip", "link", "add", device, "type", "wireguard").returncode:
+        call(*machine.argv(["wireguard-go", device]))
+    try:
+        key.write_text(call("wg", "genkey"))
+        call(*machine.argv(["wg", "set", device, "listen-port", _WIREGUARD_PORT, "private-key", str(key)]))
+        Namespace.of(machine).ip(f"address add {address}/24 dev {device}", f"link set {device} up")
+        wait_until(lambda: _WIREGUARD_PORT in machine.exec("ss", "-lun").stdout, "WireGuard listens")
+        yield call(*machine.argv(["wg", "show", device, "public-key"])).strip()
+    finally:
+        Path(f"/var/run/wireguard/{device}.sock").unlink(missing_ok=True)
+
+
+def _sides(args: argparse.Namespace) -> dict[str, contextlib.AbstractContextManager[Measure]]:
+    """Return the side under test and its baseline, if any, by title."""
+    if args.encrypted:
+        encrypted = partial(Pyswarm, workers=1, init_flags=("--data-path-encryption", "always"))
+        return {"encrypted": _containers(encrypted), "bare tunnel": _bare_tunnel()}
+    if args.previous:
+        current = partial(Pyswarm, workers=1)
+        previous = partial(current, release=versions.PREVIOUS_CODE)
+        return {"checkout": _containers(current), "last release": _containers(previous)}
+    return {make.title: _containers(make) for make in ((Pyswarm, DockerSwarm) if args.peer else (Pyswarm,))}
+
+
 def _report(results: Mapping[str, Sequence[dict[str, float]]]) -> None:
-    """Print the medians, and the ratio of pyswarm to Swarm within each round, with quartiles that show its spread."""
+    """Print the medians, and the ratio to the baseline within each round, with quartiles that show its spread."""
     print(
         f"{'':28}"
         + "".join(f"{title:>14}" for title in results)
         + "   ratio (quartiles)" * (len(results) > 1)
     )
-    for name in next(iter(results.values()))[0]:
+    for name in list(results.values())[-1][0]:
         sides = [[each[name] for each in found] for found in results.values()]
         line = f"{name:28}" + "".join(f"{statistics.median(side):>14.2f}" for side in sides)
         if len(sides) > 1:
@@ -90,7 +151,10 @@ def _report(results: Mapping[str, Sequence[dict[str, float]]]) -> None:
 
 def main() -> None:
     options = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
-    options.add_argument("--peer", action="store_true", help="compare with a real Docker Swarm")
+    baseline = options.add_mutually_exclusive_group()
+    baseline.add_argument("--peer", action="store_true", help="compare with a real Docker Swarm")
+    baseline.add_argument("--previous", action="store_true", help="compare with the last release")
+    baseline.add_argument("--encrypted", action="store_true", help="encrypt, and compare with bare WireGuard")
     options.add_argument("--rounds", type=int, default=101)
     options.add_argument(
         "--seconds", type=float, default=0.15, help="duration of each measurement in a round"
@@ -98,12 +162,9 @@ def main() -> None:
     args = options.parse_args()
     results: dict[str, list[dict[str, float]]] = {}
     with contextlib.ExitStack() as stack:
-        pairs: dict[str, Callable[[float], dict[str, float]]] = {}
-        for make in (Pyswarm, DockerSwarm) if args.peer else (Pyswarm,):
-            cluster = stack.enter_context(contextlib.closing(make()))
-            pairs[make.title] = stack.enter_context(_pair(cluster))
+        sides = {title: stack.enter_context(side) for title, side in _sides(args).items()}
         for _ in range(args.rounds):
-            for title, measure in pairs.items():
+            for title, measure in sides.items():
                 results.setdefault(title, []).append(measure(args.seconds))
     _report(results)
 

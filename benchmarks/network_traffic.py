@@ -1,7 +1,7 @@
 """The client and server for `network_speed`. They run in the network namespaces of pyswarm's or Swarm's containers.
 
 `network_traffic.py serve` runs until its input ends.
-`network_traffic.py call ADDRESS SECONDS NAME` prints its results as JSON.
+`network_traffic.py call ADDRESS SECONDS NAME` prints its results as JSON. An empty NAME skips the DNS lookups.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ def call(address: str, seconds: float, name: str) -> None:
     results: dict[str, float] = {}
     for work in (_stream, _new_connections, _keep_alive):
         results |= work(address, seconds)
-    print(json.dumps(results | _lookups(name, seconds)))
+    print(json.dumps(results | (_lookups(name, seconds) if name else {})))
 
 
 def _stream(address: str, seconds: float) -> dict[str, float]:

@@ -34,7 +34,7 @@ import tarfile
 import tempfile
 import time
 import urllib.parse
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Protocol
@@ -59,6 +59,7 @@ from pyswarm.specs import (
     UpdateConfig,
 )
 from tests import lane
+from tests.e2e import versions
 from tests.e2e.lab_cluster import LabCluster, containers_of, web_context
 
 NODES = 3
@@ -196,13 +197,25 @@ class Pyswarm:
 
     title = "pyswarm"
 
-    def __init__(self, managers: int = 1, workers: int = NODES - 1) -> None:
-        self._swarm = LabCluster("r", managers, workers)
+    def __init__(
+        self,
+        managers: int = 1,
+        workers: int = NODES - 1,
+        *,
+        init_flags: Sequence[str] = (),
+        release: Path | None = None,
+    ) -> None:
+        """`release` is the recorded code of an earlier version, whose lab can run beside that of the checkout."""
+        self._swarm = LabCluster("j" if release else "r", managers, workers)
         self._dead = ""
         self._writes = itertools.count()
         self._loop = asyncio.new_event_loop()
         try:
-            self._swarm.init()
+            if release:
+                versions.install(
+                    self._swarm.lab.machines, versions.previous_wheel(self._swarm.directory, release)
+                )
+            self._swarm.lab.init(*init_flags)
             self._swarm.lab.join_all()
             self._swarm.build(IMAGE, web_context(self._swarm.directory))
             self._spread_image()

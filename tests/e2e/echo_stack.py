@@ -12,8 +12,10 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
+from typing import cast
 
 from node_agent.network import namespaces
+from pyswarm.objects import Network
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.internet import Namespace, Uplink
 from tests.e2e.lab_cluster import SERVE, containers_of
@@ -57,6 +59,7 @@ class EchoStack:
         swarm.cli("stack", "deploy", "-c", "compose.yml", "echo", cwd=context)
         tasks = swarm.wait_running(SERVICE, len(self.names))
         self.tasks = dict(zip(swarm.where(tasks), tasks, strict=True))
+        self._network = cast(Network, swarm.ask(lambda client: client.get(Network, "echo_default")))
 
     def visit(self, entry: str, url: str, body: str) -> str:
         """Post to a node from its own network. Returns the name of the node that echoed the body, or ""."""
@@ -90,7 +93,8 @@ class EchoStack:
         return Namespace(Path(f"/proc/{pid}/ns/net"))
 
     def _address(self, name: str) -> str:
-        return self.tasks[name].networks[-1].addresses[0].partition("/")[0]
+        attachments = {attachment.network_id: attachment for attachment in self.tasks[name].networks}
+        return attachments[self._network.id].addresses[0].partition("/")[0]
 
     def wait_for_tasks(self) -> None:
         """Wait until each task reaches all others."""

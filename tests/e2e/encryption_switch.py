@@ -50,7 +50,7 @@ class Load:
             thread.join()
 
     def _repeat(self, client: str) -> None:
-        while not self._stopping.wait(0.3):
+        while not self._stopping.wait(0.5):
             start = time.monotonic()
             if self._requests[client]():
                 self._answers[client] += 1
