@@ -22,12 +22,11 @@ import dnslib
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from node_agent.network.tunnel.device import enlarge_buffers
-
 from benchmarks.recovery import SERVICE, Cluster, DockerSwarm, Pyswarm, wait_until
 from cli.machine.lab import Machine
 from cli.machine.lab_hardware import call
 from node_agent.network import namespaces, netlink
+from node_agent.network.tunnel.device import enlarge_buffers
 from tests.e2e import versions
 from tests.e2e.internet import Namespace
 from tests.e2e.lab_cluster import LabCluster

@@ -25,7 +25,7 @@ from cli.machine.privileges import check_privileges
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
 from pyswarm.host import daemons, manager_findings, nodeconfig, supervisor, tmpfs
-from pyswarm.host.daemons import last_log_lines, start, stop, systemd_runs
+from pyswarm.host.daemons import choose_service_manager, last_log_lines, start, stop
 from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
 from pyswarm.specs import ClusterSpec, EncryptionMode, ExternalCA, NodeSpec, RaftSettings
 
@@ -342,7 +342,7 @@ def node_config(options: NodeOptions, advertise: str, listen: str, ports: Ports)
         generic_resources=options.generic_resources,
         metrics_addr=listener(options.metrics_addr, METRICS_PORT),
         docker_addr=listener(options.docker_addr, DOCKER_PORT),
-        service_manager="systemd" if systemd_runs() else "supervisor",
+        service_manager=choose_service_manager(),
     )
 
 

@@ -33,6 +33,7 @@ from pathlib import Path
 from cli.machine.lab_hardware import CGROUPS, Disk, Memory, call, unmount_below
 from pyswarm.errors import Conflict, Fatal, Invalid, MissingProgram, NoSuchObject, Unavailable
 from pyswarm.host import supervisor
+from pyswarm.host.daemons import systemd_runs
 
 DIRECTORY = Path("/var/lib/pyswarm-lab")
 DEFAULT_NAME = "lab"
@@ -99,7 +100,11 @@ class Machine:
     @property
     def environment(self) -> dict[str, str]:
         """The environment of every program on this machine. `environment.json` in its directory adds to it."""
-        variables = {"PYSWARM_STATE_DIR": str(self.state), "PYSWARM_RUN_DIR": str(self.run)}
+        variables = {
+            "PYSWARM_STATE_DIR": str(self.state),
+            "PYSWARM_RUN_DIR": str(self.run),
+            "PYSWARM_LAB_MACHINE": self.name,
+        }
         with contextlib.suppress(FileNotFoundError):
             variables["PYSWARM_BOOT_ID"] = (self.directory / "boot_id").read_text()
         with contextlib.suppress(FileNotFoundError):
@@ -264,6 +269,13 @@ class Machine:
         result = self.exec(*program)
         if result.returncode:
             raise Fatal(f"cannot start the daemons of machine {self.name}: {result.stderr.strip()}")
+
+
+def isolation_flags(machine: Machine) -> list[str]:
+    """Return the flags for `init` and `join` that keep apart the cgroups and links of machines on one host."""
+    # systemd would put the containers into a slice, where they escape the memory limit and `lab kill`.
+    driver = ["--cgroup-driver", "cgroupfs"] if systemd_runs() else []
+    return [*driver, "--cgroup-parent", machine.cgroup, "--link-prefix", machine.link.replace("-", "")]
 
 
 _START = """
@@ -498,7 +510,7 @@ class Lab:
     def init_arguments(self) -> list[str]:
         """Return the `pyswarm` arguments that start a cluster on the first machine."""
         first = self.machines[0]
-        return ["init", "--advertise-addr", first.address, *self._flags(first)]
+        return ["init", "--advertise-addr", first.address, *isolation_flags(first)]
 
     def join_all(self) -> None:
         """Join the other machines: managers one at a time, as Raft requires, and workers concurrently."""
@@ -520,14 +532,9 @@ class Lab:
             token,
             "--advertise-addr",
             machine.address,
-            *self._flags(machine),
+            *isolation_flags(machine),
             f"{first.address}:2377",
         ]
-
-    def _flags(self, machine: Machine) -> list[str]:
-        # systemd would put the containers into a slice, outside the cgroup that has the limit.
-        driver = ["--cgroup-driver", "cgroupfs"] if machine.memory else []
-        return [*driver, "--cgroup-parent", machine.cgroup, "--link-prefix", machine.link.replace("-", "")]
 
     def down(self) -> None:
         """Remove the lab: processes, mounts, namespaces, links, tables, cgroups and files."""

@@ -20,7 +20,7 @@ from pathlib import Path
 from cli.machine import disk
 from pyswarm.errors import Conflict, Fatal, NotFound, PyswarmError, Unavailable
 from pyswarm.host import clones, nodeconfig, tmpfs
-from pyswarm.host.daemons import delete, stop, systemd_runs, wait_until
+from pyswarm.host.daemons import choose_service_manager, delete, stop, wait_until
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.transport.leader_search import LeaderSearch
 
@@ -111,7 +111,7 @@ def _recover_settings(state: Path, run: Path) -> NodeConfig:
         role="manager",
         state_dir=str(state),
         run_dir=str(run),
-        service_manager="systemd" if systemd_runs() else "supervisor",
+        service_manager=choose_service_manager(),
     )
     nodeconfig.save(config)
     return config

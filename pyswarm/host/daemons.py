@@ -29,6 +29,11 @@ def systemd_runs() -> bool:
     return Path("/run/systemd/system").is_dir()
 
 
+def choose_service_manager() -> str:
+    """Return what runs a new node's daemons. systemd would start those of a lab's machine outside its namespaces."""
+    return "systemd" if systemd_runs() and "PYSWARM_LAB_MACHINE" not in os.environ else "supervisor"
+
+
 def is_shutting_down() -> bool:
     """Return whether systemd reports that the whole machine is shutting down."""
     if not systemd_runs():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
 
-from cli.machine.lab import Machine
+from cli.machine.lab import Machine, isolation_flags
 from pyswarm.api import PathsResponse
 from tests.e2e.internet import Internet, Uplink, url_host
 from tests.e2e.lab_cluster import LabCluster
@@ -51,8 +51,3 @@ class RoutedCluster(LabCluster):
             for path in report.paths
             if path.encrypted
         }
-
-
-def isolation_flags(machine: Machine) -> list[str]:
-    """Return the flags that keep apart the cgroups and links of machines on one host."""
-    return ["--cgroup-parent", machine.cgroup, "--link-prefix", machine.link.replace("-", "")]

@@ -9,6 +9,7 @@ import pytest
 
 from cli.machine.lab import Lab
 from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.host import daemons
 
 LAB = Lab(name="lab", directory=Path("/nowhere/lab"), subnet="198.18.97.0/24", managers=2, workers=3)
 
@@ -84,3 +85,13 @@ def test_a_relative_lab_directory_becomes_absolute(tmp_path: Path, monkeypatch: 
     settings = {"name": "lab", "subnet": "198.18.97.0/24", "managers": 1, "workers": 0}
     (tmp_path / "here" / "lab.json").write_text(json.dumps(settings))
     assert Lab.load("lab", Path("here")).machines[0].state == tmp_path / "here" / "m1" / "state"
+
+
+def test_a_machine_does_not_use_the_systemd_of_its_host(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(daemons, "systemd_runs", lambda: True)
+    assert daemons.choose_service_manager() == "systemd"
+    (machine,) = Lab(name="lab", directory=tmp_path, subnet="198.18.0.0/24", managers=1, workers=0).machines
+    monkeypatch.setattr("os.environ", machine.environment)
+    assert daemons.choose_service_manager() == "supervisor"
