@@ -39,9 +39,7 @@ def is_heard(before: PeerState, now: PeerState) -> bool:
 
 def keeps_session(own: TunnelNode, peer: TunnelNode, choice: Choice, state: PeerState) -> bool:
     """Return whether to wait for a peer behind NAT to continue its session from a new address."""
-    return (
-        peer.translated and not own.translated and bool(state.handshake) and choice.direct.silence < _RECENT
-    )
+    return peer.hidden and not own.hidden and bool(state.handshake) and choice.direct.silence < _RECENT
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

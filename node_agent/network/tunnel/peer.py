@@ -27,6 +27,11 @@ class Peer:
     endpoint: str = ""
     """The endpoint from which the peer last answered."""
 
+    @property
+    def needs_current_key(self) -> bool:
+        """Whether the peer carries traffic, but has no agent that could learn of a new key."""
+        return self.node.down and self.choice.state != "down" and bool(self.node.key)
+
     def receive(self, plan: TunnelPlan, replies: Mapping[str, Collection[int]]) -> None:
         """Start a round. `replies` has the sizes of the previous round's replies, by sender."""
         before = self.choice
@@ -98,8 +103,7 @@ class Peer:
         """Return why there is no direct path."""
         if not routable:
             return reason(Code.TUNNEL_NO_ROUTE, node=plan.own.name, peer=self.node.name)
-        # A manager behind NAT must have its ports forwarded, so NAT is not the cause.
-        if all(node.translated and not node.relays for node in (plan.own, self.node)):
+        if plan.own.hidden and self.node.hidden:
             relayed = self.choice.state == "relayed"
             return reason(Code.TUNNEL_BEHIND_NAT if relayed else Code.TUNNEL_NO_RELAY, port=port)
         return reason(Code.TUNNEL_NO_HANDSHAKE, port=port)

@@ -32,6 +32,8 @@ class TunnelNode:
     """The addresses and ports from which relays receive its packets."""
     relays: bool = False
     translated: bool = False
+    down: bool = False
+    """Whether its agent is out of touch with the managers."""
 
     @classmethod
     def of(cls, entry: PeerEntry) -> TunnelNode:
@@ -44,12 +46,18 @@ class TunnelNode:
             candidates=entry.addresses,
             endpoints=entry.endpoints,
             relays=entry.relay,
+            down=entry.down,
             translated=bool(entry.endpoints) or (is_private_address(entry.local_addr) and not entry.private),
         )
 
     @property
     def name(self) -> str:
         return self.hostname or self.id or self.addr
+
+    @property
+    def hidden(self) -> bool:
+        """Whether NAT may keep others from starting a handshake. A manager must have its ports forwarded."""
+        return self.translated and not self.relays
 
     def candidate_endpoints(self, port: int) -> tuple[str, ...]:
         """Return the endpoints at which WireGuard may reach the node, the most likely first."""

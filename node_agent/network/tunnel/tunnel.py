@@ -70,12 +70,14 @@ class Tunnel:
     def offered_key(self, renew_before: float = 0.0) -> str:
         """Return the public key to report to the managers, or "" if WireGuard is not installed.
 
-        A new key is generated first if the current one was created before the Unix time `renew_before`.
+        A new key is generated first if the current one was created before the Unix time `renew_before`, unless
+        that would cut off a peer.
         """
         if missing_program():
             return ""
         with self._lock:
-            self.keys.renew(renew_before)
+            if not any(peer.needs_current_key for peer in self._peers.values()):
+                self.keys.renew(renew_before)
             return self.keys.offered()
 
     @property
