@@ -266,6 +266,7 @@ def _role_manager(context: LeaderContext, controller: Controller, leadership: Le
         context.clock,
         own_node_id=own_node_id,
         on_single_manager=set_single_manager,
+        stored_schema=lambda: cluster.schema_version if (cluster := controller.state.view.cluster) else 1,
     )
 
 

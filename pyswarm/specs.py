@@ -888,7 +888,7 @@ class ClusterSpec(Message):
     """Where the leader sends the automatic backups of the cluster's state; an empty `to` disables that. An empty
     `every` or `keep` selects the default. In an update, None keeps the current settings."""
     data_path_encryption: EncryptionMode | None = None
-    """None means `off` in a cluster that was created before 0.4.0. In an update, None keeps the current mode."""
+    """None acts as `off` with a warning, as in a cluster from before 0.4.0. In an update, None keeps the mode."""
 
 
 def update_config(config: UpdateConfig | None) -> UpdateConfig:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 import tempfile
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import click
@@ -14,10 +15,12 @@ from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.machine import packages
 from cli.machine.status_line import StatusLine
-from cli.machine.upgrading import Step, Upgrade, downgrade_warning
+from cli.machine.upgrading import Step, Upgrade, check_keeps_encryption, downgrade_warning, encrypts_paths
 from node_agent.self_update.installing import RECONNECT_TIMEOUT
 from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently
+from pyswarm.errors import Unavailable
+from pyswarm.status.encryption import plain_text_warnings
 
 
 @click.command(cls=GoCommand)
@@ -56,6 +59,8 @@ async def upgrade(
     status = StatusLine(sys.stderr, clock)
     with tempfile.TemporaryDirectory() as name:
         chosen = packages.resolve(what, Path(name))
+        if not encrypts_paths(chosen.version):
+            check_keeps_encryption((await client.info()).cluster, await client.nodes(), chosen.version)
         run = Upgrade(client, chosen, clock, timeout=timeout, scratch=Path(name), show=status.show)
         async with run_concurrently(status.tick()):
             try:
@@ -69,6 +74,10 @@ async def upgrade(
             finally:
                 status.clear()
                 await run.clean_up()
+    if encrypts_paths(chosen.version):
+        with suppress(Unavailable):  # the upgrade itself has succeeded
+            for warning in plain_text_warnings((await client.info()).cluster, await client.nodes()):
+                click.echo(f"Warning: {warning}", err=True)
 
 
 def _announce(steps: Sequence[Step], version: str, *, check: bool) -> None:

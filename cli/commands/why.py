@@ -20,6 +20,7 @@ from pyswarm.specs import STACK_LABEL
 from pyswarm.status import diagnosis
 from pyswarm.status.diagnosis import Answer, Cluster
 from pyswarm.status.domains import has_domains
+from pyswarm.status.encryption import plain_text_warnings
 from pyswarm.status.failures import describe, past_failure, past_failures
 from pyswarm.status.up_to_date import Known
 
@@ -50,6 +51,9 @@ def why(names: tuple[str, ...]) -> int:
             await _show(client, answer)
         for name in names:
             await _show_failures(client, name, cluster)
+        if not names:
+            for warning in plain_text_warnings((await client.info()).cluster, cluster.known.nodes.values()):
+                click.echo(paragraph(f"Warning: {warning}", rest="  "))
         return answers
 
     return int(not all(answer.well for answer in app.run(diagnose_all)))

@@ -114,9 +114,11 @@ async def _check_nodes(app: App, client: Client, names: Sequence[str], fix: bool
     path_map, paths = await tunnels.check_paths(client, nodes)
     for line in overview(path_map):
         warn(line)
+    cluster = (await client.info()).cluster
+    plain_text = plain_text_finding(cluster.spec, nodes) if cluster else None
     return {
         **found,
-        "between the nodes": (*cluster_findings(nodes), *paths),
+        "between the nodes": (*cluster_findings(nodes), *filter(None, [plain_text]), *paths),
         **await _check_domains(app, client),
     }
 

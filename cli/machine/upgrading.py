@@ -20,8 +20,9 @@ from pyswarm.api.node_commands import ConfirmUpgrade, DescribeProgram, TakePacka
 from pyswarm.api.node_commands import Upgrade as Install
 from pyswarm.clock import Clock
 from pyswarm.concurrency import run_concurrently
+from pyswarm.data_path import needs_tunnel
 from pyswarm.errors import Conflict, Invalid, PyswarmError
-from pyswarm.objects import Node, NodeState, TaskState
+from pyswarm.objects import Cluster, EncryptionPolicy, Node, NodeState, TaskState
 from pyswarm.remote.node_client import CHUNK, ask
 
 if TYPE_CHECKING:
@@ -107,6 +108,23 @@ def downgrade_warning(nodes: Iterable[Node], version: str) -> str:
         f"Warning: {version} is a downgrade for {names}. An older version ignores newer settings, and its managers "
         "refuse to lead if the stored state has a newer schema. Run `pyswarm backup` first."
     )
+
+
+def encrypts_paths(version: str) -> bool:
+    """Return whether a version follows the cluster's encryption mode."""
+    return _release(version) >= (0, 4)
+
+
+def check_keeps_encryption(cluster: Cluster | None, nodes: Iterable[Node], old_version: str) -> None:
+    """Raise Conflict if the cluster encrypts paths, which `old_version` cannot do."""
+    policy = cluster.encryption.policy if cluster else EncryptionPolicy()
+    if names := [name_of(node) for node in nodes if node.data_path_addr and needs_tunnel(policy.send, node)]:
+        fix = (
+            "remove these nodes, which plain VXLAN cannot reach"
+            if policy.send == "off"
+            else "run `pyswarm swarm update --data-path-encryption off`"
+        )
+        raise Conflict(f"{old_version} cannot encrypt the traffic of {', '.join(names)}: first {fix}")
 
 
 def _release(version: str) -> tuple[int, ...]:

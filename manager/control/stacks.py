@@ -49,6 +49,7 @@ from pyswarm.specs import (
     with_container,
 )
 from pyswarm.status.database_ports import database_warnings
+from pyswarm.status.encryption import plain_text_warnings
 from pyswarm.status.skipped_workers import notes_on_sockets
 from pyswarm.validation import validate, volume_groups
 
@@ -154,6 +155,7 @@ class Builder:
         warnings += data_warnings(tx.view, (service for service in existing if service.id in changed))
         changed_specs = (service.spec for service in existing if service.id in changed)
         warnings += database_warnings(changed_specs, list(tx.view.nodes()))
+        warnings += plain_text_warnings(tx.view.cluster, tx.view.nodes())
         leftovers.start_after_removed(tx, (service.id for service in existing if service.id in changed))
         return DeployResponse(actions=tuple(actions), warnings=tuple(warnings))
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from ipaddress import ip_address
 
+from manager.data_path.paths import live_nodes
 from manager.state import View
 from pyswarm.api import SessionRequest
 from pyswarm.data_path import MAX_NODE_NUMBER, is_legacy, is_private_address, tunnel_address
@@ -49,18 +50,16 @@ def _shows_translation(address: str, request: SessionRequest) -> bool:
 def assign(view: View, stored: Node, node: Node) -> list[Node]:
     """Return the registering `node` with its number and `node_addr`, and then any nodes that must give that address
     up. `stored` is its previous record."""
-    if stored.number and _inputs(stored) == _inputs(node):
+    if stored.number and stored.status.state != NodeState.DOWN and _inputs(stored) == _inputs(node):
         return [node]
-    others = [other for other in view.nodes() if other.id != node.id and other.data_path_addr]
+    others = [other for other in live_nodes(view) if other.id != node.id]
     node = replace(node, number=node.number or _free_number(view))
     # A tunnel address forces encryption, which must not cut off a node of a cluster that has not asked for it.
-    usable = view.encryption.send != "off" or not any(
-        tunnel_obstacle(member) for member in (node, *others) if member.status.state != NodeState.DOWN
-    )
+    usable = view.encryption.send != "off" or not any(map(tunnel_obstacle, (node, *others)))
     rivals = [other for other in others if other.node_addr == node.data_path_addr]
     if _takes_tunnel_address(stored, node, rivals, usable=usable):
         return [_with_tunnel_address(node)]
-    displaced = [_with_tunnel_address(rival) for rival in rivals if usable and rival.addresses.translated]
+    displaced = [_with_tunnel_address(rival) for rival in rivals if rival.addresses.translated]
     return [replace(node, addresses=replace(node.addresses, tunnel="")), *displaced]
 
 
@@ -71,7 +70,7 @@ def _inputs(node: Node) -> object:
 def _takes_tunnel_address(stored: Node, node: Node, rivals: Sequence[Node], *, usable: bool) -> bool:
     """A node keeps an address that it already serves with, unless another node has it too. Two untranslated nodes
     with one address are a machine that has left and joined again."""
-    if node.addresses.translated and rivals and usable:
+    if node.addresses.translated and rivals:
         return True
     if is_legacy(node):
         return False

@@ -83,8 +83,12 @@ class PeerDirectory:
 
 
 def registered_nodes(view: View) -> list[Node]:
-    """Return the nodes that have a data path, sorted by id."""
-    return sorted((node for node in view.nodes() if node.data_path_addr), key=lambda node: node.id)
+    """Return the nodes that have a data path, sorted by id. A node that is Down is left out once another has its
+    address, as when its machine has joined again."""
+    nodes = sorted((node for node in view.nodes() if node.data_path_addr), key=lambda node: node.id)
+    by_claim = sorted(nodes, key=lambda node: (node.status.state != NodeState.DOWN, node.status.since))
+    holders = {node.node_addr: node for node in by_claim}
+    return [node for node in nodes if node.status.state != NodeState.DOWN or holders[node.node_addr] is node]
 
 
 def _inputs(obj: object) -> object:

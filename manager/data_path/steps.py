@@ -91,8 +91,12 @@ def advance(view: View, cluster: Cluster, reports: Mapping[str, PathReport], *, 
         if not (obstacles := waiting_for(view, cluster, reports)):
             cluster = replace(cluster, encryption=replace(state, policy=following))
         elif overdue and is_verifying(cluster):
-            spec = replace(cluster.spec, data_path_encryption=state.policy.send)
-            cluster = replace(cluster, spec=spec, encryption=replace(state, failures=obstacles))
+            previous = None if state.policy.send == "off" else state.policy.send  # None keeps the warning
+            spec = replace(cluster.spec, data_path_encryption=previous)
+            undone = replace(state.policy, prepare=state.policy.send, serial=following.serial)
+            cluster = replace(
+                cluster, spec=spec, encryption=EncryptionState(policy=undone, failures=obstacles)
+            )
     return replace(cluster, schema_version=_schema(view, cluster))
 
 

@@ -10,6 +10,7 @@ from bisect import bisect_left, insort
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
+from manager.data_path.peers import registered_nodes
 from manager.dispatcher.members import (
     ingress_network,
     ingress_target,
@@ -133,7 +134,7 @@ class MemberTable:
         if not self._network.spec.encrypted:
             return None
         if self._network.spec.ingress:
-            nodes = list(view.nodes())
+            nodes = registered_nodes(view)
         else:
             ids = {member.node_id: None for member in self._members.values()}
             nodes = [node for id in ids if (node := view.get(Node, id)) is not None]

@@ -24,6 +24,7 @@ from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, PermissionDenied, Unavailable
 from pyswarm.host import durable
 from pyswarm.host.nodeconfig import write_private
+from pyswarm.objects import SCHEMA_VERSION
 from pyswarm.transport.rpc import TLS
 
 log = logging.getLogger(__name__)
@@ -68,6 +69,7 @@ async def join(
             join_addr=join_addr,
             api_addr=api_addr,
             etcd_version=version_text(version),
+            schema_version=SCHEMA_VERSION,
         )
         answer: JoinRaftResponse = await _retry_while_unavailable(
             lambda: call_manager("Raft.Join", request), progress, timeout

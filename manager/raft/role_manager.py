@@ -71,6 +71,7 @@ class RoleManager:
         own_node_id: str = "",
         on_single_manager: Callable[[bool], Awaitable[None]] = _ignore_single_manager,
         period: float = CHECK_PERIOD,
+        stored_schema: Callable[[], int] = lambda: 1,
     ) -> None:
         """Set up the role manager, which runs on the leader.
 
@@ -93,6 +94,7 @@ class RoleManager:
         self._reported_single: bool | None = False
         """The last value passed to the `on_single_manager` callback, or None if that call may have failed."""
         self._period = period
+        self._stored_schema = stored_schema
         self._joiners: dict[str, Joiner] = {}
         """The managers that are waiting to join, by node id."""
         self._learners: dict[str, float] = {}
@@ -112,6 +114,11 @@ class RoleManager:
         if url.scheme != "https" or not url.hostname or not url.port:
             raise Invalid(
                 f"{request.peer_url!r} is not an address for etcd: it must have the form https://host:port"
+            )
+        if request.schema_version < self._stored_schema():  # it would exit, and be missing from the quorum
+            raise Conflict(
+                f"node {await self._name(peer.node_id)} is too old to be a manager of this cluster: "
+                "run `pyswarm upgrade`"
             )
         joiner = Joiner(
             peer.node_id, request.peer_url, request.member_id, request.join_addr, request.api_addr

@@ -52,6 +52,8 @@ class JoinRaftRequest(Message):
     api_addr: str = ""
     """The host:port of this manager's API, for agents and other managers."""
     etcd_version: str = ""
+    schema_version: int = 1
+    """The newest schema of stored state that the manager reads."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

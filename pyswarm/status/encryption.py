@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pyswarm.data_path import is_legacy, needs_tunnel
-from pyswarm.objects import Finding, Node, Reason
+from pyswarm.objects import Cluster, Finding, Node, Reason
 from pyswarm.specs import ClusterSpec, EncryptionMode
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -26,8 +26,8 @@ def tunnel_obstacle(node: Node) -> Reason | None:
 
 
 def plain_text_finding(spec: ClusterSpec, nodes: Iterable[Node]) -> Finding | None:
-    """Return the warning for a cluster that sends plain text where `auto` would encrypt."""
-    if mode_of(spec) != "off":
+    """Warn of a cluster that sends plain text where `auto` would encrypt, unless a user chose that."""
+    if spec.data_path_encryption is not None:
         return None
     plain = [node for node in nodes if node.data_path_addr and not needs_tunnel("off", node)]
     names = sorted(node.description.hostname or node.id for node in plain if needs_tunnel("auto", node))
@@ -38,5 +38,12 @@ def plain_text_finding(spec: ClusterSpec, nodes: Iterable[Node]) -> Finding | No
         check="encryption",
         text="traffic between nodes is not encrypted by default, although it uses public or translated addresses "
         f"({', '.join(names[:MAX_NAMED])}{more})",
-        remedy="Run `pyswarm swarm update --data-path-encryption auto`; services keep running.",
+        remedy="Encrypt it while services run: `pyswarm swarm update --data-path-encryption auto` "
+        "(or `off` to accept this).",
     )
+
+
+def plain_text_warnings(cluster: Cluster | None, nodes: Iterable[Node]) -> list[str]:
+    """Return `plain_text_finding` as a line of text, if there is one."""
+    finding = plain_text_finding(cluster.spec, nodes) if cluster else None
+    return [f"{finding.text}. {finding.remedy}"] if finding else []

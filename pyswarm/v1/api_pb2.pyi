@@ -1368,18 +1368,20 @@ class RenewRequest(_message.Message):
     def __init__(self, csr: _Optional[str] = ...) -> None: ...
 
 class JoinRaftRequest(_message.Message):
-    __slots__ = ("peer_url", "member_id", "join_addr", "api_addr", "etcd_version")
+    __slots__ = ("peer_url", "member_id", "join_addr", "api_addr", "etcd_version", "schema_version")
     PEER_URL_FIELD_NUMBER: _ClassVar[int]
     MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
     JOIN_ADDR_FIELD_NUMBER: _ClassVar[int]
     API_ADDR_FIELD_NUMBER: _ClassVar[int]
     ETCD_VERSION_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_VERSION_FIELD_NUMBER: _ClassVar[int]
     peer_url: str
     member_id: str
     join_addr: str
     api_addr: str
     etcd_version: str
-    def __init__(self, peer_url: _Optional[str] = ..., member_id: _Optional[str] = ..., join_addr: _Optional[str] = ..., api_addr: _Optional[str] = ..., etcd_version: _Optional[str] = ...) -> None: ...
+    schema_version: int
+    def __init__(self, peer_url: _Optional[str] = ..., member_id: _Optional[str] = ..., join_addr: _Optional[str] = ..., api_addr: _Optional[str] = ..., etcd_version: _Optional[str] = ..., schema_version: _Optional[int] = ...) -> None: ...
 
 class RaftMember(_message.Message):
     __slots__ = ("name", "peer_url")

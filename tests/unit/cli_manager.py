@@ -187,13 +187,15 @@ class CliManager:
         loop = asyncio.create_task(controller.run())
         await controller.loaded.wait()
         supervisor = asyncio.create_task(control.supervisor.run() if self._live else asyncio.sleep(0))
+        switch = asyncio.create_task(control.data_path.run() if self._live else asyncio.sleep(0))
         await server.start()
         self._ready.set()
         await self._stop.wait()
         await server.stop(0)
         supervisor.cancel()
+        switch.cancel()
         loop.cancel()
-        await asyncio.gather(supervisor, loop, return_exceptions=True)
+        await asyncio.gather(supervisor, switch, loop, return_exceptions=True)
 
     def _call(self, mutation: Callable[[Transaction], Any]) -> Any:
         assert self._controller is not None
