@@ -147,6 +147,7 @@ def _first_node(config: NodeConfig, spec: NodeSpec, now: float) -> Node:
             addr=config.join_address, api=config.api_address, leader=True, reachability="reachable"
         ),
         data_path_addr=config.data_path_addr,
+        external_addrs=(config.external_addr,) if config.external_addr else (),
         meta=Meta(created_at=now, updated_at=now),
     )
 
@@ -181,7 +182,8 @@ def replace_lost_root(config: NodeConfig, clock: Clock) -> bool:
     if not interrupted and not tls_check.handshake_error(node_pair, config.cert("ca.pem")):
         return False
     root, now = pki.create_root(clock.now()), clock.now()
-    subject = pki.Subject(config.node_id, "manager", config.cluster_id, (config.advertise_addr,))
+    hosts = tuple(filter(None, (config.advertise_addr, config.data_path_addr, config.external_addr)))
+    subject = pki.Subject(config.node_id, "manager", config.cluster_id, hosts)
     cert = pki.sign(root, pki.create_request(node_pair.key, config.node_id), subject, now)
     (config.run / NEW_ROOT).parent.mkdir(0o700, parents=True, exist_ok=True)
     write_private(config.run / NEW_ROOT, root.cert + root.key)

@@ -14,7 +14,9 @@ import socket
 from pathlib import Path
 
 from manager.socket_activation import serve
+from pyswarm import hostport
 from pyswarm.concurrency import Background
+from pyswarm.host import addresses
 from pyswarm.host.nodeconfig import RUN_DIR, SOCKET_GROUP, NodeConfig
 from pyswarm.transport.local_socket import gid_of, listen
 from pyswarm.transport.revision import SharedRevision
@@ -66,9 +68,11 @@ class EngineSockets:
     def _listen(self, kind: str, address: str) -> None:
         if not address:
             return
-        host, _, port = address.rpartition(":")
+        host, port = hostport.split(address)
         try:
-            self._listening[kind] = socket.create_server((host, int(port)), backlog=BACKLOG)
+            self._listening[kind] = socket.create_server(
+                (host, port), family=addresses.family(host), backlog=BACKLOG
+            )
         except OSError as error:
             purpose = "metrics" if kind == "metrics" else "remote Docker clients"
             log.error("cannot listen on %s for %s: %s", address, purpose, error)

@@ -50,7 +50,7 @@ from manager.store.layout import in_parts
 from manager.store.quarantine import Quarantine
 from manager.store.schema import refuse_newer
 from manager.ui_socket import WebUISocket
-from pyswarm import __version__
+from pyswarm import __version__, hostport
 from pyswarm.api import RotateRequest
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_isolated, within
@@ -99,7 +99,7 @@ class Manager:
         self._etcd = etcd or EtcdProcess(etcd_config(config), node_tls(config))
         self._store = EtcdStore.connect([self._etcd.config.local_endpoint], self._etcd.tls, seal=self._sealer)
         self._store.quarantine = Quarantine(config.state / DAMAGED_RECORDS, config.node_id)
-        self._membership = Membership(self._store.client)
+        self._membership = Membership(self._store.client, (config.node_id, self._etcd.config.local_endpoint))
         self._backups = BackupKeeper(config, self._store, sealer, self._clock)
         self._revision = SharedRevision()
         self._revoked: frozenset[str] = frozenset()
@@ -131,7 +131,8 @@ class Manager:
         return full_disk.problem(self._config.state) or self._etcd.recent_failure
 
     def _connect(self, address: str) -> Stub:
-        return Stub(channel(f"ipv4:{address}", tls=node_tls(self._config)), forwards=True)
+        target = nodeconfig.reloaded(self._config).grpc_target(address)
+        return Stub(channel(target, tls=node_tls(self._config)), forwards=True)
 
     # ------------------------------------------------------------------------------ running
 
@@ -191,7 +192,11 @@ class Manager:
                 )
                 group.create_task(self._membership.follow(self._etcd.config.local_endpoint))
                 group.create_task(
-                    self._membership.keep_address(self._etcd.config.name, self._etcd.config.peer_url)
+                    self._membership.keep_address(
+                        self._etcd.config.name,
+                        self._etcd.config.peer_url,
+                        self._config.manager_hosts.get(self._address, ()),
+                    )
                 )
                 group.create_task(self._keep_store_small())
                 group.create_task(self._backups.keep_saving())
@@ -277,10 +282,10 @@ class Manager:
         credentials = served_certificate(self._config, mutual=mutual)
         for address in dict.fromkeys((self._config.listen_addr, *self._loopback())):
             try:
-                server.add_secure_port(f"{address}:{port}", credentials)
+                server.add_secure_port(hostport.join(address, port), credentials)
             except RuntimeError as error:
                 raise Fatal(
-                    f"cannot listen on {address}:{port}: another program uses it (see `ss -ltnp`): stop "
+                    f"cannot listen on {hostport.join(address, port)}: another program uses it (see `ss -ltnp`): stop "
                     f"that program, or choose another port in {self._config.state / 'node.json'}"
                 ) from error
 

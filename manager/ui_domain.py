@@ -9,6 +9,7 @@ from dataclasses import replace
 from manager.proxy_nodes import proxy_nodes
 from manager.state import View
 from pyswarm.api import DomainState
+from pyswarm.node_addresses import manager_host
 from pyswarm.objects import Node, ProxyReport, ProxyService, ProxyTable, ProxyTarget, Reason, Service
 from pyswarm.specs import Route, ServiceSpec
 from pyswarm.status.codes import Code
@@ -58,6 +59,23 @@ def proxy_service(view: View) -> ProxyService | None:
         targets=targets(view),
         link=replace(view.cluster.ui_link, manager=b""),
     )
+
+
+def for_node(view: View, table: ProxyTable, node_id: str) -> ProxyTable:
+    """Return the table with the addresses at which one node reaches the managers."""
+    node = view.node(node_id)
+    if node is None or not is_supported(node):
+        return for_old_agent(table)
+
+    def reachable(target: ProxyTarget) -> ProxyTarget:
+        manager = view.node(target.task_id)
+        return replace(target, address=manager_host(node, manager)) if manager else target
+
+    services = (
+        replace(entry, targets=tuple(map(reachable, entry.targets))) if entry.link else entry
+        for entry in table.services
+    )
+    return replace(table, services=tuple(services))
 
 
 def for_old_agent(table: ProxyTable) -> ProxyTable:

@@ -56,7 +56,7 @@ class WebUISocket:
             wanted = self._wanted
             async with run_concurrently(
                 self._serve("page", wanted.address, wanted),
-                self._serve("link", f"0.0.0.0:{UI_LINK_PORT}" if wanted.link else "", wanted),
+                self._serve("link", _link_address() if wanted.link else "", wanted),
             ):
                 await self._changed.wait()
 
@@ -88,6 +88,10 @@ class WebUISocket:
             write_private(path, self._unseal(key).rstrip() + b"\n" + cert.encode())
         else:
             path.unlink(missing_ok=True)
+
+
+def _link_address() -> str:
+    return f"[::]:{UI_LINK_PORT}" if socket.has_dualstack_ipv6() else f"0.0.0.0:{UI_LINK_PORT}"
 
 
 def _listen(address: str) -> socket.socket:

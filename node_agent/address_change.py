@@ -9,7 +9,6 @@ moment could move cluster traffic to another network interface permanently.
 
 from __future__ import annotations
 
-import errno
 import ipaddress
 import logging
 import os
@@ -21,12 +20,12 @@ from dataclasses import replace
 from typing import Any
 
 from node_agent.network import netlink
-from pyswarm.host import supervisor
+from pyswarm import hostport
+from pyswarm.host import addresses, supervisor
 from pyswarm.host.nodeconfig import NodeConfig
 
 log = logging.getLogger(__name__)
 
-_ANY_PORT = 9
 _CONNECT_TIMEOUT = 1.0
 """Timeout in seconds for testing the connection to another manager."""
 _CONTAINERS = ("docker", "br-", "veth", "cni", "virbr")
@@ -39,32 +38,15 @@ checks, because their switch forces the other nodes to be reconfigured.
 """
 
 
-def is_local_address(address: str) -> bool:
-    """Return whether an interface of this machine has the address."""
-    with socket.socket(_family(address), socket.SOCK_DGRAM) as item:
-        try:
-            item.bind((address, 0))
-        except OSError as error:
-            return error.errno != errno.EADDRNOTAVAIL
-    return True
-
-
-def source_address_towards(managers: Iterable[str]) -> str:
-    """Return the local IP address from which this machine would connect to a manager. No packet is sent.
-
-    The first of `managers` that the routing table can reach is used. Returns "" if there is no route to any of them.
-    """
-    for manager in managers:
-        host = manager.rpartition(":")[0].strip("[]")
-        with suppress(OSError, ValueError), socket.socket(_family(host), socket.SOCK_DGRAM) as item:
-            item.connect((host, _ANY_PORT))
-            return item.getsockname()[0]
-    return ""
-
-
 def moved_to(config: NodeConfig) -> str:
     """Return the machine's address towards the managers if it has lost its data path address, otherwise ""."""
-    return "" if is_local_address(config.data_path_addr) else source_address_towards(config.managers)
+    if addresses.is_local(config.data_path_addr):
+        return ""
+    return addresses.source_towards(_same_family(config, map(hostport.host_of, config.manager_endpoints)))
+
+
+def _same_family(config: NodeConfig, hosts: Iterable[str]) -> list[str]:
+    return [host for host in hosts if addresses.family(host) == addresses.family(config.data_path_addr)]
 
 
 def other_addresses(config: NodeConfig) -> Mapping[str, Any]:
@@ -92,24 +74,23 @@ def _usable_by_manager(config: NodeConfig, address: str) -> bool:
     machine's only address.
     """
     others = [manager for manager in config.managers if manager != config.api_address]
-    return (
-        any(_is_reachable(manager, address) for manager in others)
-        if others
-        else own_addresses(config) == {address}
-    )
+    if others:
+        return any(
+            _is_reachable(endpoint, address) for api in others for endpoint in config.endpoints_of(api)
+        )
+    return set(_same_family(config, own_addresses(config))) - addresses.temporary() == {address}
 
 
 def _is_reachable(manager: str, address: str) -> bool:
-    host, _, port = manager.rpartition(":")
     try:
-        socket.create_connection((host.strip("[]"), int(port)), _CONNECT_TIMEOUT, (address, 0)).close()
+        socket.create_connection(hostport.split(manager), _CONNECT_TIMEOUT, (address, 0)).close()
     except (OSError, ValueError):
         return False
     return True
 
 
-def own_addresses(config: NodeConfig) -> set[str]:
-    """Return the IPv4 addresses of the machine's own interfaces, at which other nodes may reach it."""
+def own_addresses(config: NodeConfig) -> tuple[str, ...]:
+    """Return the addresses of the machine's own interfaces. Temporary IPv6 addresses come last."""
     with closing(netlink.Socket()) as route:
         names = {link.index: link.name for link in route.links()}
         found = [
@@ -117,7 +98,10 @@ def own_addresses(config: NodeConfig) -> set[str]:
             for index, cidr in route.addresses()
             if not names.get(index, "").startswith((*_CONTAINERS, config.link_prefix))
         ]
-    return {str(ip) for ip in found if ip.version == 4 and not (ip.is_loopback or ip.is_link_local)}
+    own = {str(ip) for ip in found if not (ip.is_loopback or ip.is_link_local)}
+    own.update(filter(addresses.is_local, (config.advertise_addr, config.data_path_addr)))  # on any interface
+    temporary = addresses.temporary()
+    return tuple(sorted(own, key=lambda host: (host != config.advertise_addr, host in temporary, host)))
 
 
 def restart_daemons(config: NodeConfig) -> None:
@@ -134,7 +118,3 @@ def restart_manager(config: NodeConfig) -> None:
     if manager := supervisor.holder(config.run / "manager.lock"):
         with suppress(ProcessLookupError):
             os.kill(manager, signal.SIGTERM)
-
-
-def _family(address: str) -> int:
-    return socket.AF_INET6 if ipaddress.ip_address(address).version == 6 else socket.AF_INET

@@ -20,6 +20,7 @@ from dataclasses import replace
 
 from node_agent.session import Session
 from node_agent.threads import in_thread
+from pyswarm import node_addresses
 from pyswarm.api import IssueResponse
 from pyswarm.clock import Clock, in_step
 from pyswarm.errors import PyswarmError, Unavailable
@@ -63,8 +64,8 @@ class Identity:
         self._roots = ""
         self._wakeup = asyncio.Event()
         self._jitter = random.Random().random()
-        self._certified_address = ""
-        """The advertised address at the time of the last certificate request."""
+        self._certified_addresses: set[str] = set()
+        """The node's addresses at the time of the last certificate request."""
 
     def receive(self, node: Node | None, roots: str = "") -> None:
         """Record the node object and the trusted roots (PEM) that a manager has just sent."""
@@ -153,14 +154,20 @@ class Identity:
         address: an external CA may choose the certificate's names itself, so a renewed certificate may still lack the
         address.
         """
-        address = config.advertise_addr
-        known = self._node is not None and self._node.status.addr == address
+        hosts = self._addresses(config)
         return (
             config.role == "manager"
-            and known
-            and self._certified_address != address
-            and address not in pki.names_in(cert)
+            and hosts != self._certified_addresses
+            and not hosts.issubset(pki.names_in(cert))
         )
+
+    def _addresses(self, config: NodeConfig) -> set[str]:
+        """Return the addresses at which this node's etcd may be reached, as far as the managers have recorded them."""
+        node = self._node
+        if node is None or node.status.addr != config.advertise_addr:
+            return set()
+        behind_nat = [node.data_path_addr] if node_addresses.advertises_nat_address(node) else []
+        return {node.status.addr, *behind_nat, *node_addresses.nat_addresses(node)}
 
     def _is_obsolete(self, identity: pki.Identity, role: str) -> bool:
         """Return whether this node's certificate is for the wrong role, or is no longer the one that the
@@ -177,6 +184,7 @@ class Identity:
         """Request and store a certificate for `role`. Raises Unavailable if the managers have not recorded the role
         yet."""
         config = self._config()
+        hosts = self._addresses(config)
         response = await self._renew(
             pki.create_request(await in_thread(config.cert, "node.key"), config.node_id).decode()
         )
@@ -185,7 +193,7 @@ class Identity:
                 f"the managers issued a certificate for the role {response.role}, but this node needs the role {role}"
             )
         await in_thread(write_private, config.certs / "node.pem", response.cert.encode())
-        self._certified_address = config.advertise_addr
+        self._certified_addresses = hosts
         if self._node is not None:
             serial = pki.identity(response.cert.encode()).serial
             self._node = replace(self._node, certificate_serial=serial)

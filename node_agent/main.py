@@ -72,7 +72,7 @@ from pyswarm.clock import SystemClock, in_step
 from pyswarm.concurrency import run_isolated
 from pyswarm.docker import human
 from pyswarm.errors import Cloned, Contested, Fatal, Invalid, PyswarmError, Removed
-from pyswarm.host import clones, daemons, nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.host import addresses, clones, daemons, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import (
     keep_threads_at_fork,
     lacking,
@@ -311,6 +311,9 @@ class Agent:
             addr=self._config.advertise_addr,
             data_path_addr=self._config.data_path_addr,
             remember_managers=self._remember_managers,
+            remember_hosts=self._remember_hosts,
+            endpoints_of=lambda manager: self._config.endpoints_of(manager),
+            local_addrs=lambda: address_change.own_addresses(self._config),
             registered=self._note_session,
             on_node=self._on_node,
             on_data_port=self._on_data_port,
@@ -344,6 +347,11 @@ class Agent:
         self._settings.change(managers=tuple(managers))
         self._other_managers.set()
 
+    def _remember_hosts(self, hosts: Mapping[str, Sequence[str]]) -> None:
+        if hosts != self._config.manager_hosts:
+            self._settings.change(manager_hosts=hosts)
+            self._other_managers.set()
+
     def _on_identity_change(self, session: Session) -> None:
         self._other_managers.set()  # the role may have changed
         session.reconnect()
@@ -365,7 +373,7 @@ class Agent:
             self._other_managers.clear()
             config = self._config
             is_manager, ports = config.role == "manager", astuple(config.ports)
-            managers = [*config.managers, *([config.api_address] if is_manager else [])]
+            managers = [*config.manager_endpoints, *([config.api_address] if is_manager else [])]
             await self._network.guard(manager_ports(managers, ports, is_manager=is_manager))
 
     async def _follow_address(self) -> None:
@@ -374,7 +382,7 @@ class Agent:
         while not clones.is_clone(self._config.run):
             await asyncio.sleep(in_step(ADDRESS_PERIOD))
             previous, found = found, {}
-            if not address_change.is_local_address(self._config.data_path_addr):
+            if not addresses.is_local(self._config.data_path_addr):
                 found = await asyncio.to_thread(address_change.other_addresses, self._config)
             confirmations = confirmations + 1 if found and found == previous else 0
             if confirmations >= address_change.CONFIRMATIONS[self._config.role]:

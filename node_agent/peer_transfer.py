@@ -28,6 +28,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from node_agent.volumes.copy import Pass, VolumeReceiver, VolumeSender
+from pyswarm import hostport
 from pyswarm.clock import Clock
 from pyswarm.concurrency import Background, run_concurrently, until_first, within
 from pyswarm.errors import PyswarmError, Unavailable
@@ -204,7 +205,7 @@ class PeerTransfers:
     async def connect(self, to: Target, name: str, number: str) -> ssl.SSLSocket | None:
         """Connect to the node `to`, which is waiting to receive a volume or an image. Returns None if it is
         unreachable."""
-        if self._clock.monotonic() - self._last_failure.get(to.at, -RETRY_AFTER) < RETRY_AFTER:
+        if not to.at or self._clock.monotonic() - self._last_failure.get(to.at, -RETRY_AFTER) < RETRY_AFTER:
             return None
         try:
             return await _open_in_thread(partial(self._connect, to, name, number), ssl.SSLSocket.close)
@@ -214,9 +215,8 @@ class PeerTransfers:
             return None
 
     def _connect(self, to: Target, name: str, number: str) -> ssl.SSLSocket:
-        address, _, port = to.at.rpartition(":")
         context = self._context(ssl.PROTOCOL_TLS_CLIENT)
-        with _call(address.strip("[]"), int(port)) as caller:
+        with _call(*hostport.split(to.at)) as caller:
             caller.settimeout(CONNECT_TIMEOUT * 5)
             connection = context.wrap_socket(caller, server_hostname=to.node)
         try:

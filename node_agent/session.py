@@ -10,10 +10,11 @@ import asyncio
 import logging
 import random
 from collections import deque
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from typing import Protocol, cast
 
+from pyswarm import hostport
 from pyswarm.api import (
     AnswerInput,
     AnswerMessage,
@@ -172,6 +173,9 @@ class Session:
         boot_id: str = "",
         moved_to: Callable[[], str] = lambda: "",
         is_clone: Callable[[], bool] = lambda: False,
+        local_addrs: Callable[[], tuple[str, ...]] = lambda: (),
+        remember_hosts: Callable[[Mapping[str, Sequence[str]]], None] = lambda hosts: None,
+        endpoints_of: Callable[[str], Sequence[str]] = lambda manager: (manager,),
     ) -> None:
         """Set up the agent's session with the managers. The callbacks include:
 
@@ -181,6 +185,7 @@ class Session:
         - `on_contact`: called whenever a manager responds.
         - `on_node`: called with this node's record and the root CA certificates to trust, as they arrive.
         - `on_data_port`: called with the UDP port for overlay traffic between nodes.
+        - `endpoints_of`: returns the addresses to try for a manager, which `remember_hosts` has received.
         - `manager_addresses`: returns the join and API addresses of the manager on this node."""
         self._worker = worker
         self._request_handler = request_handler
@@ -199,6 +204,9 @@ class Session:
         self._boot_id = boot_id
         self._moved_to = moved_to
         self._is_clone = is_clone
+        self._local_addrs = local_addrs
+        self._remember_hosts = remember_hosts
+        self._endpoints_of = endpoints_of
         self._data_path_addr = data_path_addr
         self._remember_managers = remember_managers
         self._registered = registered
@@ -283,14 +291,14 @@ class Session:
         """
         _, local_manager = self._manager_addresses()
         own_addresses = (
-            [local_manager, f"127.0.0.1:{local_manager.rpartition(':')[2]}"] if local_manager else []
+            [local_manager, hostport.with_host(local_manager, "127.0.0.1")] if local_manager else []
         )
         return [*self._managers, *own_addresses]
 
     async def _connect(self, manager: str) -> None:
         self._ending = asyncio.Event()  # created first, so that any later change can end this session
         await self._refresh()
-        connection = channel(f"ipv4:{manager}", tls=self._tls())
+        connection = channel(hostport.grpc_target(self._endpoints_of(manager)), tls=self._tls())
         try:
             stub = Stub(connection, RPC_TIMEOUT)
             join_addr, api_addr = self._manager_addresses()
@@ -305,6 +313,7 @@ class Session:
                 boot_id=self._boot_id,
                 clone=self._is_clone(),
                 moved_to=self._moved_to(),
+                local_addrs=self._local_addrs(),
                 running_tasks=tuple(self._worker.running_tasks()),
             )
             stream = cast("AsyncGenerator[SessionMessage, None]", stub.stream("Dispatcher.Session", request))
@@ -339,6 +348,8 @@ class Session:
         if message.managers and list(message.managers) != self._managers:
             self._managers = list(message.managers)
             self._remember_managers(self._managers)
+        if message.manager_hosts:  # a 0.3.0 leader sends none
+            self._remember_hosts({manager.api: list(manager.hosts) for manager in message.manager_hosts})
         self._on_node(message.node, message.root_ca)
         self._on_data_port(message.data_path_port)
 

@@ -19,7 +19,7 @@ from cli.parsing import values
 from cli.parsing.parameters import DURATION
 from cli.ssh.options import given_flags, ssh_options, sudo_password
 from cli.ssh.remote_command import on_selected_machine
-from pyswarm import __version__
+from pyswarm import __version__, hostport
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid, Locked, NotFound, PyswarmError, Unavailable
@@ -77,6 +77,7 @@ _agent_options = option_set(
 
 init_options = option_set(
     click.option("--advertise-addr", default="", help="Advertised address (format: <ip|interface>[:port])."),
+    click.option("--external-addr", default="", help="Public IP address that NAT forwards to this node."),
     click.option(
         "--autolock",
         is_flag=True,
@@ -182,8 +183,8 @@ port_options = option_set(
 
 def manager_ports(flags: Mapping[str, Any]) -> list[int]:
     """Return the TCP ports of a manager that is started with these flags."""
-    given = (flags[name].partition(":")[2] for name in ("listen_addr", "advertise_addr"))
-    join = next((int(port) for port in given if port.isdecimal()), flags["join_port"])
+    given = (hostport.split(flags[name])[1] for name in ("listen_addr", "advertise_addr"))
+    join = next(filter(None, given), flags["join_port"])
     return [join, flags["api_port"], flags["etcd_client_port"], flags["etcd_peer_port"]]
 
 
@@ -309,6 +310,7 @@ def start(restart: bool) -> None:
 
 join_options = option_set(
     click.option("--advertise-addr", default="", help="Advertised address (format: <ip|interface>[:port])."),
+    click.option("--external-addr", default="", help="Public IP address that NAT forwards to this node."),
     click.option("--availability", type=click.Choice(("active", "pause", "drain")), default="active"),
     click.option("--data-path-addr", default="", help="Address or interface for data path traffic."),
     click.option("--listen-addr", default="", help="Listen address, <ip>[:port] (default 0.0.0.0:2377)."),
@@ -379,6 +381,7 @@ def leave(force: bool, purge: bool) -> None:
 async def join_token(client: Client, role: str, quiet: bool, rotate: bool) -> None:
     """Show or rotate the token for joining the cluster as a worker or a manager."""
     from pyswarm.api import RotateRequest
+    from pyswarm.node_addresses import nat_addresses
 
     request = RotateRequest(
         worker_token=rotate and role == "worker", manager_token=rotate and role == "manager"
@@ -391,7 +394,12 @@ async def join_token(client: Client, role: str, quiet: bool, rotate: bool) -> No
     if rotate:
         click.echo(f"Successfully rotated {role} join token.\n")
     address = tokens.addresses[0] if tokens.addresses else "HOST:2377"
-    click.echo(join_hint(role, token, address))
+    statuses = ((node, node.manager_status) for node in await client.managers())
+    outside = [nat_addresses(node) for node, status in statuses if status and status.addr == address]
+    public = next((hostport.with_host(address, hosts[0]) for hosts in outside if hosts), address)
+    click.echo(join_hint(role, token, public))
+    if public != address:
+        click.echo(f"In the manager's private network, use the address {hostport.host_of(address)} instead.")
 
 
 # ------------------------------------------------------------------------------------------- info, version

@@ -17,6 +17,7 @@ import click
 from cli.app import connected, warn
 from cli.commands.completion import complete
 from cli.lazy import GoCommand
+from pyswarm import hostport
 from pyswarm.api.node_commands import ForwardPort
 from pyswarm.concurrency import Background, first_result
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, PyswarmError
@@ -64,7 +65,7 @@ async def port_forward(client: Client, address: str, name: str, ports: tuple[str
                 raise _listen_error(error, address, local, port) from None
             cleanup.callback(server.close)
             lines += [
-                f"Forwarding {_endpoint(*bound.getsockname()[:2])} to {name}:{port}"
+                f"Forwarding {hostport.join(*bound.getsockname()[:2])} to {name}:{port}"
                 for bound in server.sockets
             ]
         click.echo("\n".join(lines))
@@ -81,14 +82,10 @@ def parse_ports(text: str) -> tuple[int, int]:
     raise Invalid(f"invalid port {text!r}: use PORT or LOCAL:PORT, with TCP ports from 1 to 65535")
 
 
-def _endpoint(address: str, port: int) -> str:
-    return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
-
-
 def _listen_error(error: OSError, address: str, local: int, port: int) -> Conflict:
     reason = os.strerror(error.errno).lower() if error.errno and error.errno > 0 else "not a local address"
     return Conflict(
-        f"cannot listen on {_endpoint(address, local)}: {reason}: choose another --address or local port "
+        f"cannot listen on {hostport.join(address, local)}: {reason}: choose another --address or local port "
         f"(0:{port} picks a free one)"
     )
 

@@ -15,6 +15,7 @@ from cli.lazy import GoCommand
 from cli.machine import doctor_fix, tunnels
 from cli.output.peer_paths import overview
 from cli.output.wrap import paragraph
+from pyswarm import hostport, node_addresses
 from pyswarm.api.node_commands import Examine, Way
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Finding, Node, NodeState
@@ -94,7 +95,9 @@ def _check_this_machine(app: App) -> Report:
         problem = nodeconfig.registration_problem(config).text
         more = (Finding(check="managers", text=problem, severe=True),) if problem else ()
     now = app.now()
-    connections = health.connection_tests(config.managers if config else ())
+    connections = health.connection_tests(
+        [_first_open(config.endpoints_of(api)) for api in config.managers] if config else ()
+    )
     return {
         socket.gethostname(): (*more, *_read(health.examine(config, now, Examine(now=now, ways=connections))))
     }
@@ -158,6 +161,14 @@ def _read(response: Iterable[Mapping[str, Any]]) -> Sequence[Finding]:
     return tuple(Finding(**each) for each in response)
 
 
+def _first_open(endpoints: Sequence[str]) -> str:
+    """Return the first of a manager's endpoints that accepts connections, or else the last."""
+    for endpoint in endpoints[:-1]:
+        with contextlib.suppress(OSError), socket.create_connection(hostport.split(endpoint), timeout=1):
+            return endpoint
+    return endpoints[-1]
+
+
 def required_ports(node: Node, nodes: Iterable[Node]) -> list[Way]:
     """Return the ports that a node must reach: the API and the join port of every other manager. Does no I/O."""
     found: list[Way] = []
@@ -166,9 +177,10 @@ def required_ports(node: Node, nodes: Iterable[Node]) -> list[Way]:
         if manager is None or other.id == node.id:
             continue
         for address, purpose in ((manager.api, "the managers' API"), (manager.addr, "joining")):
-            host, _, port = address.rpartition(":")
-            if port.isdecimal():
-                found.append(Way(name=other.description.hostname, address=host, port=int(port), what=purpose))
+            host, port = hostport.split(address)
+            if port:
+                host = node_addresses.manager_host(node, other) or host
+                found.append(Way(name=other.description.hostname, address=host, port=port, what=purpose))
     return found
 
 

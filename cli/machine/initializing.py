@@ -22,14 +22,18 @@ from typing import Any
 
 from cli.machine import disk, leaving
 from cli.machine.privileges import check_privileges
+from pyswarm import hostport
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
 from pyswarm.host import daemons, manager_findings, nodeconfig, supervisor, tmpfs
 from pyswarm.host.daemons import choose_service_manager, last_log_lines, start, stop
+from pyswarm.host.addresses import family, is_local, source_towards
 from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
 from pyswarm.specs import ClusterSpec, EncryptionMode, ExternalCA, NodeSpec, RaftSettings
 
 ANY_ADDRESS = "0.0.0.0"
+_FLEETING = {"temporary", "deprecated", "dadfailed"}
+"""The flags with which `ip address` marks addresses that a node must not advertise."""
 START_TIMEOUT = 60.0
 """Seconds to wait for the daemons to become ready. Only idle time counts: the timer does not run while they use the CPU
 or wait for the disk.
@@ -66,6 +70,7 @@ class NodeOptions:
     listen_addr: str = ""
     """IP address, with or without port; "" is 0.0.0.0."""
     data_path_addr: str = ""
+    external_addr: str = ""
     availability: str = "active"
     state_dir: Path = nodeconfig.STATE_DIR
     run_dir: Path = nodeconfig.RUN_DIR
@@ -170,7 +175,7 @@ def _recover(options: InitOptions) -> InitResult:
     config = nodeconfig.load(options.state_dir)
     if config.role != "manager":
         raise Conflict("this node is a worker: only a manager has the data to restart the cluster from")
-    host, _ = split_port(options.advertise_addr)
+    host, _ = hostport.split(options.advertise_addr)
     if host and address_of(host) != config.advertise_addr:
         raise Invalid(
             f"--advertise-addr {host}: --force-new-cluster cannot change this manager's advertised address, "
@@ -306,7 +311,7 @@ def _cluster_spec(options: InitOptions) -> ClusterSpec:
 
 def _config(options: InitOptions) -> NodeConfig:
     ids = RandomIds()
-    host, port = split_port(options.advertise_addr)
+    host, port = hostport.split(options.advertise_addr)
     advertise = address_of(host) if host else default_address()
     listen, ports = listening(port, options.listen_addr, options.ports)
     return replace(
@@ -315,7 +320,7 @@ def _config(options: InitOptions) -> NodeConfig:
         cluster_id=ids.new_id(),
         role="manager",
         data_path_port=options.data_path_port,
-        managers=(f"{advertise}:{ports.api}",),
+        managers=(hostport.join(advertise, ports.api),),
         log_format=options.log_format,
         docker_swarm=options.docker_swarm,
     )
@@ -325,12 +330,18 @@ def node_config(options: NodeOptions, advertise: str, listen: str, ports: Ports)
     """Build a new node's configuration from the flags of `init` or `join`. The node id and the cluster id are left
     empty."""
     data_path = address_of(options.data_path_addr) if options.data_path_addr else advertise
+    external = address_of(options.external_addr) if options.external_addr else ""
+    if not is_local(data_path):  # a router forwards it
+        external = external or data_path
+        own = (host for host in (advertise, listen) if host != ANY_ADDRESS and is_local(host))
+        data_path = next(own, "") or source_towards([data_path]) or default_address()
     return NodeConfig(
         node_id="",
         cluster_id="",
         role="worker",
         advertise_addr=advertise,
         data_path_addr=data_path,
+        external_addr="" if external == advertise else external,
         listen_addr=listen,
         ports=ports,
         state_dir=str(options.state_dir),
@@ -355,7 +366,7 @@ def listening(advertise_port: int, listen_addr: str, ports: Ports) -> tuple[str,
     The port to which joining nodes connect is the one in --listen-addr, else the one in --advertise-addr, else
     `ports.join`. Raises Invalid if two of the manager's ports are equal.
     """
-    listen, port = split_port(listen_addr)
+    listen, port = hostport.split(listen_addr)
     ports = replace(ports, join=port or advertise_port or ports.join)
     numbers = [ports.join, ports.api, ports.etcd_client, ports.etcd_peer]
     if len(set(numbers)) < len(numbers):
@@ -363,85 +374,57 @@ def listening(advertise_port: int, listen_addr: str, ports: Ports) -> tuple[str,
             f"the ports of this manager must differ from each other: {ports.join} (--listen-addr), "
             f"{ports.api} (--api-port), {ports.etcd_client} (--etcd-client-port), {ports.etcd_peer} (--etcd-peer-port)"
         )
-    return ANY_ADDRESS if listen in ("", ANY_ADDRESS) else address_of(listen), ports
-
-
-def split_port(text: str) -> tuple[str, int]:
-    """Split `10.0.0.1:2377` into ("10.0.0.1", 2377). The port is 0 if the text has none."""
-    if text.startswith("["):
-        host, _, rest = text[1:].partition("]")
-        return host, _port(rest.removeprefix(":"), text)
-    if text.count(":") == 1:
-        host, _, port = text.partition(":")
-        return host, _port(port, text)
-    return text, 0
-
-
-def _port(port: str, text: str) -> int:
-    if not port:
-        return 0
-    if not port.isdigit() or not 0 < int(port) < 65536:
-        raise Invalid(f"address {text!r}: the port must be a number from 1 to 65535")
-    return int(port)
+    return ANY_ADDRESS if listen in ("", ANY_ADDRESS, "::") else address_of(listen), ports
 
 
 def listener(text: str, default: int) -> str:
     """Return a listen address as `host:port`, with the default port if it has none; "" stays "". Raises Invalid."""
     if not text:
         return ""
-    host, port = split_port(text)
-    return f"{address_of(host)}:{port or default}"
+    host, port = hostport.split(text)
+    return hostport.join(address_of(host), port or default)
 
 
 def address_of(text: str) -> str:
-    """Return the given IPv4 address, or the only address of the interface with that name. Raises Invalid."""
+    """Return the given IP address, or the only address of the interface with that name. Raises Invalid."""
     with contextlib.suppress(ValueError):
         address = ipaddress.ip_address(text)
-        if address.version != 4:
-            raise Invalid(f"{text}: nodes reach each other only over IPv4: specify an IPv4 address")
+        if isinstance(address, ipaddress.IPv6Address):
+            if address.is_link_local or address.scope_id:
+                raise Invalid(f"{text} is valid on one link only: specify a global or unique local address")
+            address = address.ipv4_mapped or address
         if address.is_unspecified or address.is_multicast:
             raise Invalid(
                 f"{text} is not an address that other nodes can reach: specify an IP address of this machine"
             )
         return str(address)
-    found = interface_addresses().get(text)
+    found = _prefer_ipv4(interface_addresses().get(text, []))
     if not found:
-        raise Invalid(
-            f"{text!r} is neither an IP address nor an interface with an IPv4 address on this machine"
-        )
+        raise Invalid(f"{text!r} is neither an IP address nor an interface with an address on this machine")
     if len(found) > 1:
         raise Invalid(f"interface {text} has several addresses ({', '.join(found)}): specify one of them")
     return found[0]
 
 
 def interface_addresses() -> dict[str, list[str]]:
-    """Return the global IPv4 addresses by interface, without the bridges and tunnels of container engines."""
-    result = subprocess.run(
-        ["ip", "-j", "-4", "addr", "show", "up"], capture_output=True, text=True, check=True
-    )
+    """Return the global, lasting addresses by interface, without the bridges and tunnels of container engines."""
+    result = subprocess.run(["ip", "-j", "addr", "show", "up"], capture_output=True, text=True, check=True)
     found: dict[str, list[str]] = {}
     for link in json.loads(result.stdout or "[]"):
         if "LOOPBACK" in link["flags"] or link["ifname"].startswith(
             ("docker", "br-", "veth", "cni", "virbr")
         ):
             continue
-        addresses = [a["local"] for a in link["addr_info"] if a["scope"] == "global"]
+        addresses = [
+            a["local"] for a in link["addr_info"] if a["scope"] == "global" and not _FLEETING & a.keys()
+        ]
         if addresses:
             found[link["ifname"]] = addresses
     return found
 
 
-def address_towards(host: str, port: int) -> str:
-    """Return the source address of the route to a peer. Raises Unavailable if there is no route or no such host."""
-    try:
-        family, kind, _, _, target = socket.getaddrinfo(host, port, type=socket.SOCK_DGRAM)[0]
-        with socket.socket(family, kind) as probe:
-            probe.connect(target)
-            return str(probe.getsockname()[0])
-    except OSError as error:
-        raise Unavailable(
-            f"cannot reach {host}:{port}: {error.strerror}: is the address right, and is there a route to it?"
-        ) from None
+def _prefer_ipv4(addresses: list[str]) -> list[str]:
+    return [address for address in addresses if ":" not in address] or addresses
 
 
 def default_address() -> str:
@@ -453,6 +436,7 @@ def default_address() -> str:
         for address in addresses
         if not ipaddress.ip_address(address).is_link_local
     ]
+    found = _prefer_ipv4(found)
     if len(found) > 1:
         raise Invalid(
             f"could not choose an IP address to advertise since this system has multiple addresses "
@@ -477,14 +461,14 @@ def check_ports(config: NodeConfig) -> None:
             "other ports with --listen-addr, --api-port, --etcd-client-port and --etcd-peer-port"
         )
     for address, flag in ((config.metrics_addr, "--metrics-addr"), (config.docker_addr, "--docker-addr")):
-        if address and _port_in_use(*split_port(address), flag):
+        if address and _port_in_use(*hostport.split(address), flag):
             raise Conflict(f"{address} is in use by another program: choose another {flag}")
 
 
 def _port_in_use(address: str, port: int, flag: str) -> bool:
     """Return whether another program listens there. Raises Invalid, naming `flag`, if the address is not this
     machine's."""
-    with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
+    with socket.socket(family(address), socket.SOCK_STREAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             probe.bind((address, port))

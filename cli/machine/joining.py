@@ -11,6 +11,7 @@ up, and then opens its local socket.
 from __future__ import annotations
 
 import asyncio
+import socket
 import ssl
 import time
 from contextlib import suppress
@@ -20,12 +21,13 @@ from typing import cast
 from cli.machine import disk, initializing
 from manager.raft.etcd_process import find_etcd
 from manager.raft.versions import version_text
+from pyswarm import hostport
 from pyswarm.api import Empty, IssueRequest, IssueResponse, RootCAResponse
 from pyswarm.clock import RandomIds
-from pyswarm.errors import Fatal, Invalid, PermissionDenied, Unavailable, Untrusted
-from pyswarm.host import daemons, nodeconfig, tmpfs
+from pyswarm.errors import Fatal, Invalid, PermissionDenied, PyswarmError, Unavailable, Untrusted
+from pyswarm.host import addresses, daemons, nodeconfig, tmpfs
 from pyswarm.host.nodeconfig import NodeConfig, write_private
-from pyswarm.transport import pki
+from pyswarm.transport import callback, pki
 from pyswarm.transport.rpc import TLS, Stub, channel
 
 TIMEOUT = 20.0
@@ -66,20 +68,20 @@ def join(options: JoinOptions) -> NodeConfig:
     initializing.check_machine()
     disk.check_state_directory(options.state_dir)
     token = pki.parse_token(options.token)
-    host, port = initializing.split_port(options.remote)
+    host, port = hostport.split(options.remote)
     if not host:
         raise Invalid(f"invalid address {options.remote!r}: use a manager's address, as HOST:2377")
     port = port or 2377
-    advertise_host, advertise_port = initializing.split_port(options.advertise_addr)
-    advertise = (
-        initializing.address_of(advertise_host)
-        if advertise_host
-        else initializing.address_towards(host, port)
-    )
+    advertise_host, advertise_port = hostport.split(options.advertise_addr)
+    given = initializing.address_of(advertise_host) if advertise_host else ""
     listening = initializing.listening(advertise_port, options.listen_addr, options.ports)
-    admission = asyncio.run(_request_admission(host, port, token, options, advertise))
+    host = _resolve(host, port)
+    config = initializing.node_config(options, given or addresses.source_towards([host]), *listening)
+    admission = asyncio.run(_request_admission(host, port, token, options, config))
     config = replace(
-        initializing.node_config(options, advertise, *listening),
+        config,
+        advertise_addr=admission.answer.addr or config.advertise_addr,
+        manager_hosts={manager.api: list(manager.hosts) for manager in admission.answer.manager_hosts},
         node_id=admission.answer.node_id,
         cluster_id=admission.answer.cluster_id,
         role=admission.answer.role,
@@ -100,6 +102,25 @@ def join(options: JoinOptions) -> NodeConfig:
     if config.role == "manager":
         _wait_manages(config)
     return config
+
+
+def _resolve(host: str, port: int) -> str:
+    """Return an IP address of the manager to which there is a route, IPv4 if possible. Raises Unavailable."""
+    try:
+        resolved = [str(entry[4][0]) for entry in socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)]
+    except (OSError, UnicodeError) as error:
+        raise Unavailable(
+            f"cannot reach {hostport.join(host, port)}: {error}: is the address right?"
+        ) from None
+    routed = sorted((ip for ip in resolved if addresses.source_towards([ip])), key=addresses.family)
+    if not routed:
+        raise Unavailable(
+            f"cannot reach {hostport.join(host, port)}: is the address right, and is there a route to it?"
+        )
+    for ip in routed[:-1]:  # a name may stand for several managers, of which some are down
+        with suppress(OSError), socket.create_connection((ip, port), callback.TIMEOUT):
+            return ip
+    return routed[-1]
 
 
 def _wait_manages(config: NodeConfig) -> None:
@@ -124,31 +145,46 @@ def _wait_registered(config: NodeConfig) -> None:
 
 
 async def _request_admission(
-    host: str, port: int, token: pki.JoinToken, options: JoinOptions, advertise: str
+    host: str, port: int, token: pki.JoinToken, options: JoinOptions, config: NodeConfig
 ) -> Admission:
-    target = f"dns:///{host}:{port}"
-    ca = await _fetch_root_ca(target, host, port)
+    target = hostport.grpc_target([hostport.join(host, port)])
+    ca, leaf = await _fetch_root_ca(target, host, port)
     pki.check_trust(token, ca)
     key = pki.new_key()
     request = IssueRequest(
         csr=pki.create_request(key, RandomIds().new_id()).decode(),
         token=str(token),
         availability=options.availability,
-        addr=advertise,
+        addr=config.advertise_addr,
+        addr_is_fixed=bool(hostport.host_of(options.advertise_addr)),
+        external_addr=config.external_addr,
+        manager_id=_node_id_in(leaf),
+        manager_addr="" if addresses.is_local(host) else host,
         etcd_version=await _etcd_version(),
     )
+    local = config.advertise_addr if addresses.is_local(config.advertise_addr) else ""
     try:
-        response = await _request_certificate(target, ca.encode(), request)
+        async with callback.listening(local, config.ports.etcd_peer, request.csr) as callback_port:
+            request = replace(request, callback_port=callback_port)
+            response = await _request_certificate(target, ca.encode(), request)
     except Untrusted:
         raise PermissionDenied(
-            f"the server at {host}:{port} has no certificate from the cluster's CA: the address is wrong, or the "
-            "connection is being intercepted. The token was not sent"
+            f"the server at {hostport.join(host, port)} has no certificate from the cluster's CA: the address is "
+            "wrong, or the connection is being intercepted. The token was not sent"
         ) from None
     return Admission(response, ca, key)
 
 
-async def _fetch_root_ca(target: str, host: str, port: int) -> str:
-    """Return the root CA certificate that the manager reports. The caller must verify it against the join token.
+def _node_id_in(certificate: str) -> str:
+    try:
+        return pki.identity(certificate).node_id
+    except PyswarmError:  # it is not a manager's, which the next call reports
+        return ""
+
+
+async def _fetch_root_ca(target: str, host: str, port: int) -> tuple[str, str]:
+    """Return the root CA certificate that the manager reports, and its own. The caller must verify the root against the
+    join token.
 
     gRPC cannot skip verification, so a first connection fetches the manager's own certificate and the call trusts that.
     Each retry fetches the certificate again, because the manager may have renewed it between the two connections.
@@ -157,7 +193,9 @@ async def _fetch_root_ca(target: str, host: str, port: int) -> str:
     leaf = await asyncio.to_thread(_certificate_of, host, port)
     while True:
         try:
-            return cast("RootCAResponse", await _call(target, leaf.encode(), "CA.GetRootCA", Empty())).cert
+            return cast(
+                "RootCAResponse", await _call(target, leaf.encode(), "CA.GetRootCA", Empty())
+            ).cert, leaf
         except Unavailable:
             if time.monotonic() > deadline:
                 raise
@@ -197,7 +235,7 @@ def _certificate_of(host: str, port: int) -> str:
         return ssl.get_server_certificate((host, port), timeout=TIMEOUT)
     except OSError as error:
         raise Unavailable(
-            f"cannot reach a manager at {host}:{port}: {error}: is the address right, and the port open?"
+            f"cannot reach a manager at {hostport.join(host, port)}: {error}: is the address right, and the port open?"
         ) from None
 
 

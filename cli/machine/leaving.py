@@ -200,7 +200,7 @@ async def _notify_managers(config: NodeConfig) -> bool:
             continue
         try:
             tls = TLS(config.cert("ca.pem"), config.cert("node.pem"), config.cert("node.key"))
-            stub = Stub(channel(f"ipv4:{address}", tls=tls), NOTIFY_TIMEOUT)
+            stub = Stub(channel(config.grpc_target(address), tls=tls), NOTIFY_TIMEOUT)
             try:
                 await stub.unary("Dispatcher.Leave", Empty())
             finally:

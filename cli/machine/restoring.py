@@ -17,6 +17,7 @@ from manager.raft import joining
 from manager.raft.repair import lacking_space
 from manager.raft.voting import etcd_config, other_managers
 from manager.store.etcd_client import EtcdClient
+from pyswarm import hostport
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.docker import human
@@ -71,8 +72,8 @@ def _check_allowed(config: NodeConfig, force: bool) -> None:
 
 
 async def _refuse_with_quorum(config: NodeConfig) -> None:
-    for address in other_managers(config):
-        endpoint = f"{address.rpartition(':')[0]}:{config.ports.etcd_client}"
+    for address in (endpoint for api in other_managers(config) for endpoint in config.endpoints_of(api)):
+        endpoint = hostport.join(hostport.host_of(address), config.ports.etcd_client)
         async with EtcdClient([endpoint], node_tls(config)) as client:
             if await client.has_leader(endpoint):
                 raise Conflict(

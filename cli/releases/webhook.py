@@ -5,6 +5,7 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Sequence
 
+from pyswarm import hostport
 from pyswarm.api import Domain
 from pyswarm.specs import ClusterSpec
 from pyswarm.status import domains as described
@@ -19,7 +20,7 @@ def webhook_origin(spec: ClusterSpec, node_address: str, domains: Sequence[Domai
         warnings = (_domain_warning(domain) for domain in domains if domain.host == spec.ui_domain)
         return f"https://{spec.ui_domain}", next(warnings, "")
     host, _, port = (spec.ui_addr or ":PORT").rpartition(":")
-    host = node_address if host in ("", "0.0.0.0", "[::]") else host
+    host = node_address if host in ("", "0.0.0.0", "[::]") else host.strip("[]")
     warning = "GitHub " + (
         f"will refuse the certificate unless it is for {host}" if spec.ui_cert else _UNTRUSTED
     )
@@ -27,7 +28,7 @@ def webhook_origin(spec: ClusterSpec, node_address: str, domains: Sequence[Domai
         warning += f", and cannot reach the private address {host}"
     if not spec.ui_addr:
         warning = f"webhooks need the web UI, which is not served. With `--ui-addr :PORT`, {warning}"
-    return f"https://{host}:{port}", f"{warning}: {_FIX}"
+    return f"https://{hostport.join(host, port)}", f"{warning}: {_FIX}"
 
 
 def _domain_warning(domain: Domain) -> str:

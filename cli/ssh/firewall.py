@@ -6,7 +6,7 @@ import itertools
 import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from ipaddress import IPv4Network
+from ipaddress import IPv4Network, IPv6Network
 
 from cli.ssh.checks import Facts
 from pyswarm.validation.domains import UI_LINK_PORT
@@ -29,7 +29,9 @@ def ports(manager_ports: Sequence[int], data_path_port: int) -> list[str]:
     return [*tcp, f"{data_path_port}/udp", f"{data_path_port + 1}/udp"]
 
 
-def rules(facts: Facts, sources: Sequence[IPv4Network], needed: Sequence[str]) -> Iterator[Rule]:
+def rules(
+    facts: Facts, sources: Sequence[IPv4Network | IPv6Network], needed: Sequence[str]
+) -> Iterator[Rule]:
     """Yield the rules that let the source networks reach the needed ports of a server. The ports are never opened to
     all addresses, because VXLAN has no authentication."""
     for source in sources if facts.firewall else ():
@@ -40,7 +42,8 @@ def rules(facts: Facts, sources: Sequence[IPv4Network], needed: Sequence[str]) -
                 yield Rule(f"ufw show added | grep -qF 'ufw {rule}'", f"ufw {rule}", f"ufw delete {rule}")
                 continue
             rich = (
-                f'rule family="ipv4" source address="{name}" port port="{port}" protocol="{protocol}" accept'
+                f'rule family="ipv{source.version}" source address="{name}" '
+                f'port port="{port}" protocol="{protocol}" accept'
             )
             # The zone of a packet depends on its source and its interface, so every zone in use gets the rule.
             for zone, scope in itertools.product(facts.zones, ("", " --permanent")):

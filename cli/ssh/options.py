@@ -20,9 +20,11 @@ if TYPE_CHECKING:
 
 def _networks(
     ctx: click.Context, option: click.Parameter, values: tuple[str, ...]
-) -> list[ipaddress.IPv4Network]:
+) -> list[ipaddress.IPv4Network | ipaddress.IPv6Network]:
     try:
-        return [ipaddress.IPv4Network(value) for value in values]
+        if any("%" in value for value in values):  # a zone is free text, and the rules are shell commands
+            raise ValueError("a network cannot have a zone")
+        return [ipaddress.ip_network(value) for value in values]
     except ValueError as error:
         raise click.BadParameter(f"{error}: write it as 10.0.0.0/24 or 10.0.0.7", ctx, option) from None
 
@@ -33,7 +35,7 @@ ssh_options = option_set(
         multiple=True,
         metavar="NETWORK",
         callback=_networks,
-        help="With ssh://: let this IPv4 address or network reach the cluster's ports in ufw or firewalld.",
+        help="With ssh://: let this IP address or network reach the cluster's ports in ufw or firewalld.",
     ),
     click.option(
         "--sudo-password-stdin", is_flag=True, help="With ssh://: read sudo's password from standard input."

@@ -21,7 +21,7 @@ from cli.output.address_pools import pool_hint
 from cli.ssh import checks, firewall, payload
 from cli.ssh.checks import Facts
 from cli.ssh.server import AskPassword, Server, log_in
-from pyswarm import __version__
+from pyswarm import __version__, hostport, node_addresses
 from pyswarm.api import InfoResponse, JoinTokensResponse
 from pyswarm.client import Client
 from pyswarm.contexts import context_store, known_nodes
@@ -33,6 +33,7 @@ from pyswarm.objects import Node
 
 MAX_PARALLEL = 8
 """The maximum number of workers that are installed concurrently."""
+_ALL_ADDRESSES = ("", "0.0.0.0", "::")
 _STEP = "pyswarm-step "
 
 
@@ -43,7 +44,7 @@ class Request:
     flags: Sequence[str]
     """The flags to pass to `pyswarm init` or `pyswarm join` on the server."""
     manager_ports: Sequence[int]
-    open_to: Sequence[ipaddress.IPv4Network]
+    open_to: Sequence[ipaddress.IPv4Network | ipaddress.IPv6Network]
     """The networks to add firewall rules for."""
     ask_password: AskPassword
     state_dir: str = ""
@@ -89,7 +90,10 @@ def init(app: App, address: Address, request: Request, *, context: str, data_pat
     job = _Job(server, facts, "", ["start"])
     if facts.member is None:
         job = _Job(
-            server, facts, "Creating the cluster", ["init", *_advertised(server, request), *request.flags]
+            server,
+            facts,
+            "Creating the cluster",
+            ["init", *_advertised(server, request), *_external(server, request), *request.flags],
         )
     elif "--force-new-cluster" in request.flags:
         job = _Job(server, facts, "Recreating the cluster", ["init", *request.flags])
@@ -148,19 +152,27 @@ def _advertised(server: Server, request: Request) -> list[str]:
     """
     if _host_in(request, "--advertise-addr"):
         return []
-    if (listen := _host_in(request, "--listen-addr")) not in ("", "0.0.0.0"):
+    if (listen := _host_in(request, "--listen-addr")) not in _ALL_ADDRESSES:
         return [f"--advertise-addr={listen}"]
     try:
-        ip = ipaddress.IPv4Address(server.ip)
+        ip = ipaddress.ip_address(server.ip)
     except ValueError:
         return []
-    return [] if ip.is_loopback else [f"--advertise-addr={ip}"]
+    if ip.version == 6 and not ip.is_loopback and (ipv4 := server.ipv4()):
+        return [f"--advertise-addr={ipv4}"]  # managers without IPv6 can then join
+    return [] if ip.is_loopback or server.ip.startswith("fe80:") else [f"--advertise-addr={ip}"]
+
+
+def _external(server: Server, request: Request) -> list[str]:
+    """Return an --external-addr flag if SSH reached the server through 1:1 NAT, and the user gave none."""
+    ip = "" if _host_in(request, "--external-addr") else server.external_ip()
+    return [f"--external-addr={ip}"] if ip else []
 
 
 def _host_in(request: Request, flag: str) -> str:
     """Return the address or interface that the user gave with a flag, without its port; "" if there is none."""
     values = (each.removeprefix(f"{flag}=") for each in request.flags if each.startswith(f"{flag}="))
-    return next(values, "").partition(":")[0]
+    return hostport.host_of(next(values, ""))
 
 
 # ------------------------------------------------------------------------------ node add
@@ -181,10 +193,17 @@ class _Cluster:
         return self.info.cluster.spec.data_path_port if self.info.cluster is not None else 4789
 
     @property
-    def managers(self) -> Sequence[tuple[str, str]]:
-        """The join address and the API address of each manager that is up."""
-        found = (node.manager_status for node in self.nodes)
-        return [(each.addr, each.api) for each in found if each and each.reachability != "unreachable"]
+    def managers(self) -> Sequence[Sequence[tuple[str, str]]]:
+        """For each manager that is up: its join and API addresses at each of its IP addresses."""
+        hosts = node_addresses.manager_hosts(self.nodes)
+        return [
+            [
+                (hostport.with_host(status.addr, host), hostport.with_host(status.api, host))
+                for host in hosts.get(status.api, [hostport.host_of(status.api)])
+            ]
+            for node in self.nodes
+            if (status := node.manager_status) and status.reachability != "unreachable"
+        ]
 
 
 async def _describe(client: Client) -> _Cluster:
@@ -194,8 +213,12 @@ async def _describe(client: Client) -> _Cluster:
 def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Request) -> None:
     """Join the servers to the selected cluster. Servers that are already its nodes only get the firewall rules."""
     addresses = [*dict.fromkeys(addresses)]
-    for flag in ("--advertise-addr", "--data-path-addr", "--listen-addr") if len(addresses) > 1 else ():
-        if (host := _host_in(request, flag)) != "0.0.0.0" and re.fullmatch(r"[0-9.]+", host):
+    for flag in (
+        ("--advertise-addr", "--data-path-addr", "--listen-addr", "--external-addr")
+        if len(addresses) > 1
+        else ()
+    ):
+        if (host := _host_in(request, flag)) not in _ALL_ADDRESSES and re.fullmatch(r"[0-9.]+|.*:.*", host):
             raise Invalid(
                 f"{flag} {host} cannot be the address of several servers: name an interface, such as eth1, or add "
                 "the servers one at a time"
@@ -207,14 +230,15 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
         )
     jobs: list[_Job] = []
     problems: list[str] = []
-    targets = [address for pair in cluster.managers for address in pair]
+    targets = [address for manager in cluster.managers for pair in manager for address in pair]
     token = cluster.tokens.manager if role == "manager" else cluster.tokens.worker
     for address in addresses:
         server, facts = _examine(address, request, targets, progress)
         found = [*checks.problems(facts, __version__, request.manager_ports if role == "manager" else ())]
         if facts.member is None:
             found += _path_problems(cluster, facts)
-            join = ["join", "--token", "-", *request.flags, *(first for first, _ in cluster.managers[:1])]
+            remote = [_best_pair(manager, facts)[0] for manager in cluster.managers[:1]]
+            join = ["join", "--token", "-", *_external(server, request), *request.flags, *remote]
             jobs.append(_Job(server, facts, f"Joining as a {role}", join, token))
         elif any(node.id == facts.member.node_id for node in cluster.nodes):
             jobs.append(_Job(server, facts, "", ["start"]))
@@ -244,10 +268,17 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
     app.run(lambda client: _check_paths(client, {*logins} - {node.id for node in cluster.nodes}))
 
 
+def _best_pair(manager: Sequence[tuple[str, str]], facts: Facts) -> tuple[str, str]:
+    """Return the first join and API addresses of a manager that the server reaches, or else its public ones."""
+    reached = (pair for pair in manager if facts.unreachable.keys().isdisjoint(pair))
+    ipv4 = [pair for pair in manager if not pair[0].startswith("[")]
+    return next(reached, (ipv4 or manager)[-1])
+
+
 def _path_problems(cluster: _Cluster, facts: Facts) -> list[str]:
     """Return the reasons why a server cannot connect to the managers."""
     problems: list[str] = []
-    for address in (each for pair in cluster.managers for each in pair):
+    for address in (address for manager in cluster.managers for address in _best_pair(manager, facts)):
         if address.startswith("127."):
             return [
                 f"the manager advertises {address}, which no other machine can reach (see `init --advertise-addr`)"

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import re
+import socket
 import subprocess
 import threading
 from collections.abc import Callable, Sequence
@@ -13,6 +15,7 @@ from typing import IO
 from cli.machine import privileges
 from pyswarm.contexts.ssh import connection
 from pyswarm.contexts.ssh.address import Address
+from pyswarm.data_path import is_private_address
 from pyswarm.errors import Fatal, PermissionDenied
 
 _SCRIPT = Path(__file__).with_name("server.sh")
@@ -44,6 +47,27 @@ class Server:
     sudo: tuple[str, ...] = ()
     password: bytes = field(default=b"", repr=False)
     """sudo's password with a newline, if it needs one. It travels on standard input."""
+    port: int = 0
+    """The server's port in this SSH connection, as the server itself sees it."""
+
+    def ipv4(self) -> str:
+        """Return the server's address on its IPv4 default route, or ""."""
+        route = connection.run(self.address, ["ip", "-4", "route", "get", "192.0.2.1"])  # sends no packet
+        source = re.search(r" src ([0-9.]+)", route.stdout)
+        return source[1] if source else ""
+
+    def external_ip(self) -> str:
+        """Return the public address that NAT translated to the server's private one for SSH, or "".
+
+        Behind a jump host, names mean something else. A translated port shows a router that forwards single ports."""
+        destination = connection.direct_destination(self.address) if is_private_address(self.ip) else None
+        if destination is None or destination[1] != self.port or self.ip.startswith("127."):
+            return ""
+        try:
+            resolved = socket.gethostbyname_ex(destination[0])[2]
+        except (OSError, UnicodeError):
+            return ""
+        return resolved[0] if len(set(resolved)) == 1 and not is_private_address(resolved[0]) else ""
 
     def call(
         self, *arguments: str, stdin: bytes = b"", state_dir: str = "", show: Callable[[str], None]
@@ -109,11 +133,12 @@ def log_in(address: Address, ask_password: AskPassword) -> Server:
         output = (found.stderr + found.stdout).strip()
         raise PermissionDenied(f"{address}: the SSH user cannot run commands there: {output}")
     method, login, ip = words[0], words[1], "".join(words[4:5])
+    port = int(words[5]) if "".join(words[5:6]).isdecimal() else 0
     if method == "none":
         raise PermissionDenied(f"{address}: {login} is not root, and sudo is not installed: log in as root")
     if method != "password":
-        return Server(address, login, ip, ("sudo", "-n") if method == "sudo" else ())
-    server = Server(address, login, ip, _SUDO_WITH_PASSWORD, f"{ask_password(address)}\n".encode())
+        return Server(address, login, ip, ("sudo", "-n") if method == "sudo" else (), port=port)
+    server = Server(address, login, ip, _SUDO_WITH_PASSWORD, f"{ask_password(address)}\n".encode(), port)
     if (tried := server.run(["true"])).returncode:
         output = (tried.stderr.strip().splitlines() or ["no reason given"])[-1]
         raise PermissionDenied(

@@ -57,7 +57,7 @@ probe() {
     [ ! -e $home ] || [ -e $home/pyvenv.cfg ] || [ -e $home/incomplete ] || fact occupied $home
     [ ! -e "$state/node.json" ] || fact node "$(tr -d '\n' < "$state/node.json")"
     for address in "$@"; do
-        error=$(timeout 5 bash -c ': <> "/dev/tcp/$1/$2"' bash "${address%:*}" "${address##*:}" 2>&1)
+        error=$(timeout 5 bash -c ': <> "/dev/tcp/${1//[][]/}/$2"' bash "${address%:*}" "${address##*:}" 2>&1)
         case $? in
             0) ;;
             124) fact unreachable "$address no answer" ;;

@@ -9,6 +9,7 @@ from ipaddress import IPv4Address, ip_address, ip_network
 
 from manager.certificates import schedule
 from manager.state import View
+from pyswarm.node_addresses import known_addresses
 from pyswarm.objects import Certificate, Reason
 from pyswarm.specs import ProxySettings
 from pyswarm.status.codes import Code
@@ -26,10 +27,10 @@ _WRONG_SERVER = ("connection", "unauthorized", "incorrectResponse", "tls")
 def hint(view: View, host: str, addresses: Sequence[str], error_type: str) -> Reason | None:
     """Return the DNS problem that probably caused an ACME error, or None.
 
-    The cluster knows neither its IPv6 addresses nor the public address of a node behind NAT, so it blames neither."""
+    IPv6 addresses are never blamed, and public ones only if a public address of every node is known."""
     if not addresses:
         return reason(Code.DOMAIN_NOT_RESOLVED, host=host) if error_type == "dns" else None
-    behind_nat = not all(_is_public(node.status.addr) for node in view.nodes())
+    behind_nat = not all(any(map(_is_public, known_addresses(node))) for node in view.nodes())
     foreign = [address for address in _foreign(view, addresses) if not (behind_nat and _is_public(address))]
     if not foreign or error_type not in _WRONG_SERVER:
         return None
@@ -45,7 +46,7 @@ def _is_public(address: str) -> bool:
 
 def _foreign(view: View, addresses: Sequence[str]) -> list[str]:
     """Return the IPv4 addresses that belong neither to a node nor to a configured CDN or load balancer."""
-    nodes = {address for node in view.nodes() for address in (node.status.addr, node.data_path_addr)}
+    nodes = {address for node in view.nodes() for address in known_addresses(node)}
     proxy = view.settings.proxy or ProxySettings()
     ranges = [ip_network(text, strict=False) for text in (*proxy.trusted_proxies, *proxy.proxy_protocol_from)]
     return [

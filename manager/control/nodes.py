@@ -7,6 +7,7 @@ from dataclasses import replace
 from manager.control import query
 from manager.keys import trust
 from manager.planner import Transaction
+from manager.raft.addresses import check_promotion
 from manager.state import View
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, RemovedNode, TaskState
@@ -20,6 +21,8 @@ def update_node(tx: Transaction, node: Node, spec: NodeSpec) -> Node:
         raise Conflict(f"node {spec.name} already exists")
     if node.spec.role == "manager" and spec.role != "manager":
         check_quorum_without(tx.view, node)
+    if node.spec.role != "manager" and spec.role == "manager":
+        check_promotion(query.display_name(node), node, tx.view.nodes())
     changed = replace(node, spec=spec)
     tx.put(changed)
     return changed

@@ -21,7 +21,7 @@ from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.task_dependencies import preflight_successors
 from manager.orchestrator.volume_migration import users
 from manager.state import View
-from manager.volumes.copy import data_path_of, has_0_3_features
+from manager.volumes.copy import has_0_3_features, transfer_address
 from pyswarm.api import Demand, ImagePiece
 from pyswarm.api.node_commands import CopyImage, SendImage
 from pyswarm.concurrency import within
@@ -119,7 +119,10 @@ class ImageRelay:
                 tried.append(source)
                 request: CopyImage | SendImage = CopyImage(reference=reference, have=have)
                 if has_0_3_features(view, source):
-                    address, arriving = data_path_of(view, node_id), source in distribution.received
+                    address, arriving = (
+                        transfer_address(view, source, node_id),
+                        source in distribution.received,
+                    )
                     request = SendImage(
                         reference=reference, have=have, to=node_id, at=address, token=token, arriving=arriving
                     )

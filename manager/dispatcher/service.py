@@ -42,6 +42,7 @@ from manager.dispatcher.usage_history import UsageHistory
 from manager.keys.trust import trust_of
 from manager.state import Changed, View
 from manager.volumes.copy import has_0_3_features
+from pyswarm import node_addresses
 from pyswarm.api import (
     AnswerInput,
     AnswerMessage,
@@ -60,6 +61,7 @@ from pyswarm.api import (
     SocketPiece,
     UpdateStatusRequest,
 )
+from pyswarm.api.dispatcher import ManagerHosts
 from pyswarm.clock import Clock, IdSource, in_step
 from pyswarm.errors import Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import (
@@ -85,6 +87,8 @@ STALL_THRESHOLD = 0.1
 """Seconds by which a heartbeat check may run late before the manager assumes that its own process was stalled."""
 NEW_LEADER_GRACE = 2.0
 """After a leader change, a node must register within this multiple of the usual heartbeat grace period."""
+NAT_GRACE = 15.0
+"""Extra seconds for a node that cannot be probed. They let it notice that its address has changed, and reconnect."""
 RESTART_GRACE = 15.0
 """Additional seconds to wait before marking a node as down, when only its agent seems to have failed.
 
@@ -118,6 +122,8 @@ class Session:
     """Whether the agent's end of the connection was closed."""
     period: float = 0.0
     """The heartbeat period, in seconds, that the agent was last given."""
+    outbound_only: bool = False
+    """Whether NAT keeps the leader from probing the machine."""
     messages: asyncio.Queue[SessionMessage | None] = field(
         default_factory=asyncio.Queue[SessionMessage | None]
     )
@@ -220,6 +226,7 @@ class Dispatcher:
                 if self._sessions.get(peer.node_id) is session:
                     self._drop(peer.node_id)
                 raise
+            session.outbound_only = node_addresses.is_outbound_only(node)
             yield self._session_message(session, node)
             while (message := await session.messages.get()) is not None:
                 yield message
@@ -235,10 +242,12 @@ class Dispatcher:
             session.end()
 
     def _session_message(self, session: Session, node: Node) -> SessionMessage:
+        hosts = node_addresses.manager_hosts(self._controller.state.view.nodes())
         return SessionMessage(
             session_id=session.id,
             node=node,
             managers=tuple(self._managers()),
+            manager_hosts=tuple(ManagerHosts(api=api, hosts=hosts[api]) for api in hosts),
             heartbeat_period=self._announce_period(session),
             data_path_port=self._spec().data_path_port,
             root_ca=self._trust(),
@@ -430,9 +439,7 @@ class Dispatcher:
         if not has_0_3_features(self._controller.state.view, node_id):
             assignments = with_single_ports(assignments)
         if assignments.proxy is not None:
-            table = assignments.proxy
-            if not ui_domain.is_supported(self._controller.state.view.node(node_id)):
-                table = ui_domain.for_old_agent(table)
+            table = ui_domain.for_node(self._controller.state.view, assignments.proxy, node_id)
             assignments = replace(assignments, proxy=unsealed(table, self._unseal))
         if not assignments.secrets:
             return assignments
@@ -453,7 +460,7 @@ class Dispatcher:
         for changed in changes:
             if isinstance(changed.obj, Node):
                 self._node_changed(changed)
-                managers |= _api_address(changed.before) != _api_address(changed.after)
+                managers |= _manager_addresses(changed.before) != _manager_addresses(changed.after)
             elif isinstance(changed.obj, Cluster):
                 managers |= _broadcast_fields(changed.before) != _broadcast_fields(changed.after)
             elif isinstance(changed.before, Task) and (
@@ -585,6 +592,8 @@ def _deadline(session: Session, period: float, grace: float) -> float:
     """Return the time at which the session's node counts as down unless another heartbeat arrives. Heartbeats are
     expected every `period` seconds."""
     due = session.last_heartbeat + max(session.period, period) * grace
+    if session.outbound_only:
+        return due + NAT_GRACE
     last = due + RESTART_GRACE
     return last if session.disconnected else min(max(due, session.answered + period), last)
 
@@ -597,9 +606,11 @@ def _concerns_agent(before: Node, after: Node) -> bool:
     return wanted or before.spec != after.spec or (previous is None) != (now is None)
 
 
-def _api_address(obj: object) -> str:
-    """Return a manager's API address, or "" for any other object."""
-    return obj.manager_status.api if isinstance(obj, Node) and obj.manager_status is not None else ""
+def _manager_addresses(obj: object) -> tuple[str, ...]:
+    """Return a manager's API address and its IP addresses, or () for any other object."""
+    if isinstance(obj, Node) and obj.manager_status is not None and obj.manager_status.api:
+        return obj.manager_status.api, *node_addresses.hosts_of(obj)
+    return ()
 
 
 def _broadcast_fields(obj: object) -> tuple[str, int]:

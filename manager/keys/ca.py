@@ -13,21 +13,26 @@ from __future__ import annotations
 import asyncio
 import hashlib
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Literal
 
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from manager.keys import lock, tls_check
+from manager.keys import join_address, lock, tls_check
 from manager.keys.external_ca import Cfssl, ExternalSigner
 from manager.keys.sealer import Sealer, new_key
 from manager.keys.trust import Signer, issued, signer_of
+from manager.raft.addresses import voters
 from manager.raft.roles import versions
 from manager.raft.versions import check_group
 from manager.store import Put, Records, StaleWrite
+from pyswarm import node_addresses
 from pyswarm.api import Empty, IssueRequest, IssueResponse, RenewRequest, RootCAResponse, RotateCARequest
+from pyswarm.api.dispatcher import ManagerHosts
 from pyswarm.clock import Clock, base36
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
+from pyswarm.hostport import host_of
 from pyswarm.objects import Cluster, JoinTokens, Meta, Node, NodeStatus, RootCA, RootRotation
 from pyswarm.specs import ClusterSpec, ExternalCA, NodeSpec
 from pyswarm.status.codes import Code
@@ -277,18 +282,10 @@ def node_id_of(csr: str) -> str:
 
 def _addresses(node: Node) -> tuple[str, ...]:
     """Return the addresses that the node reported, without ports."""
-    reported = [node.status.addr, node.data_path_addr]
+    reported = [node.status.addr, node.data_path_addr, *node.external_addrs]
     if node.manager_status is not None:
         reported.append(node.manager_status.addr)
     return tuple(dict.fromkeys(host for text in reported if (host := host_of(text))))
-
-
-def host_of(address: str) -> str:
-    """Return the host of `10.0.0.1:2377` or `[::1]:2377`. The port is optional."""
-    if address.startswith("["):
-        return address[1:].partition("]")[0]
-    host, colon, _ = address.rpartition(":")
-    return host if colon and ":" not in host else address
 
 
 class CAService:
@@ -313,6 +310,12 @@ class CAService:
         cluster = await self._cluster()
         role = self._authority.admit(cluster, request.token)
         node_id = node_id_of(request.csr)
+        join_address.check(request)
+        await self._record_manager_address(request)
+        nodes = await self._manager_nodes() if request.manager_id else []
+        request = replace(request, addr=await join_address.choose(request, peer.address, role, voters(nodes)))
+        hosts = node_addresses.manager_hosts(nodes)
+        manager_hosts = tuple(ManagerHosts(api=api, hosts=hosts[api]) for api in hosts)
         for _ in range(_ATTEMPTS):
             known = await self._store.get("node", node_id)
             if known is not None and not isinstance(known, Node):
@@ -329,10 +332,25 @@ class CAService:
                 )
             answer = await self._sign(cluster, request.csr, node)
             if answer is not None:
-                return answer
+                return replace(answer, addr=node.status.addr, manager_hosts=manager_hosts)
         raise Conflict(
             f"cannot issue a certificate for node {node_id}: other requests keep changing the node; try again"
         )
+
+    async def _manager_nodes(self) -> list[Node]:
+        nodes = (await self._store.list("node")).objects
+        return [node for node in nodes if isinstance(node, Node) and node.manager_status is not None]
+
+    async def _record_manager_address(self, request: IssueRequest) -> None:
+        """Store the address at which the node reached a manager, which may not have known it."""
+        for _ in range(_ATTEMPTS if request.manager_id else 0):
+            manager = await self._store.get("node", request.manager_id)
+            if not isinstance(manager, Node) or manager.spec.role != "manager":
+                return
+            with suppress(StaleWrite):
+                if (changed := node_addresses.with_external(manager, request.manager_addr)) != manager:
+                    await self._store.commit([Put(changed)])
+                return
 
     async def _check_etcd(self, version: str) -> None:
         """Raise Conflict if a joining manager's etcd `version` is incompatible with the versions on the existing
@@ -376,6 +394,7 @@ class CAService:
             spec=spec,
             role=role,
             status=with_node_reason(NodeStatus(addr=request.addr, since=now), reason(Code.JOINING)),
+            external_addrs=tuple({request.external_addr} - {"", request.addr}),
             meta=Meta(created_at=now, updated_at=now),
         )
 

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from manager.raft import log_settings
 from manager.raft.versions import Version
+from pyswarm import hostport
 from pyswarm.specs import RaftSettings
 from pyswarm.transport.pki import ETCD_NAME
 
@@ -60,15 +61,11 @@ class EtcdConfig:
 
     @property
     def client_endpoint(self) -> str:
-        return _host_port(self.address, self.client_port)
+        return hostport.join(self.address, self.client_port)
 
     @property
     def peer_url(self) -> str:
-        return f"https://{_host_port(self.address, self.peer_port)}"
-
-
-def _host_port(address: str, port: int) -> str:
-    return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
+        return f"https://{hostport.join(self.address, self.peer_port)}"
 
 
 def arguments(
@@ -77,7 +74,7 @@ def arguments(
     """Return etcd's command-line flags."""
     listen = config.listen_address or config.address
     loopback = f"https://{config.local_endpoint}"
-    clients = [loopback, f"https://{_host_port(listen, config.client_port)}"]
+    clients = [loopback, f"https://{hostport.join(listen, config.client_port)}"]
     if listen in ("127.0.0.1", "0.0.0.0", "::"):
         clients = clients[1:]
     peers = {config.name: config.peer_url, **(config.initial_cluster or {})}
@@ -87,7 +84,7 @@ def arguments(
         "data-dir": str(config.data_dir),
         "listen-client-urls": ",".join(clients),
         "advertise-client-urls": f"https://{config.client_endpoint}",
-        "listen-peer-urls": f"https://{_host_port(listen, config.peer_port)}",
+        "listen-peer-urls": f"https://{hostport.join(listen, config.peer_port)}",
         "initial-advertise-peer-urls": config.peer_url,
         "initial-cluster": ",".join(f"{name}={url}" for name, url in sorted(peers.items())),
         "initial-cluster-state": "new" if config.initial_cluster is None else "existing",

@@ -24,6 +24,7 @@ import socket
 from collections.abc import Collection
 from contextlib import ExitStack
 
+from pyswarm import hostport
 from pyswarm.host.nodeconfig import Ports
 
 PERIOD = 0.5
@@ -57,9 +58,8 @@ def probe(address: str) -> ProbeResult:
 
     This call blocks. If the calling thread stalls meanwhile, that delay is not mistaken for a timeout.
     """
-    host, _, port = address.rpartition(":")
     try:
-        with socket.create_connection((host.strip("[]"), int(port)), PROBE_TIMEOUT):
+        with socket.create_connection(hostport.split(address), PROBE_TIMEOUT):
             return ProbeResult.ANSWERED
     except ConnectionRefusedError:
         return ProbeResult.REFUSED

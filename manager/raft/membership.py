@@ -29,6 +29,7 @@ from manager.store.etcd_client import (
     EtcdClient,
 )
 from manager.store.etcd_pb import rpc_pb2 as pb
+from pyswarm import hostport
 from pyswarm.clock import in_step
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
@@ -77,7 +78,10 @@ class JoinPlan:
 class Membership:
     """Reads and changes the Raft group through any of its members."""
 
-    def __init__(self, client: EtcdClient) -> None:
+    def __init__(self, client: EtcdClient, local: tuple[str, str] = ("", "")) -> None:
+        """`local` is the name and the loopback endpoint of this machine's member. Behind NAT, its advertised endpoint
+        may not work from here."""
+        self._local = local
         self._client = client
         self._changed = asyncio.Event()
         """Set when the group was changed through this object."""
@@ -89,7 +93,11 @@ class Membership:
         answer = await self._client.call(
             MEMBER_LIST, pb.MemberListRequest(linearizable=True), repeatable=True
         )
-        return sorted((_state(member) for member in answer.members), key=lambda m: m.id)
+        return sorted((self._from_here(_state(member)) for member in answer.members), key=lambda m: m.id)
+
+    def _from_here(self, member: MemberState) -> MemberState:
+        name, endpoint = self._local
+        return replace(member, endpoint=endpoint) if name and member.name == name else member
 
     async def status(self, timeout: float = 1.0) -> list[MemberState]:
         """Return all members with their health, querying each directly and concurrently."""
@@ -205,13 +213,15 @@ class Membership:
         request = pb.MoveLeaderRequest(targetID=int(candidates[0].id, 16))
         await self._client.call_member(leader.endpoint, MOVE_LEADER, request)
 
-    async def keep_address(self, name: str, peer_url: str) -> None:
-        """Update this member's peer URL in the group if its machine's address has changed."""
+    async def keep_address(self, name: str, peer_url: str, other_hosts: Sequence[str] = ()) -> None:
+        """Update this member's peer URL in the group if its machine's address has changed. A URL with one of the
+        machine's `other_hosts` stays."""
+        valid = {peer_url, *(url_with_host(peer_url, host) for host in other_hosts)}
         while True:
             with contextlib.suppress(Unavailable):
                 with contextlib.suppress(NotFound):  # it is being removed
                     member = await self.find(name)
-                    if member.peer_url != peer_url:
+                    if member.peer_url not in valid:
                         await self.move(member.id, peer_url)
                         log.info("updated this manager's peer address to %s", peer_url)
                 return
@@ -291,8 +301,14 @@ def plan(member_id: str, name: str, members: Iterable[MemberState]) -> JoinPlan:
     return JoinPlan(member_id, urls)
 
 
+def url_with_host(peer_url: str, host: str) -> str:
+    return f"https://{hostport.with_host(urlsplit(peer_url).netloc, host)}"
+
+
 def _state(member: pb.Member) -> MemberState:
     client = urlsplit(member.clientURLs[-1]).netloc if member.clientURLs else ""
+    if client and member.peerURLs:  # the leader may have moved the member to its other side of a NAT
+        client = hostport.with_host(client, urlsplit(member.peerURLs[0]).hostname or "")
     return MemberState(
         id=f"{member.ID:x}",
         name=member.name,

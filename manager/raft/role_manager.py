@@ -10,7 +10,8 @@ import logging
 from collections.abc import Awaitable, Callable, Sequence
 from urllib.parse import urlsplit
 
-from manager.raft.membership import Membership, MemberState, plan
+from manager.raft.addresses import peer_host
+from manager.raft.membership import Membership, MemberState, plan, url_with_host
 from manager.raft.roles import (
     Add,
     Joiner,
@@ -29,6 +30,7 @@ from pyswarm.api import JoinRaftRequest, JoinRaftResponse, RaftMember
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
+from pyswarm.node_addresses import nat_addresses
 from pyswarm.objects import Node
 from pyswarm.transport.rpc import Peer
 
@@ -217,6 +219,16 @@ class RoleManager:
         late = {id for id, since in self._learners.items() if now - since > LEARNER_TIMEOUT}
         return next_step(records, members, self._joiners.values(), late)
 
+    async def _move_towards(self, member: MemberState, joiner: Joiner) -> None:
+        """If the only member is behind NAT, give it the address that the second one can reach."""
+        for node in await self._nodes():
+            if node.id == member.name and nat_addresses(node):
+                url = url_with_host(
+                    member.peer_url, peer_host(node, urlsplit(joiner.peer_url).hostname or "")
+                )
+                if url != member.peer_url:
+                    await self._membership.move(member.id, url)
+
     async def _apply(self, step: Step, members: Sequence[MemberState]) -> bool:
         """Make one change to the Raft membership. Returns False if the group is not ready for it. Raises Resign if the
         leader itself must be removed."""
@@ -224,6 +236,8 @@ class RoleManager:
             match step:
                 case Add(joiner):
                     await self._report_single_manager(single_manager=False)
+                    if len(members) == 1:
+                        await self._move_towards(members[0], joiner)
                     await self._membership.add(joiner.node_id, joiner.peer_url)
                     log.info("node %s is joining the managers", joiner.node_id)
                 case Promote(member):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import socket
 from typing import Any
 
 from manager import bootstrap
@@ -18,6 +17,7 @@ from pyswarm.api import JoinRaftResponse
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.host import nodeconfig
+from pyswarm.host.addresses import is_local
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.transport.rpc import Stub, channel
 
@@ -51,12 +51,7 @@ def _etcd_listen_address(config: NodeConfig) -> str:
     """
     if config.listen_addr != ANY_ADDRESS:
         return config.listen_addr
-    with socket.socket() as probe:
-        try:
-            probe.bind((config.advertise_addr, 0))
-        except OSError:
-            return ANY_ADDRESS
-    return config.advertise_addr
+    return config.advertise_addr if is_local(config.advertise_addr) else ANY_ADDRESS
 
 
 def other_managers(config: NodeConfig) -> list[str]:
@@ -78,8 +73,9 @@ def manager_caller(config: NodeConfig) -> joining.CallManager:
 
     async def call(method: str, request: object) -> Any:
         reason = Unavailable("this node does not know the address of any other manager")
-        for address in other_managers(nodeconfig.load(config.state)):
-            stub = Stub(channel(f"ipv4:{address}", tls=node_tls(config)), CALL_TIMEOUT)
+        current = nodeconfig.load(config.state)
+        for address in other_managers(current):
+            stub = Stub(channel(current.grpc_target(address), tls=node_tls(config)), CALL_TIMEOUT)
             try:
                 return await stub.unary(method, request)
             except Unavailable as error:

@@ -17,6 +17,7 @@ from typing import Any
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.orchestrator.volume_replication import backup_secret
 from manager.state import View
+from pyswarm import hostport, node_addresses
 from pyswarm.api import AnswerInput, Demand, NodeCommand, NodeReply
 from pyswarm.api.node_commands import (
     Answer,
@@ -101,13 +102,13 @@ def non_credential_variable(secret: str) -> str:
     return next((each[1] for each in names if each and not _LOGIN.fullmatch(each[1])), "")
 
 
-def data_path_of(view: View, node_id: str) -> str:
-    """Return the address and port at which other nodes reach this node, or "" if unknown."""
-    node, cluster = view.node(node_id), view.cluster
-    if node is None or cluster is None or not node.data_path_addr:
+def transfer_address(view: View, source_id: str, target_id: str) -> str:
+    """Return the address and port at which one node reaches another, or "" if the managers must relay the data."""
+    source, target, cluster = view.node(source_id), view.node(target_id), view.cluster
+    if source is None or target is None or cluster is None:
         return ""
-    address = f"[{node.data_path_addr}]" if ":" in node.data_path_addr else node.data_path_addr
-    return f"{address}:{cluster.spec.data_path_port}"
+    host = node_addresses.transfer_host(source, target)
+    return host and hostport.join(host, cluster.spec.data_path_port)
 
 
 def has_0_3_features(view: View, node_id: str) -> bool:
@@ -123,7 +124,8 @@ def has_0_3_features(view: View, node_id: str) -> bool:
 def copy_between(view: View, broker: LogBroker, volume: Volume, target: str) -> Copy:
     """Return a `Copy` that transfers the volume from its home node to the node `target`."""
     blocks = has_0_3_features(view, volume.node_id) and has_0_3_features(view, target)
-    return Copy(broker, volume.spec.name, volume.node_id, target, data_path_of(view, target), blocks=blocks)
+    address = transfer_address(view, volume.node_id, target)
+    return Copy(broker, volume.spec.name, volume.node_id, target, address, blocks=blocks)
 
 
 class Copy:

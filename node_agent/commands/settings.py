@@ -13,8 +13,9 @@ from typing import Any
 
 from node_agent.description import generic_resource
 from node_agent.threads import in_thread
+from pyswarm import hostport
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.host import nodeconfig, supervisor
+from pyswarm.host import addresses, nodeconfig, supervisor
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.images.access import check_mirror, check_proxy, without_password
 
@@ -90,9 +91,9 @@ def _validate(changes: Mapping[str, Any]) -> Mapping[str, Any]:
 
 def _check_free(address: str) -> None:
     """Raise Invalid or Conflict unless this machine can listen on the address."""
-    host, _, port = address.rpartition(":")
+    host, port = hostport.host_of(address), address.rpartition(":")[2]
     try:
-        socket.create_server((host, int(port))).close()
+        socket.create_server((host, int(port)), family=addresses.family(host)).close()
     except (ValueError, socket.gaierror):
         raise Invalid(f"invalid address {address!r}: use IP:PORT") from None
     except OSError as error:

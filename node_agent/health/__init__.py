@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from node_agent.health import checks, facts
+from pyswarm import hostport
 from pyswarm.api.node_commands import Examine, Way
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Finding
@@ -28,7 +29,7 @@ def as_struct(finding: Finding) -> Mapping[str, Any]:
 
 def connection_tests(managers: Sequence[str]) -> tuple[Way, ...]:
     """Return one connectivity check for each manager's API address. `managers` holds the addresses as `HOST:PORT`."""
-    addresses = (each.rpartition(":") for each in managers)
+    addresses = map(hostport.split, managers)
     return tuple(
-        Way(name=host, address=host, port=int(port), what="the managers' API") for host, _, port in addresses
+        Way(name=host, address=host, port=port, what="the managers' API") for host, port in addresses
     )

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from node_agent.proxy import clients, lua, rules, turns
 from node_agent.proxy.layout import RETRY_MAP, Backend, Layout, server_name
+from pyswarm import hostport
 from pyswarm.specs import ProxySettings
 from pyswarm.validation.domains import MAX_TIMEOUT
 
@@ -325,4 +326,5 @@ def _servers(backend: Backend, *, weighted: bool) -> Iterator[str]:
             yield f"server {server_name(slot)} {_NO_TASK} disabled"
         else:
             address, port = server.endpoint
-            yield f"server {server_name(slot)} {address}:+{port} weight {server.weight if weighted else 0}"
+            endpoint = hostport.join(address, f"+{port}")
+            yield f"server {server_name(slot)} {endpoint} weight {server.weight if weighted else 0}"

@@ -14,6 +14,7 @@ from typing import Literal, NamedTuple
 
 from node_agent.proxy.layout import Endpoint
 from pyswarm.concurrency import within
+from pyswarm.host.addresses import family
 from pyswarm.objects import ProbeResult, ProxyService, ProxyTable, TaskTraffic
 
 PERIOD = 10.0
@@ -150,7 +151,7 @@ class Prober:
 
 async def _connect(endpoint: Endpoint) -> Outcome:
     try:
-        with socket.socket() as connection:
+        with socket.socket(family(endpoint[0])) as connection:
             connection.setblocking(False)
             async with asyncio.timeout(TIMEOUT):
                 await asyncio.get_running_loop().sock_connect(connection, endpoint)

@@ -49,6 +49,15 @@ class SessionRequest(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ManagerHosts(Message):
+    """The IP addresses to try, in order, for a manager that has several."""
+
+    api: str
+    """The manager's advertised host:port."""
+    hosts: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class SessionMessage(Message):
     session_id: str
     node: Node | None = None
@@ -61,6 +70,7 @@ class SessionMessage(Message):
     new session to report a changed node description."""
     root_ca: str = ""
     """The root CAs (PEM) that the node must trust from now on; "" leaves them unchanged."""
+    manager_hosts: tuple[ManagerHosts, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

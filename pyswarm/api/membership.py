@@ -3,6 +3,7 @@ encryption keys."""
 
 from __future__ import annotations
 
+from pyswarm.api.dispatcher import ManagerHosts
 from pyswarm.transport.message import Message, dataclass
 
 
@@ -22,6 +23,14 @@ class IssueRequest(Message):
     etcd_version: str = ""
     """The version of the etcd installed on the node, if any. It determines whether the node can be a manager in this
     cluster."""
+    addr_is_fixed: bool = False
+    """Whether the user chose `addr`."""
+    external_addr: str = ""
+    callback_port: int = 0
+    """The port on which the node listens during this request (`pyswarm.transport.callback`), or 0."""
+    manager_id: str = ""
+    manager_addr: str = ""
+    """The IP address at which the node reached the manager `manager_id`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,6 +42,9 @@ class IssueResponse(Message):
     managers: tuple[str, ...] = ()
     cluster_id: str = ""
     data_path_port: int = 4789
+    manager_hosts: tuple[ManagerHosts, ...] = ()
+    addr: str = ""
+    """The address that the node is to advertise."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,11 +6,12 @@ import contextlib
 import ipaddress
 import shlex
 import socket
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pyswarm import hostport
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.contexts import context_store, known_nodes
@@ -166,8 +167,7 @@ class Endpoint:
             managers = await client.managers(timeout=LEARN_TIMEOUT)
             stored = known = known_nodes.load(self._context)
             if self.login is None:
-                apis = (node.manager_status.api for node in managers if node.manager_status is not None)
-                known = replace(known, managers=tuple(filter(None, apis)))
+                known = replace(known, managers=tuple(_api_addresses(managers)))
             else:
                 if all(known.logins.get(node.id) != str(self.login) for node in managers):
                     info = await client.info()
@@ -175,6 +175,13 @@ class Endpoint:
                 known = with_ssh_managers(known, managers, self.login)
             if known != stored:
                 known_nodes.save(self._context, known)
+
+
+def _api_addresses(managers: Sequence[Node]) -> Iterator[str]:
+    for node in managers:
+        if node.manager_status is not None and (api := node.manager_status.api):
+            yield api
+            yield from (hostport.with_host(api, host) for host in node.external_addrs)
 
 
 def with_ssh_managers(known: KnownNodes, managers: Sequence[Node], used: Address) -> KnownNodes:
@@ -185,7 +192,7 @@ def with_ssh_managers(known: KnownNodes, managers: Sequence[Node], used: Address
     """
     reached = [known.logins[node.id] for node in managers if node.id in known.logins]
     others = (node.manager_status for node in managers if node.id not in known.logins)
-    hosts = (_ip(status.api.rpartition(":")[0]) for status in others if status is not None)
+    hosts = (_ip(hostport.host_of(status.api)) for status in others if status is not None)
     assumed = [str(replace(used, host=host)) for host in hosts if host]
     return replace(known, managers=(*reached, *assumed), preferred=str(used))
 
@@ -215,9 +222,7 @@ def grpc_target(addresses: Sequence[str]) -> str:
     pairs = dict.fromkeys(found)
     if not pairs:
         return f"dns:///{addresses[0]}"
-    if not any(":" in ip for ip, _ in pairs):
-        return "ipv4:" + ",".join(f"{ip}:{port}" for ip, port in pairs)
-    return "ipv6:" + ",".join(f"[{ip if ':' in ip else f'::ffff:{ip}'}]:{port}" for ip, port in pairs)
+    return hostport.grpc_target(hostport.join(ip, port) for ip, port in pairs)
 
 
 def _ip(text: str) -> str:

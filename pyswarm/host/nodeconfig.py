@@ -19,11 +19,12 @@ import dataclasses
 import fcntl
 import json
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
 
+from pyswarm import hostport
 from pyswarm.errors import Fatal, Locked, NotFound
 from pyswarm.host import durable
 from pyswarm.host.limits import lacking
@@ -75,7 +76,7 @@ class NodeConfig:
     advertise_addr: str = "127.0.0.1"
     """IP address under which others reach this node."""
     data_path_addr: str = "127.0.0.1"
-    """IP address of the VXLAN traffic."""
+    """The local IP address for overlay traffic. Unlike the advertised one, it is never a router's."""
     data_path_port: int = 4789
     listen_addr: str = "0.0.0.0"
     ports: Ports = field(default_factory=Ports)
@@ -110,6 +111,31 @@ class NodeConfig:
     """What restarts the daemons: `systemd` or `supervisor`."""
     prefer_crun: bool = True
     """Whether crun replaces a `runtime` of runc, which every release has stored by default, where crun works."""
+    external_addr: str = ""
+    """An address that a router forwards to this node, as given to `init` or `join`."""
+    manager_hosts: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
+    """The IP addresses to try for those of `managers` that have several."""
+
+    def endpoints_of(self, manager: str) -> list[str]:
+        """Return each host:port to try for the manager with this advertised API address.
+
+        A node never calls its own address on a router, which may not send the packets back."""
+        if manager == self.api_address and self.role == "manager":
+            is_local = self.advertise_addr == self.data_path_addr
+            return [manager if is_local else hostport.with_host(manager, "127.0.0.1")]
+        hosts = self.manager_hosts.get(manager, ())
+        return [hostport.with_host(manager, host) for host in hosts] or [manager]
+
+    def grpc_target(self, manager: str) -> str:
+        return hostport.grpc_target(self.endpoints_of(manager))
+
+    @property
+    def manager_endpoints(self) -> list[str]:
+        """Every known host:port of every manager's API."""
+        others = (
+            hostport.with_host(api, host) for api, hosts in self.manager_hosts.items() for host in hosts
+        )
+        return list(dict.fromkeys((*self.managers, *others)))
 
     @property
     def state(self) -> Path:
@@ -149,12 +175,12 @@ class NodeConfig:
     @property
     def join_address(self) -> str:
         """The host:port at which new nodes join through this node, if it is a manager."""
-        return f"{self.advertise_addr}:{self.ports.join}"
+        return hostport.join(self.advertise_addr, self.ports.join)
 
     @property
     def api_address(self) -> str:
         """The host:port of this node's API, if it is a manager. It is also the manager's name in leader elections."""
-        return f"{self.advertise_addr}:{self.ports.api}"
+        return hostport.join(self.advertise_addr, self.ports.api)
 
     @property
     def session_file(self) -> Path:
@@ -195,6 +221,14 @@ def directories(environ: Mapping[str, str] = os.environ) -> tuple[Path, Path]:
 def load(state: Path) -> NodeConfig:
     """Return the node's settings. Raises NotFound if the node is in no cluster, and Fatal if the file is damaged."""
     return _read(state / "node.json")
+
+
+def reloaded(config: NodeConfig) -> NodeConfig:
+    """Return the settings as the agent last saved them, or `config` if they cannot be read."""
+    try:
+        return load(config.state)
+    except (NotFound, Fatal, OSError):
+        return config
 
 
 def locked(config: NodeConfig) -> bool:

@@ -172,6 +172,8 @@ class Node(Message):
     number: int = 0
     """A small number that is unique in the cluster and gives the node's tunnel addresses; 0 until it registers."""
     addresses: NodeAddresses = field(default_factory=NodeAddresses)
+    external_addrs: tuple[str, ...] = ()
+    """Other addresses at which SSH or a joining node reached this node, such as its public one behind 1:1 NAT."""
 
     @property
     def node_addr(self) -> str:

@@ -39,6 +39,7 @@ from pyswarm.api import (
     UpdateStatusRequest,
 )
 from pyswarm.errors import Invalid, NotFound, PermissionDenied
+from pyswarm.host.nodeconfig import NodeConfig, Ports
 from pyswarm.objects import (
     Assignments,
     Node,
@@ -183,7 +184,11 @@ async def test_a_man_in_the_middle_gets_no_token(target: Cluster, tmp_path: Path
     try:
         with pytest.raises(PermissionDenied, match=r"being intercepted. The token was not sent"):
             await joining._request_admission(  # pyright: ignore[reportPrivateUsage]
-                "127.0.0.1", middle.port, pki.parse_token(token), options, "127.0.0.1"
+                "127.0.0.1",
+                middle.port,
+                pki.parse_token(token),
+                options,
+                NodeConfig(node_id="", cluster_id="", ports=Ports(etcd_peer=0)),
             )
     finally:
         await middle.close()

@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from node_agent.network.plan.published_ports import PortPlan
+from pyswarm import hostport
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,7 +28,7 @@ def manager_ports(managers: Iterable[str], ports: Iterable[int], *, is_manager: 
     found: set[str] = set()
     for manager in managers:
         with suppress(ValueError):
-            found.add(str(ipaddress.ip_address(manager.rpartition(":")[0].strip("[]"))))
+            found.add(str(ipaddress.ip_address(hostport.host_of(manager))))
     return ManagerPorts(addresses=frozenset(found), ports=tuple(sorted(ports)), here=is_manager)
 
 

@@ -72,6 +72,17 @@ def _route_id(*query: str) -> str:
     return hashlib.sha256(repr((query, settings)).encode()).hexdigest()[:40]
 
 
+def direct_destination(address: Address) -> tuple[str, int] | None:
+    """Return the host and port to which `ssh` connects, or None if it goes through a jump host or a proxy."""
+    result = subprocess.run(
+        _command_line(address, "-G"), stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
+    )
+    settings = dict(line.partition(" ")[::2] for line in result.stdout.splitlines())
+    if settings.keys() & {"proxyjump", "proxycommand"} or not settings.get("port", "").isdecimal():
+        return None
+    return settings.get("hostname", address.host), int(settings["port"])
+
+
 def start(address: Address, command: Sequence[str], stdin: Stream, stdout: Stream) -> subprocess.Popen[bytes]:
     """Start a command on the server, with standard error on a pipe. `ssh` shows its own prompts on the terminal.
 

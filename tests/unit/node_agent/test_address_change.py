@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from node_agent import address_change
+from pyswarm.host import addresses
 from pyswarm.host.nodeconfig import NodeConfig
 
 WORKER = NodeConfig(node_id="n", cluster_id="c", managers=("127.0.0.1:2378",))
@@ -14,9 +15,9 @@ GONE = "192.0.2.77"
 
 
 def test_local_addresses_and_source_addresses_are_detected() -> None:
-    assert address_change.is_local_address("127.0.0.1") and not address_change.is_local_address(GONE)
-    assert address_change.source_address_towards(["nobody:2378", "127.0.0.1:2378"]) == "127.0.0.1"
-    assert address_change.source_address_towards([]) == ""
+    assert addresses.is_local("127.0.0.1") and not addresses.is_local(GONE)
+    assert addresses.source_towards(["nobody", "127.0.0.1"]) == "127.0.0.1"
+    assert addresses.source_towards([]) == ""
 
 
 @pytest.mark.parametrize(
@@ -47,7 +48,7 @@ def test_local_addresses_and_source_addresses_are_detected() -> None:
 def test_only_a_lost_address_is_replaced(
     changes: dict[str, str], found: dict[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(address_change, "source_address_towards", lambda managers: "10.0.0.7")
+    monkeypatch.setattr(addresses, "source_towards", lambda managers: "10.0.0.7")
     monkeypatch.setattr(
         address_change,
         "_is_reachable",
@@ -58,7 +59,7 @@ def test_only_a_lost_address_is_replaced(
 
 def test_a_machine_without_a_route_keeps_its_address(monkeypatch: pytest.MonkeyPatch) -> None:
     for way in ("", "127.0.0.1"):
-        monkeypatch.setattr(address_change, "source_address_towards", lambda managers, way=way: way)
+        monkeypatch.setattr(addresses, "source_towards", lambda managers, way=way: way)
         assert address_change.other_addresses(replace(WORKER, data_path_addr=GONE)) == {}
 
 
@@ -74,7 +75,7 @@ def test_a_machine_without_a_route_keeps_its_address(monkeypatch: pytest.MonkeyP
 def test_a_manager_does_not_switch_to_an_address_that_its_peers_may_not_reach(
     others: tuple[str, ...], answering: bool, own: set[str], moves: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(address_change, "source_address_towards", lambda managers: "10.0.0.7")
+    monkeypatch.setattr(addresses, "source_towards", lambda managers: "10.0.0.7")
     monkeypatch.setattr(address_change, "_is_reachable", lambda place, address: answering)
     monkeypatch.setattr(address_change, "own_addresses", lambda config: own)
     managers = (f"{GONE}:2378", *others)

@@ -23,6 +23,7 @@ import pytest
 from cli.machine import initializing, leaving
 from cli.machine.initializing import InitOptions, InitResult
 from manager.bootstrap import NEW_ROOT
+from pyswarm import hostport
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound
 from pyswarm.host import daemons, nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig, Ports, write_private
@@ -56,19 +57,19 @@ def _recorder(done: list[str], word: str) -> Callable[[object], None]:
     ],
 )
 def test_addresses_with_and_without_port(text: str, host: str, port: int) -> None:
-    assert initializing.split_port(text) == (host, port)
+    assert hostport.split(text) == (host, port)
 
 
 @pytest.mark.parametrize("text", ["10.0.0.1:x", "10.0.0.1:0", "10.0.0.1:65536", "[::1]:-1"])
 def test_invalid_ports_are_refused(text: str) -> None:
     with pytest.raises(Invalid, match="from 1 to 65535"):
-        initializing.split_port(text)
+        hostport.split(text)
 
 
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("fd00::1", "only over IPv4"),
+        ("fe80::1", "one link only"),
         ("0.0.0.0", "not an address that other nodes"),
         ("224.0.0.1", "not an address that other nodes"),
         ("nowhere0", "neither an IP address nor an interface"),

@@ -14,6 +14,7 @@ from cli.machine import joining
 from cli.machine.joining import JoinOptions
 from pyswarm.api import Empty, IssueRequest, IssueResponse, RenewRequest, RootCAResponse
 from pyswarm.errors import PermissionDenied, Unavailable
+from pyswarm.host.nodeconfig import NodeConfig, Ports
 from pyswarm.transport import pki
 from pyswarm.transport.pki import Subject
 from pyswarm.transport.rpc import JOIN_OPTIONS, Peer, add_service, identify_tls
@@ -52,7 +53,11 @@ async def admitted(manager: Manager) -> IssueResponse:
         token = pki.join_token(ROOT.cert.decode(), pki.new_token_secret())
         options = JoinOptions(token=token, remote=f"127.0.0.1:{port}")
         admission = await joining._request_admission(  # pyright: ignore[reportPrivateUsage]
-            "127.0.0.1", port, pki.parse_token(token), options, "127.0.0.1"
+            "127.0.0.1",
+            port,
+            pki.parse_token(token),
+            options,
+            NodeConfig(node_id="", cluster_id="", ports=Ports(etcd_peer=0)),
         )
         return admission.answer
     finally:

@@ -9,11 +9,12 @@ import pytest
 from cryptography import x509
 
 from manager.keys import trust
-from manager.keys.ca import Authority, CAService, host_of, node_id_of
+from manager.keys.ca import Authority, CAService, node_id_of
 from manager.keys.sealer import Sealer, new_key
 from manager.store import Delete, Put
 from pyswarm.api import Empty, IssueRequest, RenewRequest
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
+from pyswarm.hostport import host_of
 from pyswarm.objects import Cluster, ManagerStatus, Node, NodeStatus
 from pyswarm.specs import ClusterSpec, NodeSpec
 from pyswarm.transport import pki

@@ -1,0 +1,60 @@
+"""Chooses the address that a joining node advertises."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from ipaddress import ip_address
+
+from manager.raft import addresses
+from pyswarm import hostport
+from pyswarm.api import IssueRequest
+from pyswarm.data_path import is_private_address
+from pyswarm.errors import Conflict, Invalid
+from pyswarm.node_addresses import nat_addresses
+from pyswarm.objects import Node
+from pyswarm.transport import callback
+
+
+def check(request: IssueRequest) -> None:
+    """Raise Invalid unless the addresses that would be called or stored are IP addresses."""
+    called = (request.addr,) if request.callback_port else ()
+    for host in filter(None, (*called, request.external_addr, request.manager_addr)):
+        try:
+            if "%" in host or ip_address(host).is_unspecified:
+                raise ValueError
+        except ValueError:
+            raise Invalid(f"cannot join: {host!r} is not a machine's IP address") from None
+    if not 0 <= request.callback_port < 65536:
+        raise Invalid(f"cannot join: {request.callback_port} is not a port")
+
+
+async def choose(request: IssueRequest, observed: str, role: str, managers: Sequence[Node]) -> str:
+    """Return the node's own address if the leader reaches it there, or else its address on a router that forwards it.
+
+    `observed` is the request's source. A worker needs neither address. Raises Conflict for an unreachable manager."""
+    is_direct = observed in ("", request.addr)
+    if not request.callback_port or (role == "worker" and (is_direct or request.addr_is_fixed)):
+        return request.addr
+    hosts = _candidates(request, observed, managers)
+    host = await callback.first_answering(hosts, request.callback_port, request.csr)
+    if role == "worker":
+        return host or request.addr
+    if not host:
+        tried = " or ".join(hostport.join(host, request.callback_port) for host in hosts)
+        cause = "a firewall" if is_direct else "NAT or a firewall"
+        raise Conflict(
+            f"this machine cannot be a manager: {addresses.RULE}, and {cause} keeps the leader from connecting to "
+            f"{tried}. Open or forward the managers' ports, or join as a worker"
+        )
+    outside = any(request.manager_addr in nat_addresses(manager) for manager in managers)
+    addresses.check_address("this machine", host, managers, outside=outside and not is_private_address(host))
+    return host
+
+
+def _candidates(request: IssueRequest, observed: str, managers: Sequence[Node]) -> list[str]:
+    if request.addr_is_fixed:
+        return [request.addr]
+    hosts = list(dict.fromkeys(filter(None, (request.addr, observed, request.external_addr))))
+    if addresses.use_public_addresses(managers):
+        return [host for host in hosts if not is_private_address(host)] or hosts
+    return hosts
