@@ -1,0 +1,67 @@
+"""Several managers behind NAT, and with IPv6 only. Run by `make test-routed-managers`."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+
+import pytest
+
+from pyswarm.errors import PyswarmError
+from tests.e2e.internet import Namespace, Uplink
+from tests.e2e.routed_cluster import RoutedCluster, isolation_flags
+from tests.e2e.cluster import until
+
+
+@contextlib.contextmanager
+def routed(*uplinks: Uplink, managers: int) -> Iterator[RoutedCluster]:
+    cluster = RoutedCluster("n", *uplinks, managers=managers)
+    try:
+        yield cluster
+    finally:
+        cluster.leave()
+
+
+def wait_for(cluster: RoutedCluster, *, ready: int, followers: int, at: int = 0) -> None:
+    def settled() -> bool:
+        with contextlib.suppress(PyswarmError):
+            listing = cluster.lab.machines[at].pyswarm("node", "ls")
+            return (listing.count("Ready"), listing.count("Reachable")) == (ready, followers)
+        return False
+
+    until(settled, f"{ready} nodes are ready, and {followers} managers follow", 90)
+
+
+def test_managers_in_three_clouds_outlive_the_first() -> None:
+    with routed(Uplink.CLOUD, Uplink.CLOUD, Uplink.CLOUD, Uplink.HOME, managers=2) as cluster:
+        cluster.init()
+        assert "203.0.113.1:2377" in cluster.cli("join-token", "worker")
+        with pytest.raises(PyswarmError, match="must reach each other directly"):
+            cluster.first.pyswarm("node", "promote", "w2")
+        cluster.cli("node", "promote", "w1")
+        wait_for(cluster, ready=4, followers=2)
+        cluster.first.end_processes()
+        wait_for(cluster, ready=3, followers=1, at=1)
+
+
+def test_a_neighbour_becomes_a_manager_at_the_private_address_but_a_home_does_not() -> None:
+    with routed(Uplink.CLOUD, Uplink.CLOUD, Uplink.HOME, managers=3) as cluster:
+        first, neighbour, home = cluster.lab.machines
+        sites = cluster.internet.sites
+        sites["m2"].router.ip("link set lan down", f"link set lan name lan2 netns {sites['m1'].router.path}")
+        sites["m1"].router.ip("link set lan2 up", "address add 172.31.2.1/24 dev lan2")
+        first.pyswarm("init", "--advertise-addr", "203.0.113.1", *isolation_flags(first))
+        token = cluster.cli("join-token", "-q", "manager").strip()
+        with pytest.raises(PyswarmError, match="must reach each other directly"):
+            home.pyswarm("join", "--token", token, *isolation_flags(home), "203.0.113.1")
+        neighbour.pyswarm("join", "--token", token, *isolation_flags(neighbour), "172.31.1.10")
+        wait_for(cluster, ready=2, followers=1, at=1)
+
+
+def test_managers_with_only_ipv6_serve_the_web_ui() -> None:
+    with routed(Uplink.IPV6, Uplink.IPV6, managers=2) as cluster:
+        cluster.init()
+        assert "[2001:db8:1::10]:2377" in cluster.cli("join-token", "worker")
+        wait_for(cluster, ready=2, followers=1, at=1)
+        cluster.cli("swarm", "update", "--ui-domain", "ui.internal")
+        until(lambda: "<html" in cluster.get("m2", "https://ui.internal/"), "the web UI is served", 90)
