@@ -108,6 +108,9 @@ test-machines-short: deps-machines .venv/installed-dev
 # Run the part of test-machines that covers direct and relayed paths with the kernel's WireGuard (as root)
 test-wireguard: deps-machines .venv/installed-dev
 	$(GUEST_TESTS) -s tests/machines/test_kernel_wireguard.py $(ARGS)
+# Test several managers behind NAT and with IPv6 only (as root)
+test-routed-managers: deps-dev .venv/installed-dev
+	$(BIN)/python -m pytest tests/e2e/routed_managers.py $(ARGS)
 
 # Test installation over SSH with a connection cut at each step, and failover (as root)
 test-ssh: deps-dev .venv/installed-dev

@@ -68,6 +68,8 @@ FOR_KEY = "pyswarm-for"
 caller's certificate, or `session TOKEN` for a user signed in to the web UI."""
 BY_KEY = "pyswarm-by"
 """The metadata key for the original caller's name, percent-encoded, in a call made on their behalf."""
+FROM_KEY = "pyswarm-from"
+"""The metadata key for the original caller's IP address."""
 UNTRUSTED = "CERTIFICATE_VERIFY_FAILED"
 """The text that appears in gRPC's error when it does not trust the server's certificate."""
 NOT_CONNECTED = "failed to connect"
@@ -158,7 +160,7 @@ class Peer:
     session: str = ""
     """The session token of a user signed in to the web UI, used instead of a certificate's id."""
     address: str = field(default="", compare=False)
-    """The IP address that the connection came from, if the caller has a certificate."""
+    """The IP address that the connection came from."""
 
 
 def identify_local(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
@@ -187,7 +189,7 @@ def identify_tls(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
 
     identity = peer_identity(cast("Any", context.auth_context()))
     if identity is None:
-        return Peer("anyone")
+        return Peer("anyone", address=source_address(context.peer()))
     role: Role = "admin" if identity.role == "client" else identity.role
     by = identity.node_id if identity.role == "client" else ""
     direct_peer = Peer(
@@ -202,7 +204,8 @@ def identify_tls(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
     if FORWARDED_KEY not in metadata:
         return direct_peer
     if role == "manager" and FOR_KEY in metadata:
-        return replace(_original(metadata), forwarded=True, serial=identity.serial)
+        address = metadata.get(FROM_KEY, "")
+        return replace(_original(metadata), forwarded=True, serial=identity.serial, address=address)
     return replace(direct_peer, forwarded=True)
 
 
@@ -234,7 +237,8 @@ def on_behalf_of(peer: Peer) -> tuple[str, str]:
 def _caller_metadata(peer: Peer) -> tuple[tuple[str, str], ...]:
     """Return all metadata that a manager forwards about the caller."""
     by = ((BY_KEY, quote(peer.by)),) if peer.by else ()
-    return (on_behalf_of(peer), *by)
+    source = ((FROM_KEY, peer.address),) if peer.address else ()
+    return (on_behalf_of(peer), *by, *source)
 
 
 Identify = Callable[[grpc.aio.ServicerContext[Any, Any]], Peer]

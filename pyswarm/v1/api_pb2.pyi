@@ -1187,8 +1187,16 @@ class SessionRequest(_message.Message):
     local_addrs: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., session_id: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., addr: _Optional[str] = ..., join_addr: _Optional[str] = ..., api_addr: _Optional[str] = ..., going_down: _Optional[bool] = ..., running_tasks: _Optional[_Iterable[str]] = ..., boot_id: _Optional[str] = ..., clone: _Optional[bool] = ..., moved_to: _Optional[str] = ..., local_addrs: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class ManagerHosts(_message.Message):
+    __slots__ = ("api", "hosts")
+    API_FIELD_NUMBER: _ClassVar[int]
+    HOSTS_FIELD_NUMBER: _ClassVar[int]
+    api: str
+    hosts: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, api: _Optional[str] = ..., hosts: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class SessionMessage(_message.Message):
-    __slots__ = ("session_id", "node", "managers", "heartbeat_period", "data_path_port", "takes_descriptions", "root_ca")
+    __slots__ = ("session_id", "node", "managers", "heartbeat_period", "data_path_port", "takes_descriptions", "root_ca", "manager_hosts")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     MANAGERS_FIELD_NUMBER: _ClassVar[int]
@@ -1196,6 +1204,7 @@ class SessionMessage(_message.Message):
     DATA_PATH_PORT_FIELD_NUMBER: _ClassVar[int]
     TAKES_DESCRIPTIONS_FIELD_NUMBER: _ClassVar[int]
     ROOT_CA_FIELD_NUMBER: _ClassVar[int]
+    MANAGER_HOSTS_FIELD_NUMBER: _ClassVar[int]
     session_id: str
     node: _objects_pb2.Node
     managers: _containers.RepeatedScalarFieldContainer[str]
@@ -1203,7 +1212,8 @@ class SessionMessage(_message.Message):
     data_path_port: int
     takes_descriptions: bool
     root_ca: str
-    def __init__(self, session_id: _Optional[str] = ..., node: _Optional[_Union[_objects_pb2.Node, _Mapping]] = ..., managers: _Optional[_Iterable[str]] = ..., heartbeat_period: _Optional[float] = ..., data_path_port: _Optional[int] = ..., takes_descriptions: _Optional[bool] = ..., root_ca: _Optional[str] = ...) -> None: ...
+    manager_hosts: _containers.RepeatedCompositeFieldContainer[ManagerHosts]
+    def __init__(self, session_id: _Optional[str] = ..., node: _Optional[_Union[_objects_pb2.Node, _Mapping]] = ..., managers: _Optional[_Iterable[str]] = ..., heartbeat_period: _Optional[float] = ..., data_path_port: _Optional[int] = ..., takes_descriptions: _Optional[bool] = ..., root_ca: _Optional[str] = ..., manager_hosts: _Optional[_Iterable[_Union[ManagerHosts, _Mapping]]] = ...) -> None: ...
 
 class HeartbeatRequest(_message.Message):
     __slots__ = ("session_id", "restarting")
@@ -1332,34 +1342,48 @@ class RootCAResponse(_message.Message):
     def __init__(self, cert: _Optional[str] = ...) -> None: ...
 
 class IssueRequest(_message.Message):
-    __slots__ = ("csr", "token", "availability", "addr", "etcd_version")
+    __slots__ = ("csr", "token", "availability", "addr", "etcd_version", "addr_is_fixed", "external_addr", "callback_port", "manager_id", "manager_addr")
     CSR_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     AVAILABILITY_FIELD_NUMBER: _ClassVar[int]
     ADDR_FIELD_NUMBER: _ClassVar[int]
     ETCD_VERSION_FIELD_NUMBER: _ClassVar[int]
+    ADDR_IS_FIXED_FIELD_NUMBER: _ClassVar[int]
+    EXTERNAL_ADDR_FIELD_NUMBER: _ClassVar[int]
+    CALLBACK_PORT_FIELD_NUMBER: _ClassVar[int]
+    MANAGER_ID_FIELD_NUMBER: _ClassVar[int]
+    MANAGER_ADDR_FIELD_NUMBER: _ClassVar[int]
     csr: str
     token: str
     availability: str
     addr: str
     etcd_version: str
-    def __init__(self, csr: _Optional[str] = ..., token: _Optional[str] = ..., availability: _Optional[str] = ..., addr: _Optional[str] = ..., etcd_version: _Optional[str] = ...) -> None: ...
+    addr_is_fixed: bool
+    external_addr: str
+    callback_port: int
+    manager_id: str
+    manager_addr: str
+    def __init__(self, csr: _Optional[str] = ..., token: _Optional[str] = ..., availability: _Optional[str] = ..., addr: _Optional[str] = ..., etcd_version: _Optional[str] = ..., addr_is_fixed: _Optional[bool] = ..., external_addr: _Optional[str] = ..., callback_port: _Optional[int] = ..., manager_id: _Optional[str] = ..., manager_addr: _Optional[str] = ...) -> None: ...
 
 class IssueResponse(_message.Message):
-    __slots__ = ("node_id", "cert", "role", "managers", "cluster_id", "data_path_port")
+    __slots__ = ("node_id", "cert", "role", "managers", "cluster_id", "data_path_port", "manager_hosts", "addr")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     CERT_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
     MANAGERS_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_PATH_PORT_FIELD_NUMBER: _ClassVar[int]
+    MANAGER_HOSTS_FIELD_NUMBER: _ClassVar[int]
+    ADDR_FIELD_NUMBER: _ClassVar[int]
     node_id: str
     cert: str
     role: str
     managers: _containers.RepeatedScalarFieldContainer[str]
     cluster_id: str
     data_path_port: int
-    def __init__(self, node_id: _Optional[str] = ..., cert: _Optional[str] = ..., role: _Optional[str] = ..., managers: _Optional[_Iterable[str]] = ..., cluster_id: _Optional[str] = ..., data_path_port: _Optional[int] = ...) -> None: ...
+    manager_hosts: _containers.RepeatedCompositeFieldContainer[ManagerHosts]
+    addr: str
+    def __init__(self, node_id: _Optional[str] = ..., cert: _Optional[str] = ..., role: _Optional[str] = ..., managers: _Optional[_Iterable[str]] = ..., cluster_id: _Optional[str] = ..., data_path_port: _Optional[int] = ..., manager_hosts: _Optional[_Iterable[_Union[ManagerHosts, _Mapping]]] = ..., addr: _Optional[str] = ...) -> None: ...
 
 class RenewRequest(_message.Message):
     __slots__ = ("csr",)

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 import pytest
 
 from pyswarm.errors import PyswarmError
-from tests.e2e.internet import Namespace, Uplink
-from tests.e2e.routed_cluster import RoutedCluster, isolation_flags
 from tests.e2e.cluster import until
+from tests.e2e.internet import Uplink
+from tests.e2e.routed_cluster import RoutedCluster, isolation_flags
 
 
 @contextlib.contextmanager

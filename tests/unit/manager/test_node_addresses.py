@@ -31,7 +31,9 @@ def node(local: str, *, advertised: str = "", seen: str = "", external: str = ""
 
 
 def manager(member: Node) -> Node:
-    return replace(member, manager_status=ManagerStatus(api=hostport.join(member.status.addr, 2378), raft_id="1"))
+    return replace(
+        member, manager_status=ManagerStatus(api=hostport.join(member.status.addr, 2378), raft_id="1")
+    )
 
 
 FIRST = manager(node("10.0.0.4", external="203.0.113.1"))
@@ -51,13 +53,18 @@ HOME = node("192.168.1.10", seen="203.0.113.3")
         (node("192.168.1.11", seen="203.0.113.3"), HOME, "192.168.1.10"),
     ],
 )
-def test_a_transfer_uses_a_private_address_only_within_its_network(source: Node, target: Node, host: str) -> None:
+def test_a_transfer_uses_a_private_address_only_within_its_network(
+    source: Node, target: Node, host: str
+) -> None:
     assert node_addresses.transfer_host(source, target) == host
 
 
 def test_a_private_address_that_two_managers_have_is_not_tried() -> None:
     assert node_addresses.manager_hosts([FIRST]) == {"10.0.0.4:2378": ("10.0.0.4", "203.0.113.1")}
-    assert [*node_addresses.manager_hosts([FIRST, manager(CLOUD)]).values()] == [("203.0.113.1",), ("203.0.113.2",)]
+    assert [*node_addresses.manager_hosts([FIRST, manager(CLOUD)]).values()] == [
+        ("203.0.113.1",),
+        ("203.0.113.2",),
+    ]
 
 
 def test_the_second_manager_decides_the_first_ones_etcd_address() -> None:
@@ -67,7 +74,8 @@ def test_the_second_manager_decides_the_first_ones_etcd_address() -> None:
 
 
 @pytest.mark.parametrize(
-    ("worker", "cause"), [(HOME, "behind NAT"), (CLOUD, "private network"), (node("2001:db8::2"), "IP version")]
+    ("worker", "cause"),
+    [(HOME, "behind NAT"), (CLOUD, "private network"), (node("2001:db8::2"), "IP version")],
 )
 def test_a_node_that_the_managers_cannot_reach_is_not_promoted(worker: Node, cause: str) -> None:
     addresses.check_promotion("w", CLOUD, [FIRST])
@@ -76,7 +84,10 @@ def test_a_node_that_the_managers_cannot_reach_is_not_promoted(worker: Node, cau
 
 
 async def test_another_machine_at_the_joining_nodes_address_is_not_taken_for_it() -> None:
-    async with callback.listening("127.0.0.2", 0, "other") as port, callback.listening("127.0.0.3", port, "own"):
+    async with (
+        callback.listening("127.0.0.2", 0, "other") as port,
+        callback.listening("127.0.0.3", port, "own"),
+    ):
         request = IssueRequest(csr="own", token="", addr="127.0.0.2", callback_port=port)
         assert await join_address.choose(request, "127.0.0.3", "manager", []) == "127.0.0.3"
         assert await join_address.choose(request, "127.0.0.4", "worker", []) == "127.0.0.2"
