@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import socket
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -84,7 +85,6 @@ def format_finding(finding: Finding) -> str:
 
 def _check_this_machine(app: App) -> Report:
     """Check this machine, whether it is a node or not, without asking a manager for anything."""
-    import socket
 
     from node_agent import health
     from pyswarm.host import nodeconfig

@@ -411,6 +411,8 @@ def interface_addresses() -> dict[str, list[str]]:
     result = subprocess.run(["ip", "-j", "addr", "show", "up"], capture_output=True, text=True, check=True)
     found: dict[str, list[str]] = {}
     for link in json.loads(result.stdout or "[]"):
+        if "flags" not in link:  # `ip` prints an empty object for a link that is down
+            continue
         if "LOOPBACK" in link["flags"] or link["ifname"].startswith(
             ("docker", "br-", "veth", "cni", "virbr")
         ):
