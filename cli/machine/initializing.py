@@ -26,8 +26,8 @@ from pyswarm import hostport
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
 from pyswarm.host import daemons, manager_findings, nodeconfig, supervisor, tmpfs
-from pyswarm.host.daemons import choose_service_manager, last_log_lines, start, stop
 from pyswarm.host.addresses import family, is_local, source_towards
+from pyswarm.host.daemons import choose_service_manager, last_log_lines, start, stop
 from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
 from pyswarm.specs import ClusterSpec, EncryptionMode, ExternalCA, NodeSpec, RaftSettings
 

@@ -14,8 +14,10 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from typing import Any
 
+from manager.raft.addresses import RULE
 from manager.raft.etcd_config import EtcdConfig
 from manager.raft.etcd_process import EtcdProcess, find_etcd
+from manager.raft.liveness import ProbeResult, probe
 from manager.raft.versions import version_text
 from manager.store.etcd_client import EtcdClient
 from pyswarm.api import JoinRaftRequest, JoinRaftResponse
@@ -74,6 +76,7 @@ async def join(
         answer: JoinRaftResponse = await _retry_while_unavailable(
             lambda: call_manager("Raft.Join", request), progress, timeout
         )
+        await _check_members(config, answer)
         save_response(answer)
         _clear_foreign_data(config, answer.member_id)
         config = replace(config, initial_cluster={m.name: m.peer_url for m in answer.members})
@@ -90,6 +93,15 @@ async def join(
             await process.stop()
             raise
     return process
+
+
+async def _check_members(config: EtcdConfig, answer: JoinRaftResponse) -> None:
+    """Raise Conflict unless this machine reaches every other member. etcd would make it a voter if it reached only the
+    leader, whose failure could then cost the quorum."""
+    for member in answer.members:
+        address = member.peer_url.removeprefix("https://")
+        if member.name != config.name and await asyncio.to_thread(probe, address) is ProbeResult.SILENT:
+            raise Conflict(f"{RULE}, and manager {member.name} does not answer at {address}: open that port")
 
 
 def is_initialized(config: EtcdConfig) -> bool:

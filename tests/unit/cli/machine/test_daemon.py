@@ -99,7 +99,8 @@ def decided(**flags: Any) -> NodeConfig:
 
 
 @pytest.mark.needs("ip")
-def test_init_chooses_the_nodes_addresses() -> None:
+def test_init_chooses_the_nodes_addresses(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(initializing, "is_local", "192.0.2.1".__eq__)
     made = decided()
     assert (made.listen_addr, made.data_path_addr, made.managers) == (
         "0.0.0.0",
