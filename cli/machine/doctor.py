@@ -24,6 +24,7 @@ from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.status import domains
 from pyswarm.status.domains import has_domains
+from pyswarm.status.encryption import plain_text_finding
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
