@@ -9,7 +9,7 @@ from node_agent.network.tunnel import dialing, settings
 from node_agent.network.tunnel.echo import SMALL
 from node_agent.network.tunnel.path_mtu import SIZES, PathMtu
 from node_agent.network.tunnel.paths import SUSPECT, Choice
-from node_agent.network.tunnel.plan import TunnelNode, TunnelPlan
+from node_agent.network.tunnel.plan import DIRECT, TunnelNode, TunnelPlan
 from pyswarm.errors import Conflict, MissingProgram, PyswarmError
 from pyswarm.objects import PeerPath, Reason
 from pyswarm.status.codes import Code
@@ -26,6 +26,8 @@ class Peer:
     """WireGuard's counters when the direct path became suspect, or at the latest attempt to reach the peer."""
     endpoint: str = ""
     """The endpoint from which the peer last answered."""
+    has_new_session: bool = False
+    """Whether a key has changed in this round, so that direct replies may belong to the old session."""
 
     @property
     def needs_current_key(self) -> bool:
@@ -36,6 +38,8 @@ class Peer:
         """Start a round. `replies` has the sizes of the previous round's replies, by sender."""
         before = self.choice
         answered = [via for via in before.health if plan.destination(self.node, via) in replies]
+        if self.has_new_session:
+            answered, self.has_new_session = [via for via in answered if via != DIRECT], False
         self.choice = before.after(answered, plan.relays_to(self.node))
         if self.choice.via == before.via:
             self.mtu = self.mtu.after(replies.get(self.destination(plan), ()), plan.mtu)
@@ -80,6 +84,7 @@ class Peer:
 
     def await_handshake(self, state: settings.PeerState) -> None:
         self.choice, self.search, self.baseline = self.choice.awaiting_handshake(), dialing.Search(), state
+        self.has_new_session = True
 
     def report(self, plan: TunnelPlan, port: int, *, routable: bool) -> PeerPath:
         """Return the path. `routable` says whether this machine has a route to any of the peer's candidates."""

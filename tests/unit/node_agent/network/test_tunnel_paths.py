@@ -135,6 +135,13 @@ def test_the_two_ends_do_not_start_handshakes_in_step() -> None:
     assert len(one | other) == 6
 
 
+def test_a_reply_under_the_old_key_does_not_delay_the_second_handshake(peer: Peer) -> None:
+    peer.await_handshake(state := PeerState(endpoint="learned"))
+    run(peer, 0.5, only(DIRECT))
+    run(peer, 1, only())
+    assert "remove" in peer.dial(PLAN, state, ())
+
+
 def test_a_session_that_carries_traffic_is_left_alone() -> None:
     assert attempts(W3, M1, traffic=1500) == []
 
