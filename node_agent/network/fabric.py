@@ -60,6 +60,9 @@ _FABRIC_SYSCTLS = {
     "net/ipv4/conf/default/accept_redirects": "0",
     "net/ipv4/conf/all/arp_ignore": "1",
     "net/ipv4/conf/all/arp_announce": "2",
+    # A bridge's MAC address changes with the node's key, and running tasks must learn that at once.
+    "net/ipv4/conf/all/arp_notify": "1",
+    "net/ipv6/conf/all/ndisc_notify": "1",
     "net/bridge/bridge-nf-call-iptables": "1",
     "net/bridge/bridge-nf-call-ip6tables": "1",
     "net/bridge/bridge-nf-call-arptables": "0",

@@ -11,6 +11,7 @@ from dataclasses import replace
 import pytest
 
 from node_agent.network import namespaces
+from node_agent.network.plan.addresses import node_mac
 from pyswarm.data_path import tunnel_address
 from pyswarm.objects import EncryptionPolicy, PeerEntry, PeerTable, TunnelEnd
 from tests.integration.network_lab import (
@@ -178,9 +179,12 @@ async def test_a_translated_node_is_relayed_repaired_and_never_sent_plain_packet
     one, two, _ = lab.machines
     cluster = Cluster(lab.machines)
     await cluster.apply(None)
+    with echo(two, "m2"):
+        assert lab.in_outside(lambda: tcp(one.addr, 8080)).startswith("m2 ")
     cluster.keys["m2"] = tunnel_address(2)
     await cluster.apply(await cluster.peers(AUTO))
     until(lambda: _arrives(one, two))
+    assert node_mac(tunnel_address(2)) in two.in_task("m2", lambda: _shell("ip neighbour show 10.0.1.1"))
     for drift in (
         "ip link delete tx4097",
         "ip link set tx4097 mtu 1000",
