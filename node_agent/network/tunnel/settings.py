@@ -60,8 +60,10 @@ def peer_changes(
     arguments: list[str] = []
     for peer in plan.keyed_peers:
         state = actual.get(peer.key)
-        if state is None:
-            endpoint = endpoints.get(host_subnet(peer.addr)) or next(iter(candidates(peer)), "")
+        has_moved = state is not None and not peer.hidden and host_subnet(peer.addr) not in state.allowed_ips
+        if state is None or has_moved:
+            inherited = "" if has_moved else endpoints.get(host_subnet(peer.addr))
+            endpoint = inherited or next(iter(candidates(peer)), "")
             arguments += set_peer(plan, peer, endpoint)
         elif (state.allowed_ips, state.keepalive) != (plan.allowed_ips(peer), _keepalive(plan)):
             arguments += set_peer(plan, peer)
