@@ -22,10 +22,15 @@ from node_agent.interfaces import Paths
 from node_agent.task.lifecycle import started_before
 from node_agent.threads import in_thread
 from pyswarm.concurrency import Background
+from pyswarm.data_path import needs_tunnel
 from pyswarm.host import durable
 from pyswarm.host.limits import lacking
 from pyswarm.objects import Assignments, Task, TaskState, TaskStatus, terminal
 from pyswarm.transport import wire
+
+_ENCRYPTED_MARK = b"\0"
+"""Precedes an assignment with encrypted paths. No protobuf message starts like this, so an agent before 0.4.0 ignores
+the file, instead of sending plain text to the nodes in it."""
 
 _log = logging.getLogger(__name__)
 _T = TypeVar("_T")
@@ -46,7 +51,7 @@ class SavedTask:
     """
 
 
-def _read(path: Path, cls: type[_T]) -> _T | None:
+def _read(path: Path, cls: type[_T], mark: bytes = b"") -> _T | None:
     """Read a record. Returns None if the file is missing or damaged.
 
     Damage is only logged, because the managers have the task's state anyway. Other read errors are raised, because
@@ -57,7 +62,7 @@ def _read(path: Path, cls: type[_T]) -> _T | None:
     except FileNotFoundError:
         return None
     try:
-        return wire.from_bytes(cls, data)
+        return wire.from_bytes(cls, data.removeprefix(mark))
     except Exception:  # protobuf raises its own DecodeError, and ValueError for bad text
         _log.warning("the task record %s is damaged and is ignored", path)
         return None
@@ -228,8 +233,11 @@ class Records:
     def save_assignment(self, assignment: Assignments) -> None:
         """Save the secrets, configs, volumes, network tables and ports that the managers have assigned to this node.
         They are written to a tmpfs. Tasks are saved separately."""
-        self._write_best_effort(f"{self._directory}/assignment", wire.to_bytes(assignment))
+        table, data = assignment.peers, wire.to_bytes(assignment)
+        if table is not None and any(needs_tunnel(table.policy.send, peer) for peer in table.peers):
+            data = _ENCRYPTED_MARK + data
+        self._write_best_effort(f"{self._directory}/assignment", data)
 
     def load_assignment(self) -> Assignments | None:
         """Return the assignment that `save_assignment` stored."""
-        return _read(self._directory / "assignment", Assignments)
+        return _read(self._directory / "assignment", Assignments, _ENCRYPTED_MARK)
