@@ -12,12 +12,12 @@ if [ "${1:-}" = --list ]; then
     printf '%s\n' "${packages[@]}"
     exit
 fi
-# Encrypted networks need WireGuard: in the kernel, or else wireguard-go (1 MB).
+# Encryption between nodes needs WireGuard: in the kernel, or else wireguard-go (1 MB).
 [ -e /sys/module/wireguard ] || modprobe --dry-run --quiet wireguard 2>/dev/null || packages+=(wireguard-go)
 examples=(debootstrap curl)
 # The tests of Docker's Node.js libraries use an existing npm, if there is one.
 command -v npm > /dev/null && node=() || node=(nodejs npm)
-dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs faketime make openssh-server pebble postgresql procps prometheus redis-server restic sudo systemd xfsprogs btrfs-progs zstd)
+dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs eatmydata faketime iptables make openssh-server pebble postgresql procps prometheus redis-server restic sudo systemd xfsprogs btrfs-progs zstd)
 # Ubuntu has Chromium only as a snap.
 grep -qs '^ID=ubuntu' /etc/os-release || dev+=(chromium fonts-dejavu-core)
 machines=(busybox-static curl debian-archive-keyring docker-registry e2fsprogs libfaketime mmdebstrap
@@ -85,12 +85,23 @@ if [[ " ${missing[*]} " == *" haproxy "* && ! -e $drop_in && ! -e /etc/systemd/s
     printf '%s\n' "# Added with pyswarm's packages: this service starts only if /etc/haproxy has a frontend." "[Service]" \
         "ExecCondition=/bin/grep -RqsE '^[[:space:]]*(frontend|listen)[[:space:]]' /etc/haproxy" > $drop_in
 fi
-apt-get update -qq
-if ! output=$(DEBIAN_FRONTEND=noninteractive LC_ALL=C \
-    apt-get install -y -q --no-remove --no-install-recommends "${missing[@]}" 2>&1); then
-    tail -n 20 <<< "$output" >&2
-    if grep -q 'remove is disabled' <<< "$output"; then
-        echo "pyswarm never removes a package. Resolve the conflict above with apt, then run this again." >&2
-    fi
-    exit 1
-fi
+# Runs apt-get, again and again while another program holds a lock: DPkg::Lock::Timeout does not cover the package lists.
+# Ubuntu's needrestart is suspended, because it would restart the server's other services.
+apt_get() {
+    local output deadline=$((SECONDS + 600)) announced=""
+    until output=$(DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 LC_ALL=C apt-get "$@" 2>&1); do
+        if ! grep -q '^E: Could not get lock' <<< "$output" || [ $SECONDS -ge $deadline ]; then
+            tail -n 20 <<< "$output" >&2
+            if grep -q 'remove is disabled' <<< "$output"; then
+                echo "pyswarm never removes a package. Resolve the conflict above with apt, then run this again." >&2
+            fi
+            exit 1
+        fi
+        [ -n "$announced" ] || echo "waiting for another package installation to finish"
+        announced=yes
+        sleep 1
+    done
+    grep '^W: ' <<< "$output" >&2 || true
+}
+apt_get update -qq
+apt_get install -y -q --no-remove --no-install-recommends "${missing[@]}"
