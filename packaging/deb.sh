@@ -17,20 +17,13 @@ chmod 755 "$stage"
 "$stage/tools/bin/python" -m pip --python "$stage/root$home/bin/python" install -q --disable-pip-version-check \
     --no-compile -c constraints.txt .
 
-# Remove every reference to the staging directory from the virtual environment.
+version=$("$stage/root$home/bin/python" -c 'from importlib.metadata import version; print(version("pyswarm"))')
+
+# Keep only the Python packages. postinst adds a copy of the machine's Python, and the command.
 site=$(echo "$stage/root$home"/lib/python3*/site-packages)
-find "$stage/root$home/bin" -type f -delete
 find "$stage/root$home" -name __pycache__ -prune -exec rm -r {} +
-rm -rf "$stage/root$home/include" "$site"/*.dist-info/direct_url.json
-printf '%s\n' "home = /usr/bin" "include-system-site-packages = false" > "$stage/root$home/pyvenv.cfg"
+rm -rf "$stage/root$home"/{bin,include,pyvenv.cfg} "$site"/*.dist-info/direct_url.json
 mkdir -p "$stage/root/usr/bin" "$stage/root/usr/share/doc/pyswarm"
-cat > "$stage/root$home/bin/pyswarm" <<EOF
-#!$home/bin/python
-import sys
-from cli.main import main
-sys.exit(main())
-EOF
-chmod 755 "$stage/root$home/bin/pyswarm"
 # Compile everything now. Otherwise the daemons' first start would do it, which takes a minute on a slow machine, and
 # commands of users other than root would do it on every run. The files are not checked against the sources'
 # modification times, which dpkg sets.
@@ -42,12 +35,12 @@ cp LICENSE "$stage/root/usr/share/doc/pyswarm/copyright"
 cp -r docs "$stage/root/usr/share/doc/pyswarm/"
 
 . /etc/os-release
-version=$("$stage/root$home/bin/python" -c 'from importlib.metadata import version; print(version("pyswarm"))')
 depends=$(scripts/install-deps.sh --list | grep -v '^python3' | paste -sd, | sed 's/,/, /g')
 minor=$("$python" -c 'import sys; print(sys.version_info.minor)')
 architecture=$(dpkg --print-architecture)
 mkdir "$stage/root/DEBIAN"
 cp packaging/deb/* "$stage/root/DEBIAN/"
+sed -i "s/@PYTHON@/python3.$minor/" "$stage/root/DEBIAN"/*
 chmod 755 "$stage/root/DEBIAN"/*
 cat > "$stage/root/DEBIAN/control" <<EOF
 Package: pyswarm
@@ -55,7 +48,7 @@ Version: $version+$ID$VERSION_ID
 Architecture: $architecture
 Maintainer: the authors of pyswarm <pyswarm@localhost>
 Installed-Size: $(du -sk "$stage/root" | cut -f1)
-Depends: python3 (>= 3.$minor), python3 (<< 3.$((minor + 1))), $depends
+Depends: python3 (>= 3.$minor), $depends
 Recommends: wireguard-go
 Section: admin
 Priority: optional

@@ -37,6 +37,7 @@ _WIDTH = 200
 """The width of the terminal that buildah draws progress bars on."""
 _ERROR = "Error: "
 _STOP_TIMEOUT = 10.0
+_HELPER_PATH = "/usr/local/libexec/podman:/usr/local/lib/podman:/usr/libexec/podman:/usr/lib/podman"
 _ADD_LAYERS = ("build", "commit", "pull")
 _LOG_LINE = re.compile(r'time="[^"]*" level=(\w+) msg="(.*)"\Z')
 
@@ -76,12 +77,25 @@ class Buildah:
         self._environment = {
             **os.environ,
             **self._access.environment(),
+            **self._netavark_placeholder(),
             "CONTAINERS_STORAGE_CONF": str(storage),
             "CONTAINERS_REGISTRIES_CONF": str(registries),
             "TMPDIR": str(self.tmp),
             "LC_ALL": "C.UTF-8",
         }
         return self._environment
+
+    def _netavark_placeholder(self) -> dict[str, str]:
+        """Return the environment that lets buildah run without netavark, which an upgrade to Debian 13 may not install.
+
+        Debian 13's buildah mounts no image unless it finds that program, but runs it only for its own networks, which
+        pyswarm does not use. A new store gets no placeholder, because Debian 12's buildah would choose netavark for it.
+        """
+        if shutil.which("netavark", path=_HELPER_PATH) or not (self.root / "defaultNetworkBackend").exists():
+            return {}
+        if not (placeholder := self.conf / "netavark").is_symlink():
+            placeholder.symlink_to("/bin/false")
+        return {"CONTAINERS_HELPER_BINARY_DIR": str(self.conf)}
 
     @asynccontextmanager
     async def scratch(self, purpose: str) -> AsyncGenerator[Path]:

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from pyswarm.errors import Fatal, Unavailable
-from pyswarm.host import durable, manager_findings, startup, supervisor
+from pyswarm.host import durable, interpreter, manager_findings, startup, supervisor
 from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig, record_registration_problem
 
@@ -22,6 +22,11 @@ STOP_TIMEOUT = 60.0
 POLL_PERIOD = 0.02
 UNITS = ("pyswarm-manager.service", "pyswarm-agent.service")
 UNIT_DIR = Path("/etc/systemd/system")
+NEEDRESTART = Path("/etc/needrestart/conf.d/pyswarm.conf")
+_NEEDRESTART_EXEMPTION = b"""\
+# Added by pyswarm. With autolock, a restarted manager waits for `pyswarm unlock`, so the cluster could lose its quorum.
+$nrconf{override_rc}{qr(^pyswarm-)} = 0;
+"""
 
 
 def systemd_runs() -> bool:
@@ -45,6 +50,7 @@ def is_shutting_down() -> bool:
 def start(config: NodeConfig) -> None:
     """Start the daemons, unless they are running."""
     _ensure_group()
+    interpreter.keep()
     (config.state / "log").mkdir(mode=0o700, exist_ok=True)
     if not supervisor.holder(config.run / "agent.lock"):
         record_registration_problem(config, None)  # clear the registration error of a previous agent
@@ -56,6 +62,8 @@ def start(config: NodeConfig) -> None:
     names = units(config)
     for name, text in names.items():
         durable.write(UNIT_DIR / name, text.encode(), 0o644)
+    if NEEDRESTART.parent.is_dir():
+        durable.write(NEEDRESTART, _NEEDRESTART_EXEMPTION, 0o644)
     _systemctl("daemon-reload")
     _systemctl("enable", "--now", *names)
     durable.sync_all(UNIT_DIR.glob("*.wants"))
@@ -85,6 +93,7 @@ def _quote_argument(text: str) -> str:
 def _unit(config: NodeConfig, name: str) -> str:
     python, state = _quote_argument(sys.executable), _quote_argument(config.state_dir)
     after_stop = f"ExecStopPost=-{python} -m node_agent.after_stop {state}\n" if name == "agent" else ""
+    keep_python = f"ExecStartPre=-/bin/bash {interpreter.SCRIPT}\n" if interpreter.is_managed() else ""
     return f"""[Unit]
 Description=pyswarm {name}
 After=network-online.target{" pyswarm-manager.service" if name == "agent" else ""}
@@ -92,7 +101,7 @@ Wants=network-online.target
 StartLimitIntervalSec=0
 
 [Service]
-ExecStartPre={python} -m pyswarm.host.tmpfs {_quote_argument(config.run_dir)}
+{keep_python}ExecStartPre={python} -m pyswarm.host.tmpfs {_quote_argument(config.run_dir)}
 ExecStart={python} -m {supervisor.MODULES[name]} {state}
 {after_stop}Restart=always
 RestartSec=100ms
@@ -129,6 +138,7 @@ def stop(config: NodeConfig) -> None:
     """Stop the daemons and wait until they have exited. Containers keep running."""
     if config.service_manager == "systemd":
         _remove_units([name for name in units(config) if (UNIT_DIR / name).exists()])
+        NEEDRESTART.unlink(missing_ok=True)
         return
     deadline = IdleDeadline(STOP_TIMEOUT, lambda: startup.daemons_busy(config.state))
     locks = {name: config.run / f"{name}.lock" for name in ("supervisor", "agent", "manager")}
