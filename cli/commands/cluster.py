@@ -25,7 +25,7 @@ from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid, Locked, NotFound, PyswarmError, Unavailable
 
 if TYPE_CHECKING:
-    from ipaddress import IPv4Network
+    from ipaddress import IPv4Network, IPv6Network
 
     from pyswarm.api import InfoResponse
     from pyswarm.client import Client
@@ -199,7 +199,7 @@ def manager_ports(flags: Mapping[str, Any]) -> list[int]:
 def init(
     server: str,
     context_name: str,
-    open_firewall: Sequence[IPv4Network],
+    open_firewall: Sequence[IPv4Network | IPv6Network],
     sudo_password_stdin: bool,
     **flags: Any,
 ) -> None:

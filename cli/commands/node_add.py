@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from ipaddress import IPv4Network
+from ipaddress import IPv4Network, IPv6Network
 from typing import Any
 
 import click
@@ -24,7 +24,7 @@ from pyswarm.contexts.ssh import address
 def add(
     servers: tuple[str, ...],
     role: str,
-    open_firewall: Sequence[IPv4Network],
+    open_firewall: Sequence[IPv4Network | IPv6Network],
     sudo_password_stdin: bool,
     **flags: Any,  # passed to `pyswarm join` on the servers
 ) -> None:

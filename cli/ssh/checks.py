@@ -43,12 +43,18 @@ class Facts:
     listening: frozenset[int] = frozenset()
     """The TCP ports that are in use."""
     firewall: str = ""
-    """The active firewall: `ufw`, `firewalld`, or "" for none of these."""
+    """The active firewall: `ufw`, `firewalld`, `iptables`, or "" for none of these."""
     zones: tuple[str, ...] = ()
     """The firewalld zones that are in use."""
+    iptables: Mapping[str, str] = field(default_factory=dict[str, str])
+    """Has `iptables` or `ip6tables` if it refuses connections by default, with the file of its saved rules, if any."""
     program: str = ""
     """The path of the installed pyswarm."""
     version: str = ""
+    broken: bool = False
+    """Whether the installed pyswarm fails to run."""
+    installed_for: tuple[int, int] | None = None
+    """The Python version for which /opt/pyswarm was installed."""
     occupied: bool = False
     """Whether the installation directory, /opt/pyswarm, exists and holds something other than pyswarm."""
     member: Membership | None = None
@@ -64,23 +70,30 @@ def parse(lines: Iterable[str]) -> Facts:
     def split(wanted: str) -> list[tuple[str, str]]:
         return [_first_word(value) for name, value in pairs if name == wanted]
 
-    python = re.search(r"(\d+)\.(\d+)", last.get("python", ""))
     return Facts(
         system=last.get("system", "").strip(),
         has_apt=bool(last.get("apt")),
         missing_privilege=last.get("unprivileged", ""),
         machine=last.get("machine", ""),
-        python=(int(python[1]), int(python[2])) if python else None,
+        python=_python_version(last.get("python", "")),
         free={directory: int(size) for size, directory in split("free") if size.isdecimal()},
         listening=frozenset(int(each.rpartition(":")[2], 16) for each in last.get("listening", "").split()),
         firewall=last.get("firewall", ""),
         zones=tuple(last.get("zones", "").split()),
+        iptables=dict(split("iptables")),
         program=last.get("program", ""),
         version=last.get("version", "").rpartition(" ")[2],
+        broken="broken" in last,
+        installed_for=_python_version(last.get("installed-for", "")),
         occupied="occupied" in last,
         member=_membership(last["node"]) if "node" in last else None,
         unreachable=dict(split("unreachable")),
     )
+
+
+def _python_version(text: str) -> tuple[int, int] | None:
+    numbers = re.search(r"(\d+)\.(\d+)", text)
+    return (int(numbers[1]), int(numbers[2])) if numbers else None
 
 
 def _first_word(text: str) -> tuple[str, str]:
@@ -98,8 +111,16 @@ def _membership(settings: str) -> Membership:
 
 
 def needs_install(facts: Facts, version: str) -> bool:
-    """Return whether pyswarm must be installed. An existing node keeps its version until `pyswarm upgrade`."""
-    return not facts.program or (facts.member is None and facts.version != version)
+    """Return whether pyswarm must be installed, or installed again after damage or a distribution upgrade."""
+    has_newer_python = bool(facts.installed_for and facts.python and facts.python > facts.installed_for)
+    return (
+        not facts.program or facts.broken or has_newer_python or facts.version != version_for(facts, version)
+    )
+
+
+def version_for(facts: Facts, version: str) -> str:
+    """Return the version that a client of `version` installs. A node keeps its own until `pyswarm upgrade`."""
+    return facts.version if facts.member is not None and facts.version else version
 
 
 def problems(facts: Facts, version: str, ports: Sequence[int]) -> Iterator[str]:
@@ -126,7 +147,13 @@ def _installation_problems(facts: Facts, version: str) -> Iterator[str]:
             f"{facts.system} has Python {facts.python[0]}.{facts.python[1]}, and pyswarm needs 3.11: use Debian 12, "
             "Ubuntu 24.04 or a later release"
         )
-    if facts.program and not facts.program.startswith(f"{HOME}/"):
+    is_elsewhere = facts.program and not facts.program.startswith(f"{HOME}/")
+    if is_elsewhere and facts.broken:
+        yield (
+            f"{facts.program} does not run: install it again for {facts.system} in the same way (apt, pip or pipx), "
+            "and run this command again. The node's state is kept"
+        )
+    elif is_elsewhere:
         yield (
             f"the server has pyswarm {facts.version or 'of an unknown version'} in {facts.program}, and this client "
             f"is {version}: upgrade or uninstall the server's"

@@ -35,7 +35,7 @@ ssh_options = option_set(
         multiple=True,
         metavar="NETWORK",
         callback=_networks,
-        help="With ssh://: let this IP address or network reach the cluster's ports in ufw or firewalld.",
+        help="With ssh://: let this address or network reach the cluster's ports in ufw, firewalld or iptables.",
     ),
     click.option(
         "--sudo-password-stdin", is_flag=True, help="With ssh://: read sudo's password from standard input."

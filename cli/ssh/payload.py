@@ -8,6 +8,7 @@ versions as on this machine where those are available.
 from __future__ import annotations
 
 import io
+import platform
 import re
 import tarfile
 from collections.abc import Iterable, Mapping, Sequence
@@ -15,10 +16,14 @@ from importlib import metadata
 from pathlib import Path
 
 from cli.machine import setup
-from cli.ssh.checks import Facts
+from cli.ssh.checks import Facts, version_for
 from cli.ssh.firewall import Rule
 from node_agent.self_update import packing
+from pyswarm import __version__
 from pyswarm.errors import Invalid
+
+_OLD_ON_INTEL_MACS = ("cryptography", "pyopenssl")
+"""Servers must not inherit these versions. pyproject.toml holds the first back, and the second limits the first."""
 
 
 class Wheels:
@@ -32,8 +37,9 @@ class Wheels:
     def files_for(self, facts: Facts) -> dict[str, bytes]:
         """Return the files that pip needs to install pyswarm on the server that `facts` describes, keyed by file name.
 
-        The result has the wheels, and a `constraints.txt` that pins the dependencies' versions. Raises Invalid if
-        pyswarm cannot be packed.
+        The result has the wheels, and a `constraints.txt` that pins the dependencies' versions. A node of another
+        version gets `packing.py` instead of pyswarm's wheel, and packs its own. Raises Invalid if pyswarm cannot be
+        packed.
         """
         try:
             if "pyswarm" not in self._packed:
@@ -41,12 +47,15 @@ class Wheels:
         except packing.Unpackable as error:
             raise Invalid(f"cannot send this machine's pyswarm to the server: {error}") from None
         needed = _dependencies(packing.requirements())
-        wheels = [self._packed["pyswarm"]]
+        if (platform.system(), platform.machine()) == ("Darwin", "x86_64"):
+            needed = {name: needed[name] for name in needed if name not in _OLD_ON_INTEL_MACS}
+        is_same_version = version_for(facts, __version__) == __version__
+        files = [self._packed["pyswarm"] if is_same_version else Path(packing.__file__)]
         for name, found in needed.items():
             if any(fits(tag, facts) for tag in packing.tags(found)) and (wheel := self._pack(name, found)):
-                wheels.append(wheel)
+                files.append(wheel)
         pins = "".join(f"{name}=={found.version}\n" for name, found in needed.items())
-        return {"constraints.txt": pins.encode(), **{wheel.name: wheel.read_bytes() for wheel in wheels}}
+        return {"constraints.txt": pins.encode(), **{file.name: file.read_bytes() for file in files}}
 
     def _pack(self, name: str, found: metadata.Distribution) -> Path | None:
         try:
@@ -74,11 +83,11 @@ def _dependencies(requirements: Iterable[str]) -> dict[str, metadata.Distributio
 
 def fits(tag: str, facts: Facts) -> bool:
     """Return whether a wheel with this tag may fit the server. The server's pip makes the exact check. Does no I/O."""
-    _, abi, platform = tag.split("-")
-    if platform == "any":
+    _, abi, system = tag.split("-")
+    if system == "any":
         return True
     abis = ("none", "abi3", "cp{}{}".format(*facts.python) if facts.python else abi)
-    return platform.startswith("manylinux") and platform.endswith(f"_{facts.machine}") and abi in abis
+    return system.startswith("manylinux") and system.endswith(f"_{facts.machine}") and abi in abis
 
 
 def archive(wheels: Mapping[str, bytes], rules: Sequence[Rule]) -> bytes:

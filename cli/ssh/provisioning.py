@@ -44,7 +44,7 @@ class Request:
     flags: Sequence[str]
     """The flags to pass to `pyswarm init` or `pyswarm join` on the server."""
     manager_ports: Sequence[int]
-    open_to: Sequence[ipaddress.IPv4Network | ipaddress.IPv6Network]
+    open_to: Sequence[firewall.Network]
     """The networks to add firewall rules for."""
     ask_password: AskPassword
     state_dir: str = ""
@@ -61,6 +61,12 @@ class _Job:
     started."""
     arguments: Sequence[str]
     stdin: str = ""
+
+
+def _start_job(server: Server, facts: Facts) -> _Job:
+    """Return the job for an existing node. Its daemons restart only if the installation is replaced."""
+    restart = ["--restart"] if checks.needs_install(facts, __version__) else []
+    return _Job(server, facts, "", ["start", *restart])
 
 
 class _Progress:
@@ -87,7 +93,7 @@ def init(app: App, address: Address, request: Request, *, context: str, data_pat
     if facts.member is not None and facts.member.role != "manager":
         problems.append(f"it is a {facts.member.role} of a cluster: run `pyswarm -H {address} leave` first")
     _raise_for_problems([f"{address}: {problem}" for problem in problems])
-    job = _Job(server, facts, "", ["start"])
+    job = _start_job(server, facts)
     if facts.member is None:
         job = _Job(
             server,
@@ -211,7 +217,7 @@ async def _describe(client: Client) -> _Cluster:
 
 
 def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Request) -> None:
-    """Join the servers to the selected cluster. Servers that are already its nodes only get the firewall rules."""
+    """Join the servers to the selected cluster. Servers that are already its nodes are repaired, if necessary."""
     addresses = [*dict.fromkeys(addresses)]
     for flag in (
         ("--advertise-addr", "--data-path-addr", "--listen-addr", "--external-addr")
@@ -241,7 +247,7 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
             join = ["join", "--token", "-", *_external(server, request), *request.flags, *remote]
             jobs.append(_Job(server, facts, f"Joining as a {role}", join, token))
         elif any(node.id == facts.member.node_id for node in cluster.nodes):
-            jobs.append(_Job(server, facts, "", ["start"]))
+            jobs.append(_start_job(server, facts))
         else:
             membership = "was removed from this" if facts.member.cluster_id == cluster.id else "is in another"
             found.append(f"it {membership} cluster: run `pyswarm -H {address} leave` first")
@@ -258,10 +264,11 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
         click.echo(f"{job.server.address.host} ({member.node_id}) {outcome} as a {member.role}.")
 
     logins: dict[str, str] = {}
+    roles = {job.facts.member.role if job.facts.member else role for job in jobs}
     try:
-        # Raft admits one new member at a time.
+        # Raft admits one new member at a time, and needs its quorum while a manager restarts.
         _provision(
-            jobs, request, needed, progress, concurrency=1 if role == "manager" else MAX_PARALLEL, done=added
+            jobs, request, needed, progress, concurrency=1 if "manager" in roles else MAX_PARALLEL, done=added
         )
     finally:
         _store_ssh_addresses(app, logins)
@@ -346,7 +353,7 @@ def _raise_for_problems(problems: Sequence[str]) -> None:
 def _provision(
     jobs: Sequence[_Job],
     request: Request,
-    needed: Sequence[str],
+    needed: Sequence[firewall.Port],
     progress: _Progress,
     *,
     concurrency: int,
@@ -365,9 +372,11 @@ def _provision(
 
     def perform(job: _Job, server_files: dict[str, bytes]) -> None:
         address = job.server.address
-        archive = payload.archive(server_files, [*firewall.rules(job.facts, request.open_to, needed)])
+        archive = payload.archive(server_files, firewall.rules(job.facts, request.open_to, needed))
         if server_files:
-            progress(address, f"Sending pyswarm {__version__} ({human.binary_size(len(archive))})")
+            version = checks.version_for(job.facts, __version__)
+            action = "Sending" if job.facts.member is None else "Repairing"
+            progress(address, f"{action} pyswarm {version} ({human.binary_size(len(archive))})")
 
         def show(line: str) -> None:
             if _STEP in line:
@@ -402,19 +411,10 @@ def _provision(
         raise BaseExceptionGroup("the installation failed on one or more servers", failed)
 
 
-def _advise_on_firewalls(jobs: Sequence[_Job], request: Request, needed: Sequence[str]) -> None:
-    """Tell the user which ports must be open between the nodes.
-
-    Prints nothing if this command opens those ports itself (`--open-firewall`) in the firewall of every server.
-    """
-    if request.open_to and all(job.facts.firewall for job in jobs):
-        return
-    warn(f"Firewalls must let the nodes reach each other on {', '.join(needed)}.")
+def _advise_on_firewalls(jobs: Sequence[_Job], request: Request, needed: Sequence[firewall.Port]) -> None:
+    """Tell the user which ports must be open between the nodes, unless `--open-firewall` opens them everywhere."""
+    if not request.open_to or not all(job.facts.firewall for job in jobs):
+        warn(f"Firewalls must let the nodes reach each other on {', '.join(map(str, needed))}.")
     for job in jobs:
-        if job.facts.firewall and not request.open_to:
-            warn(
-                f"warning: {job.facts.firewall} is active on {job.server.address.host}. To add these rules, run this "
-                "command with --open-firewall and the nodes' network, such as 10.0.0.0/24"
-            )
-        elif request.open_to and not job.facts.firewall:
-            warn(f"{job.server.address.host} runs neither ufw nor firewalld, so no rules were added there.")
+        for line in firewall.advice(job.facts, job.server.address.host, opened=bool(request.open_to)):
+            warn(line)

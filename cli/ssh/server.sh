@@ -8,10 +8,16 @@ cd /
 home=/opt/pyswarm
 state=${PYSWARM_STATE_DIR:-/var/lib/pyswarm}
 
-# Prints the path of the installed pyswarm, if there is a complete one.
+# Prints the path of the installed pyswarm, if there is a complete one. 0.3.0 marked an unfinished one.
 installed() {
     [ ! -e $home/incomplete ] && { command -v pyswarm || command -v $home/bin/pyswarm; }
 }
+
+# Prints the directory that describes the pyswarm in $home. Unlike the program, it needs no working Python.
+installed_metadata() { ls -dt $home/lib/python3*/site-packages/pyswarm-*.dist-info 2> /dev/null | head -n 1; }
+
+# refuses_input PROGRAM: succeeds if the INPUT chain of iptables or ip6tables refuses all that it does not list.
+refuses_input() { "$1" -w -S INPUT 2> /dev/null | grep -qE '^-(P INPUT DROP|A INPUT -j (DROP|REJECT)( .*)?)$'; }
 
 # Prints the active firewall, if it is one that pyswarm can configure.
 firewall() {
@@ -19,6 +25,8 @@ firewall() {
         echo ufw
     elif firewall-cmd --state > /dev/null 2>&1; then
         echo firewalld
+    elif refuses_input iptables || refuses_input ip6tables; then
+        echo iptables
     fi
 }
 
@@ -31,9 +39,37 @@ firewalld_zones() {
 
 fact() { printf 'pyswarm-fact %s %s\n' "$1" "$2"; }
 
+probe_firewall() {
+    local active
+    active=$(firewall)
+    fact firewall "$active"
+    [ "$active" != firewalld ] || fact zones "$(firewalld_zones)"
+    [ "$active" = iptables ] || return 0
+    ! refuses_input iptables || fact iptables "iptables $(grep -ls '^\*filter' /etc/iptables/rules.v4)"
+    ! refuses_input ip6tables || fact iptables "ip6tables $(grep -ls '^\*filter' /etc/iptables/rules.v6)"
+}
+
+probe_program() {
+    local program version metadata
+    program=$(installed) || return 0
+    program=$(readlink -f "$program")
+    fact program "$program"
+    version=$("$program" --version 2> /dev/null) || fact broken yes
+    if [[ $program == $home/* ]]; then
+        metadata=$(installed_metadata)
+        fact installed-for "${metadata%/site-packages/*}"
+        [ -n "$version" ] || version=$(grep -s -m 1 '^Version:' "$metadata/METADATA")
+        # The imports take seconds, and a connected agent has passed them.
+        [ -e "${PYSWARM_RUN_DIR:-/run/pyswarm}/session" ] || imports_daemons $home 2> /dev/null || fact broken yes
+    fi
+    fact version "$version"
+}
+
+imports_daemons() { "$1/bin/python" -c 'import manager.main, node_agent.main'; }
+
 # probe [HOST:PORT...]: prints facts about this machine, and whether it reaches the addresses. Changes nothing.
 probe() {
-    local address place program error active
+    local address place error
     # An earlier run may have lost its connection and still be running.
     [ ! -e /run/pyswarm-install.lock ] || flock /run/pyswarm-install.lock true
     fact system "$(. /etc/os-release && echo "${ID:-} ${VERSION_ID:-}")"
@@ -47,13 +83,8 @@ probe() {
         fact free "$(df --output=avail -B1 "$place" | tail -n 1) $place"
     done
     fact listening "$(cat /proc/net/tcp /proc/net/tcp6 2> /dev/null | awk '$4 == "0A" { printf "%s ", $2 }')"
-    active=$(firewall)
-    fact firewall "$active"
-    [ "$active" != firewalld ] || fact zones "$(firewalld_zones)"
-    if program=$(installed); then
-        fact program "$(readlink -f "$program")"
-        fact version "$("$program" --version 2> /dev/null)"
-    fi
+    probe_firewall
+    probe_program
     [ ! -e $home ] || [ -e $home/pyvenv.cfg ] || [ -e $home/incomplete ] || fact occupied $home
     [ ! -e "$state/node.json" ] || fact node "$(tr -d '\n' < "$state/node.json")"
     for address in "$@"; do
@@ -121,31 +152,50 @@ install_packages() {
     # The hook lists what this apt installs. What another one installs meanwhile, such as a kernel, must not be undone.
     touch "$work/unpacked"
     cat > "$work/apt.conf" <<END
-DPkg::Lock::Timeout "600";
 DPkg::Pre-Install-Pkgs { "xargs -r -I DEB dpkg-deb --field DEB Package >> $work/unpacked"; };
 END
-    # Ubuntu's needrestart would restart the server's other services.
-    (must env APT_CONFIG="$work/apt.conf" NEEDRESTART_SUSPEND=1 bash "$work/install-deps.sh")
+    (must env APT_CONFIG="$work/apt.conf" bash "$work/install-deps.sh")
     code=$?
     mapfile -t added < <(sort -u "$work/unpacked" | comm -23 - "$work/before")
     [ ${#added[@]} = 0 ] || on_failure env DEBIAN_FRONTEND=noninteractive dpkg --purge "${added[@]}"
     [ $code = 0 ] || exit 1
 }
 
+# Packs the installed pyswarm as a wheel. The wheel in $home may be older, because `pyswarm upgrade` does not replace it.
+repack_installed() {
+    must env PYTHONPATH="$work" /usr/bin/python3 -c 'import importlib.metadata, pathlib, sys, packing
+packing.repack(importlib.metadata.Distribution.at(sys.argv[1]), pathlib.Path(sys.argv[2]))' "$(installed_metadata)" "$work"
+}
+
+# Builds a new installation, and replaces the existing one only once that has succeeded.
 install_program() {
-    local wheel pip=("$home/bin/python" -m pip install -q --disable-pip-version-check --no-cache-dir --no-compile)
+    local new=$work/new
     step "Installing pyswarm in $home"
-    [ ! -e $home/incomplete ] || rm -rf $home
+    [ ! -e "$work/packing.py" ] || repack_installed
+    build_environment "$new"
+    [ ! -e "$state/node.json" ] || must imports_daemons "$new"
+    grep -rlIZF "$new" "$new/bin" "$new/pyvenv.cfg" "$new"/lib/*/site-packages/pyswarm-*.dist-info |
+        xargs -0 sed -i "s|$new|$home|g" || exit 1
+    [ ! -e $home/bin/docker ] || must cp -p $home/bin/docker "$new/bin"
+    sync -f "$new"
     if [ -e $home ]; then
         must mv $home "$work/former"
         on_failure mv "$work/former" $home
     fi
     on_failure rm -rf $home
-    must install -D /dev/null $home/incomplete
-    must /usr/bin/python3 -m venv $home
+    must mv "$new" $home
+    link $home/bin/pyswarm /usr/local/bin/pyswarm
+    install_docker_shim
+    sync -f $home
+}
+
+# build_environment DIRECTORY: creates a virtual environment with pyswarm and its dependencies.
+build_environment() {
+    local wheel pip=("$1/bin/python" -m pip install -q --disable-pip-version-check --no-cache-dir --no-compile)
+    must /usr/bin/python3 -m venv "$1"
     # The wheel stays, because the instructions for adding a node by hand name it.
-    must mv "$work"/pyswarm-*.whl $home
-    wheel=$(echo $home/pyswarm-*.whl)
+    must mv "$work"/pyswarm-*.whl "$1"
+    wheel=$(echo "$1"/pyswarm-*.whl)
     pip+=(--only-binary :all: --find-links "$work")
     # This attempt uses only the wheels that were sent, whatever the machine's pip.conf says.
     if ! PIP_CONFIG_FILE=/dev/null "${pip[@]}" --no-index "$wheel" > /dev/null 2>&1 9>&-; then
@@ -157,11 +207,7 @@ install_program() {
         fi
     fi
     # Unlike pip, this uses all cores and skips the libraries' tests. Errors are ignored, as pip ignores them.
-    $home/bin/python -m compileall -q -j 0 -x /tests/ $home/lib > /dev/null 2>&1 9>&-
-    link $home/bin/pyswarm /usr/local/bin/pyswarm
-    install_docker_shim
-    sync -f $home
-    rm $home/incomplete
+    "$1/bin/python" -m compileall -q -j 0 -x /tests/ "$1/lib" > /dev/null 2>&1 9>&-
 }
 
 # link TARGET NAME: creates a symbolic link, unless NAME exists.
@@ -217,7 +263,7 @@ provision() {
     must tar -x --no-same-owner -C "$work"
     [ -e "$work/complete" ] || exit 1
     install_packages
-    if compgen -G "$work/pyswarm-*.whl" > /dev/null; then install_program; fi
+    [ ! -e "$work/constraints.txt" ] || install_program
     program=$(installed)
     open_firewall
     grant_access "$login"

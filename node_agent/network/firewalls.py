@@ -8,21 +8,26 @@ table. The rule has to be added to that other table.
 from __future__ import annotations
 
 import logging
+import re
 import subprocess
 
 from node_agent.network import nft
 
 _log = logging.getLogger(__name__)
 
+_DEFAULT_DENY = (
+    r"(?m)policy drop|^\s*(counter( packets \d+ bytes \d+)? )?(drop|reject|(xt target |# xt_)\W?REJECT)"
+)
+"""Matches a drop policy (Docker, ufw) or a rule that refuses every packet (Oracle Cloud's images). A chain that refuses
+only some packets is left alone, so that its rules also apply to containers."""
 _CHAINS = (
-    ("ip filter", "FORWARD", "policy drop"),
-    ("ip6 filter", "FORWARD", "policy drop"),
+    ("ip filter", "FORWARD", _DEFAULT_DENY),
+    ("ip6 filter", "FORWARD", _DEFAULT_DENY),
     ("inet firewalld", "filter_FORWARD", "reject"),
 )
-"""The nftables chains of other firewalls that may block forwarded packets: those of iptables (as Docker and ufw set
-them up) and of firewalld.
+"""The nftables chains of iptables and firewalld that may block forwarded packets.
 
-Each entry is (table, chain, text). The chain blocks forwarded packets if its `nft list` output contains the text.
+Each entry is (table, chain, pattern). The chain blocks forwarded packets if its `nft list` output matches the pattern.
 """
 _FIREWALLD = "inet firewalld"
 _ZONE = "trusted"
@@ -32,9 +37,9 @@ _ZONE = "trusted"
 def allow_link(rules: nft.Nft, link: str) -> None:
     """Make the host's own firewalls (iptables, firewalld) accept all traffic from and to the network interface `link`.
     Idempotent."""
-    for table, chain, sign in _CHAINS:
+    for table, chain, pattern in _CHAINS:
         listing = rules.listing_of_chain(table, chain)
-        if sign not in listing or f'"{link}"' in listing:
+        if not re.search(pattern, listing) or f'"{link}"' in listing:
             continue
         try:
             rules.run(

@@ -133,3 +133,37 @@ def test_managers_are_added_once_and_the_context_fails_over_to_them(site: Site) 
     assert address_of(1) not in site.pyswarm("info --format {{.Swarm.NodeAddr}}")
     until(lambda: "server3" in direct("--context", "direct", "node", "ls"), "the context fails over")
     leave(site, site.servers[2], "ssh://root@server3")
+
+
+_BREAK_ANOTHER_VERSION = r"""
+set -e
+cd /opt/pyswarm/lib/python3*/site-packages
+sed -i 's/^__version__ = .*/__version__ = "9.0"/' pyswarm/__init__.py
+sed -i 's/^Version: .*/Version: 9.0/' pyswarm-*.dist-info/METADATA
+mv pyswarm-*.dist-info pyswarm-9.0.dist-info
+sed -i 's/^pyswarm-.*\.dist-info/pyswarm-9.0.dist-info/' pyswarm-9.0.dist-info/RECORD
+mv /opt/pyswarm/lib/python3* /opt/pyswarm/lib/python3.10
+"""
+"""Leaves a node that was upgraded after its installation, and whose packages are for a Python that is gone."""
+
+
+def test_init_repairs_a_node_in_the_nodes_own_version(site: Site) -> None:
+    site.start(servers=1)
+    (server,) = site.servers
+    server.run("mkdir", "-p", "/etc/needrestart/conf.d")
+    site.pyswarm("init ssh://root@server1")
+    site.pyswarm("config create kept -", input="text")
+    server.run("bash", "-c", _BREAK_ANOTHER_VERSION)
+    assert "repair it with pyswarm init" in site.pyswarm("-H ssh://root@server1 start", code=1)
+
+    assert "Repairing pyswarm 9.0" in site.pyswarm("init ssh://root@server1")
+    until(lambda: "9.0" in site.pyswarm("node ls --format {{.EngineVersion}}"), "the node runs its version")
+    assert "kept" in site.pyswarm("config ls")
+    assert "/opt/pyswarm/lib" in server.run("/opt/pyswarm/bin/pip", "--version")
+    server.run("test", "-x", "/usr/local/bin/docker")
+    assert "Repairing" not in site.pyswarm("node add ssh://root@server1")
+
+    exemptions = 'do $ARGV[0]; print grep { "pyswarm-manager.service" =~ $_ } keys %{$nrconf{override_rc}}'
+    assert server.run("perl", "-e", exemptions, "/etc/needrestart/conf.d/pyswarm.conf")
+    leave(site, server, "ssh://root@server1")
+    assert "pyswarm" not in server.run("ls", "/etc/needrestart/conf.d")

@@ -163,7 +163,7 @@ def _relay_error(address: Address, greeting: bytes, process: subprocess.Popen[by
     if greeting:
         return Unavailable(
             f"no pyswarm manager is running on {address} ({greeting.decode(errors='replace')}): select a manager, run "
-            f"`pyswarm -H {address} start`, or create a cluster with `pyswarm init {address}`"
+            f"`pyswarm -H {address} start`, or create or repair a cluster with `pyswarm init {address}`"
         )
     return Unavailable(
         f"{address} has no access to a pyswarm manager ({errors.strip() or f'exit code {process.returncode}'}): the "

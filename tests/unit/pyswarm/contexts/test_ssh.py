@@ -115,6 +115,10 @@ def test_facts_are_read_from_the_probe() -> None:
         (replace(FRESH, python=(3, 10)), "has Python 3.10"),
         (replace(FRESH, free={"/opt": 10**8}), "/opt has 95.37MiB free"),
         (replace(FRESH, listening=frozenset({2377})), "listens on port 2377"),
+        (
+            replace(FRESH, program="/usr/lib/pyswarm/bin/pyswarm", broken=True),
+            "install it again for debian 13",
+        ),
         (replace(FRESH, occupied=True), "is not an installation"),
         (replace(FRESH, program="/usr/lib/pyswarm/bin/pyswarm", version="0.2.0"), "server has pyswarm 0.2.0"),
     ],
@@ -132,21 +136,41 @@ def test_a_node_keeps_its_version_and_its_ports() -> None:
     assert not list(checks.problems(node, "1.0", [2377]))
 
 
-def test_firewall_rules_admit_only_the_given_sources() -> None:
+@pytest.mark.parametrize("fact", ["broken yes", "installed-for /opt/pyswarm/lib/python3.11"])
+def test_a_node_is_repaired_in_its_own_version(fact: str) -> None:
+    lines = (fact, "program /opt/pyswarm/bin/pyswarm", "version Version: 0.3.0", "node {}")
+    node = checks.parse([*PROBED.splitlines(), *(f"pyswarm-fact {line}" for line in lines)])
+    assert checks.needs_install(node, "1.0") and checks.version_for(node, "1.0") == "0.3.0"
+    assert not list(checks.problems(node, "1.0", [22]))
+
+
+def test_an_intel_mac_does_not_pass_on_its_old_cryptography(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setattr("platform.system", lambda: "Darwin")
+    monkeypatch.setattr("platform.machine", lambda: "x86_64")
+    pins = payload.Wheels(tmp_path).files_for(FRESH)["constraints.txt"]
+    assert b"grpcio==" in pins and b"cryptography" not in pins and b"pyopenssl" not in pins
+
+
+def test_firewall_rules_admit_only_the_given_sources_except_to_wireguard() -> None:
     sources = [IPv4Network("10.0.0.7")]
     assert [
         rule.add for rule in firewall.rules(Facts(firewall="ufw"), sources, firewall.ports([2377], 4789))
     ] == [
         f"ufw allow from 10.0.0.7 to any port {port} proto {protocol}"
-        for port, protocol in ((2377, "tcp"), (2381, "tcp"), (4789, "tcp"), (4789, "udp"), (4790, "udp"))
-    ]
-    assert not list(firewall.rules(Facts(), sources, ["2377/tcp"]))
+        for port, protocol in ((2377, "tcp"), (2381, "tcp"), (4789, "tcp"), (4789, "udp"))
+    ] + ["ufw allow 4790/udp"]
+    assert not firewall.rules(Facts(firewall="ufw"), [], firewall.ports([2377], 4789))
+    assert not list(firewall.rules(Facts(), sources, [firewall.Port(2377, "tcp")]))
 
 
 def test_firewalld_gets_a_runtime_and_a_permanent_rule_in_every_zone_in_use() -> None:
     facts = checks.parse(["pyswarm-fact firewall firewalld", "pyswarm-fact zones internal public"])
     rule = """--add-rich-rule='rule family="ipv4" source address="10.0.0.7" port port="2377" protocol="tcp" accept'"""
-    assert [each.add for each in firewall.rules(facts, [IPv4Network("10.0.0.7")], ["2377/tcp"])] == [
+    assert [
+        each.add for each in firewall.rules(facts, [IPv4Network("10.0.0.7")], [firewall.Port(2377, "tcp")])
+    ] == [
         f"firewall-cmd{scope} --zone={zone} {rule}"
         for zone in ("internal", "public")
         for scope in ("", " --permanent")

@@ -1,0 +1,82 @@
+"""Real iptables with reject rules like those of Oracle Cloud's images, in namespaces of the test's own."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from ipaddress import ip_network
+from pathlib import Path
+
+import pytest
+
+from cli.ssh import checks, firewall
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("iptables")]
+
+SAVED = """\
+*filter
+:INPUT ACCEPT [0:0]
+-A INPUT -p tcp -m tcp --dport 22 -j ACCEPT
+-A INPUT -j REJECT --reject-with icmp-host-prohibited
+COMMIT
+*nat
+COMMIT
+"""
+_BOOT = """
+mount -t overlay -o lowerdir=etc:/etc overlay /etc
+mount --bind etc/iptables /etc/iptables
+mount -t tmpfs tmpfs /run
+iptables-restore /etc/iptables/rules.v4
+work=$PWD undo=()
+. "$0"
+"""
+
+
+def test_ports_are_opened_once_and_stay_open_after_a_boot(tmp_path: Path) -> None:
+    def boot(script: str) -> list[str]:
+        functions = Path(firewall.__file__).with_name("server.sh")
+        command = ["unshare", "--net", "--mount", "bash", "-ec", _BOOT + script, functions]
+        return subprocess.check_output(command, cwd=tmp_path, text=True).splitlines()
+
+    saved = tmp_path / "etc/iptables/rules.v4"
+    saved.parent.mkdir(parents=True)
+    saved.write_text(SAVED)
+    facts = checks.parse(boot("probe_firewall"))
+    assert "--dports 80,443" in "".join(firewall.advice(facts, "server1", opened=True))
+    rules = firewall.rules(facts, [ip_network("10.0.0.7")], firewall.ports([2377], 4789))
+    (tmp_path / "firewall").write_text(
+        "".join(f"{rule.check}\t{rule.add}\t{rule.delete}\n" for rule in rules)
+    )
+
+    show = "iptables -S INPUT"
+    before = boot(show)
+    assert (
+        boot(f'open_firewall >&2; for command in "${{undo[@]}}"; do eval "$command"; done; {show}') == before
+    )
+    assert saved.read_text() == SAVED
+
+    opened = boot(f"open_firewall >&2; open_firewall; {show}")
+    assert opened[1:3] == [
+        "-A INPUT -p udp -m udp --dport 4790 -j ACCEPT",
+        "-A INPUT -s 10.0.0.7/32 -p udp -m udp --dport 4789 -j ACCEPT",
+    ]
+    assert len(opened) == len(before) + 5
+    assert boot(show) == opened
+
+
+@pytest.mark.parametrize(
+    ("rule", "is_opened"),
+    [
+        ("-j REJECT --reject-with icmp-host-prohibited", True),
+        ("-j DROP", True),
+        ("-d 10.9.0.0/16 -j REJECT", False),
+    ],
+)
+def test_containers_pass_only_a_forward_chain_that_refuses_everything(rule: str, is_opened: bool) -> None:
+    allow = "from node_agent.network import firewalls, nft; firewalls.allow_link(nft.Nft(), 'uplink')"
+    script = f'iptables -A FORWARD {rule}; "$0" -c "$1"; iptables -S FORWARD'
+    listing = subprocess.check_output(
+        ["unshare", "--net", "sh", "-ec", script, sys.executable, allow], text=True
+    )
+    accepted = ["-A FORWARD -o uplink -j ACCEPT", "-A FORWARD -i uplink -j ACCEPT"]
+    assert listing.splitlines()[1:-1] == (accepted if is_opened else [])
