@@ -112,6 +112,10 @@ test-wireguard: deps-machines .venv/installed-dev
 test-routed-managers: deps-dev .venv/installed-dev
 	$(BIN)/python -m pytest tests/e2e/routed_managers.py $(ARGS)
 
+# Run the part of test-machines that upgrades nodes from Debian 12 to 13 (as root)
+test-dist-upgrade: deps-machines .venv/installed-dev
+	$(GUEST_TESTS) tests/machines/test_dist_upgrade.py $(ARGS)
+
 # Test installation over SSH with a connection cut at each step, and failover (as root)
 test-ssh: deps-dev .venv/installed-dev
 	$(BIN)/python -m pytest tests/e2e/ssh_faults.py $(ARGS)

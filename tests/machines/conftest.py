@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import tempfile
 from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -14,6 +15,7 @@ import pytest
 from tests.machines import registry
 from tests.machines.guest import CommandFailed, Guest, Lan, isolated_lan
 from tests.machines.images import Image
+from tests.machines.laptop import Laptop
 
 _RUNNING: list[Guest] = []
 
@@ -45,6 +47,14 @@ def boot(lan: Lan, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callabl
             return list(_RUNNING)
 
         yield boot
+
+
+@pytest.fixture(scope="module")
+def laptop(lan: Lan) -> Iterator[Laptop]:
+    with tempfile.TemporaryDirectory() as home:  # short enough for the paths of ssh's sockets
+        laptop = Laptop(lan, Path(home))
+        yield laptop
+        laptop.close_connections()
 
 
 @pytest.hookimpl(wrapper=True)

@@ -138,6 +138,13 @@ class Guest:
             self._qemu = None
         subprocess.run(self._ssh("-O", "exit"), capture_output=True)
 
+    def shut_down_and_save(self, disk: Path) -> None:
+        """Shut the machine down cleanly, and write its disk to a raw file."""
+        self.run("systemd-run --on-active=1 --timer-property=AccuracySec=1s systemctl poweroff")
+        assert self._qemu is not None
+        self._qemu.wait(DEADLINE)
+        run("qemu-img", "convert", "-O", "raw", self._disk, disk)
+
     def wait_for_boot(self, previous_boot: str = "") -> None:
         def booted() -> bool:
             assert self._qemu is not None and self._qemu.poll() is None, (

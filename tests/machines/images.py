@@ -13,15 +13,18 @@ from tests.machines.debian import CACHE, CHECKOUT, Debian, base_system, cached, 
 
 _INSTALL_DEPENDENCIES = CHECKOUT / "cli/machine/install-deps.sh"
 _NO_SERVICE_STARTS = r"printf '#!/bin/sh\nexit 101\n' | install -m 755 /dev/stdin /usr/sbin/policy-rc.d"
-_MAKE_BOOTABLE = r"""
+_FEWER_PROFILES = """
+# Debian 13 has AppArmor profiles for a hundred desktop programs; compiling them would double the first boot.
+find /etc/apparmor.d -maxdepth 1 -type f ! -name buildah ! -name crun ! -name runc ! -name '*userns*' -delete
+"""
+_MAKE_BOOTABLE = rf"""
 rm -f /usr/sbin/policy-rc.d /etc/hostname /var/lib/dbus/machine-id
 : > /etc/machine-id
 echo '/dev/vda / ext4 defaults 0 1' > /etc/fstab
 echo 'UsePAM no' > /etc/ssh/sshd_config.d/guest.conf
 # QEMU loads the initrd from the host, and rebuilding it in a guest takes minutes.
 echo update_initramfs=no > /etc/initramfs-tools/update-initramfs.conf
-# Debian 13 has AppArmor profiles for a hundred desktop programs; compiling them would double the first boot.
-find /etc/apparmor.d -maxdepth 1 -type f ! -name buildah ! -name crun ! -name runc ! -name '*userns*' -delete
+{_FEWER_PROFILES}
 systemctl enable systemd-networkd
 systemctl mask apt-daily.timer apt-daily-upgrade.timer e2scrub_reap.service fstrim.timer serial-getty@ttyS0.service
 """
@@ -78,6 +81,48 @@ def installed_server(debian: Debian) -> Image:
     """Return a server with pyswarm's package installed, which would take an emulated guest minutes."""
     script = "apt-get install -y --no-install-recommends /root/pyswarm_*.deb"
     return _build(debian, "installed", script, packages.debian_package(debian))
+
+
+def pip_server(debian: Debian) -> Image:
+    """Return a server with the checkout's pyswarm in /opt/pyswarm. /wheels stands in for the package index."""
+    script = r"""
+        /root/install-deps.sh
+        printf '[global]\nno-index = true\nfind-links = /wheels\n' > /etc/pip.conf
+        cp -rT /run/wheels /wheels
+        python3 -m venv /opt/pyswarm
+        /opt/pyswarm/bin/pip install /root/pyswarm-*.whl
+        ln -s /opt/pyswarm/bin/pyswarm /usr/local/bin/
+    """
+    wheels = packages.wheels(debian, "dependencies", packages.DEPENDENCIES)
+    return _build(debian, "pip", script, packages.current_wheel(debian), {"/run/wheels": wheels})
+
+
+def upgrade_distribution(directory: Path, old: Debian, new: Debian, files: Mapping[str, Path]) -> Image:
+    """Run apt's distribution upgrade in a chroot on the directory's disk.raw, and copy `files` to the given paths."""
+    script = f"""
+        {_NO_SERVICE_STARTS}
+        sed -i s/{old.suite}/{new.suite}/ /etc/apt/sources.list
+        apt-get update
+        apt-get dist-upgrade -y --no-install-recommends -o Dpkg::Options::=--force-confold
+        apt-get autoremove -y --purge -o APT::AutoRemove::SuggestsImportant=false
+        apt-get purge -y '?obsolete ?name(python)'
+        # The guests reach no mirror, and may have to install the packages that a node needs on the new release.
+        apt-get install -y --download-only --no-install-recommends $(/root/install-deps.sh --list)
+        echo 'Acquire::Retries "0";' > /etc/apt/apt.conf.d/99offline
+        rm /usr/sbin/policy-rc.d
+        {_FEWER_PROFILES}
+    """
+    root = directory / "root"
+    run("mount", "--mkdir", "-o", "loop,nobarrier", directory / "disk.raw", root)
+    try:
+        print(run(*enter(root, script, online=True)))
+        for target, source in files.items():
+            copy(source, root / target.lstrip("/"))
+        for link in ("vmlinuz", "initrd.img"):
+            shutil.copy(root / link, directory)
+    finally:
+        run("umount", root)
+    return Image(new, directory)
 
 
 def released_server(debian: Debian, version: str) -> Image:

@@ -13,7 +13,7 @@ from pathlib import Path
 from tests.machines.debian import CHECKOUT, Debian, base_system, cached, enter, run
 
 PROJECT = tomllib.loads((CHECKOUT / "pyproject.toml").read_text())
-DEPENDENCIES: list[str] = PROJECT["project"]["dependencies"]
+DEPENDENCIES: list[str] = [line for line in PROJECT["project"]["dependencies"] if "darwin" not in line]
 CONSTRAINTS = CHECKOUT / "constraints.txt"
 OFFLINE_PIP = "export PIP_NO_INDEX=1 PIP_FIND_LINKS=/wheels PIP_DISABLE_PIP_VERSION_CHECK=1"
 """Shell command after which pip installs only from /wheels."""

@@ -5,67 +5,17 @@ guests', so its timeouts are short for them: run this on an idle machine."""
 
 from __future__ import annotations
 
-import os
-import shlex
-import shutil
-import subprocess
 import sys
-import tempfile
-from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-from tests import ssh_connections
 from tests.machines import images, registry
 from tests.machines.cluster import SITE, Cluster
-from tests.machines.debian import CHECKOUT, DEBIAN_12, DEBIAN_13
-from tests.machines.guest import DEADLINE, Guest, Lan
+from tests.machines.debian import DEBIAN_12, DEBIAN_13
+from tests.machines.guest import Guest
+from tests.machines.laptop import Laptop
 
 FLAGS = f"--open-firewall 10.60.0.0/24 --insecure-registry {registry.ADDRESS}"
-_SSH_OPTIONS = (
-    *("StrictHostKeyChecking=accept-new", "KexAlgorithms=curve25519-sha256"),
-    *("ConnectTimeout=120", "ServerAliveCountMax=120"),
-)
-
-
-class Laptop:
-    """Runs the checkout's command line on the guests' LAN, in a directory with the files of SITE."""
-
-    def __init__(self, lan: Lan, home: Path) -> None:
-        self._lan, self.home = lan, home
-        for name, text in SITE.items():
-            (home / name).write_text(text)
-        shutil.copy(images.ssh_key(), home / "key")
-        options = (f"-o{each}" for each in (*_SSH_OPTIONS, f"UserKnownHostsFile={home}/known_hosts"))
-        self._environment = {
-            "PATH": os.environ["PATH"],
-            "HOME": str(home),
-            "XDG_RUNTIME_DIR": str(home),
-            "PYTHONPATH": str(CHECKOUT),
-            "PYSWARM_SSH": shlex.join(("ssh", "-F", "none", "-i", f"{home}/key", *options)),
-        }
-
-    def pyswarm(self, line: str, *, code: int = 0) -> str:
-        """Return a command's standard output and error, once it has exited with `code`."""
-        # In this user namespace the client is nobody, without capabilities, and can still read the checkout.
-        nobody = ("unshare", "--map-user=65534", "--map-group=65534")
-        done = subprocess.run(
-            self._lan.command(*nobody, sys.executable, "-m", "cli.main", *line.split()),
-            cwd=self.home,
-            env=self._environment,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            timeout=4 * DEADLINE,  # an installation byte-compiles all of its Python packages
-        )
-        print(f"$ pyswarm {line}\n{done.stdout}")
-        assert done.returncode == code, done.stdout
-        return done.stdout
-
-    def close_connections(self) -> None:
-        ssh_connections.close_all(self.home)
 
 
 @pytest.fixture(scope="module")
@@ -74,14 +24,6 @@ def cluster(boot) -> Cluster:
     for guest in guests:
         guest.run("ufw allow 22/tcp && ufw --force enable")
     return Cluster(manager, (worker,))
-
-
-@pytest.fixture(scope="module")
-def laptop(lan: Lan) -> Iterator[Laptop]:
-    with tempfile.TemporaryDirectory() as home:  # short enough for the paths of ssh's sockets
-        laptop = Laptop(lan, Path(home))
-        yield laptop
-        laptop.close_connections()
 
 
 def install(laptop: Laptop, command: str, guest: Guest) -> None:
