@@ -425,6 +425,30 @@ def interface_addresses() -> dict[str, list[str]]:
     return found
 
 
+def resolve_manager(host: str, port: int) -> str:
+    """Return an IP address of the manager to which there is a route, IPv4 if possible. Raises Unavailable."""
+    try:
+        resolved = [str(entry[4][0]) for entry in socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)]
+    except (OSError, UnicodeError) as error:
+        raise Unavailable(
+            f"cannot reach {hostport.join(host, port)}: {error}: is the address right?"
+        ) from None
+    routed = sorted((ip for ip in resolved if source_towards([ip])), key=family)
+    if not routed:
+        raise Unavailable(
+            f"cannot reach {hostport.join(host, port)}: is the address right, and is there a route to it?"
+        )
+    for ip in routed[:-1]:  # a name may stand for several managers, of which some are down
+        with contextlib.suppress(OSError), socket.create_connection((ip, port), timeout=3):
+            return ip
+    return routed[-1]
+
+
+def address_towards(host: str, port: int) -> str:
+    """Return the source address of the route to a manager. Raises Unavailable if there is no route or no such host."""
+    return source_towards([resolve_manager(host, port)])
+
+
 def _prefer_ipv4(addresses: list[str]) -> list[str]:
     return [address for address in addresses if ":" not in address] or addresses
 
@@ -525,3 +549,7 @@ async def _result_if_ready(config: NodeConfig) -> InitResult | None:
         cluster = (await client.info()).cluster
         pools = cluster.spec.default_address_pool if cluster is not None else ()
         return InitResult(config.node_id, tokens.worker, tokens.manager, tokens.addresses[0], key, pools)
+
+
+# An alias for the name that 0.1.0 used.
+split_port = hostport.split

@@ -11,7 +11,6 @@ up, and then opens its local socket.
 from __future__ import annotations
 
 import asyncio
-import socket
 import ssl
 import time
 from contextlib import suppress
@@ -75,8 +74,8 @@ def join(options: JoinOptions) -> NodeConfig:
     advertise_host, advertise_port = hostport.split(options.advertise_addr)
     given = initializing.address_of(advertise_host) if advertise_host else ""
     listening = initializing.listening(advertise_port, options.listen_addr, options.ports)
-    host = _resolve(host, port)
-    config = initializing.node_config(options, given or addresses.source_towards([host]), *listening)
+    host = initializing.resolve_manager(host, port)
+    config = initializing.node_config(options, given or initializing.address_towards(host, port), *listening)
     admission = asyncio.run(_request_admission(host, port, token, options, config))
     config = replace(
         config,
@@ -102,25 +101,6 @@ def join(options: JoinOptions) -> NodeConfig:
     if config.role == "manager":
         _wait_manages(config)
     return config
-
-
-def _resolve(host: str, port: int) -> str:
-    """Return an IP address of the manager to which there is a route, IPv4 if possible. Raises Unavailable."""
-    try:
-        resolved = [str(entry[4][0]) for entry in socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)]
-    except (OSError, UnicodeError) as error:
-        raise Unavailable(
-            f"cannot reach {hostport.join(host, port)}: {error}: is the address right?"
-        ) from None
-    routed = sorted((ip for ip in resolved if addresses.source_towards([ip])), key=addresses.family)
-    if not routed:
-        raise Unavailable(
-            f"cannot reach {hostport.join(host, port)}: is the address right, and is there a route to it?"
-        )
-    for ip in routed[:-1]:  # a name may stand for several managers, of which some are down
-        with suppress(OSError), socket.create_connection((ip, port), callback.TIMEOUT):
-            return ip
-    return routed[-1]
 
 
 def _wait_manages(config: NodeConfig) -> None:
