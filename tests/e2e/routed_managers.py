@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import contextlib
+import subprocess
 from collections.abc import Iterator
 
 import pytest
 
 from pyswarm.errors import PyswarmError
 from tests.e2e.cluster import until
-from tests.e2e.internet import Uplink
+from tests.e2e.internet import Namespace, Uplink
 from tests.e2e.routed_cluster import RoutedCluster, isolation_flags
+from tests.e2e.ssh_site import Site
 
 
 @contextlib.contextmanager
@@ -65,3 +67,36 @@ def test_managers_with_only_ipv6_serve_the_web_ui() -> None:
         wait_for(cluster, ready=2, followers=1, at=1)
         cluster.cli("swarm", "update", "--ui-domain", "ui.internal")
         until(lambda: "<html" in cluster.get("m2", "https://ui.internal/"), "the web UI is served", 90)
+
+
+_CLOUDS = """table ip clouds {
+    map inside { type ipv4_addr : ipv4_addr; elements = { 203.0.113.1 : 172.31.1.10, 203.0.113.2 : 172.31.2.10 }; }
+    map outside { type ipv4_addr : ipv4_addr; elements = { 172.31.1.10 : 203.0.113.1, 172.31.2.10 : 203.0.113.2 }; }
+    chain arrive { type nat hook prerouting priority -100; dnat to ip daddr map @inside; }
+    chain laptop { type nat hook output priority -100; dnat to ip daddr map @inside; }
+    chain leave { type nat hook postrouting priority 100; snat to ip saddr map @outside; }
+    chain transit { type filter hook forward priority 0; policy drop; ct status dnat accept; }
+}"""
+
+
+def test_servers_behind_nat_are_set_up_over_ssh_without_flags() -> None:
+    with contextlib.closing(Site()) as site:
+        site.start(2)
+        router, known_hosts = Namespace(site.network), site.home / "known_hosts"
+        subprocess.run(router.argv("sysctl", "-qw", "net.ipv4.ip_forward=1"), check=True)
+        router.nft(_CLOUDS)
+        known_hosts.write_text(known_hosts.read_text().replace("198.19.0.", "203.0.113."))
+        for number, server in enumerate(site.servers, 1):
+            link, subnet = f"port{number}", f"172.31.{number}"
+            router.ip(
+                f"link set {link} nomaster",
+                f"address add {subnet}.1/24 dev {link}",
+                f"route add 203.0.113.{number} dev {link}",
+            )
+            server.run("ip", "address", "flush", "dev", "eth0")
+            server.run("ip", "address", "add", f"{subnet}.10/24", "dev", "eth0")
+            server.run("ip", "route", "add", "default", "via", f"{subnet}.1")
+        site.pyswarm("init ssh://root@203.0.113.1")
+        assert "203.0.113.1:2377" in site.pyswarm("join-token worker")
+        site.pyswarm("node add --role manager ssh://root@203.0.113.2")
+        until(lambda: "Reachable" in site.pyswarm("node ls"), "both servers are managers")

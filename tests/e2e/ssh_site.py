@@ -80,6 +80,11 @@ class Site:
         self._laptop.communicate()
         shutil.rmtree(self.directory)
 
+    @property
+    def network(self) -> Path:
+        """The laptop's network namespace."""
+        return Path(f"/proc/{self._laptop.pid}/ns/net")
+
     def _enter(self) -> list[str]:
         return ["nsenter", f"--target={self._laptop.pid}", "--net", "--mount"]
 
