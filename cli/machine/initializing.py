@@ -14,6 +14,7 @@ import os
 import shutil
 import socket
 import subprocess
+import sys
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -249,6 +250,11 @@ def undo(config: NodeConfig, *, remove_all: bool) -> None:
 def check_machine() -> None:
     """Raise an error unless this process may run containers and all required programs and libraries are installed.
     The error names all that are missing."""
+    if sys.platform == "linux" and not hasattr(os, "pidfd_open"):
+        raise Fatal(
+            f"{sys.executable} was built without os.pidfd_open, as conda's Python is, and a node needs it: "
+            "install pyswarm with the distribution's Python"
+        )
     check_privileges()
     missing = {package: name for name, package in PROGRAMS.items() if shutil.which(name) is None}
     missing |= {package: Path(path).name for path, package in FILES.items() if not Path(path).exists()}

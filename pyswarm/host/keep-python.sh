@@ -32,7 +32,7 @@ copy_to() {
     mkdir -p "$1" &&
         tar -c -C /usr --exclude='config-3*' --exclude=test --exclude='sitecustomize.*' "bin/$python" "lib/$python" |
         tar -x -C "$1" &&
-        "$1/bin/$python" -I -S -c 'import asyncio, ctypes, ssl' &&
+        "$1/bin/$python" -I -S -c 'import asyncio, ctypes, ssl' 2> /dev/null &&
         sync -f "$1"
 }
 
@@ -43,6 +43,8 @@ update_copy() {
     if copy_to "$copy"; then
         relink "$copy" "$python"
         sync .
+    else
+        echo "warning: the copy of $python in $prefix could not be updated" >&2
     fi
     # Running processes import through the link, so they do not need the previous copy.
     find . -maxdepth 1 -name ".$python-*" ! -name "$(readlink "$python")" -exec rm -rf {} +
