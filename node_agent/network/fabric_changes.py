@@ -123,7 +123,8 @@ def task_messages(interfaces: Mapping[int, Interface]) -> list[netlink.Message]:
     messages = [link_messages.link_up(1)]
     for index, interface in interfaces.items():
         messages.append(link_messages.link_up(index))
-        messages += [route_messages.address(index, cidr) for cidr in interface.addresses]
+        addresses = (*interface.outbound_addresses, *interface.addresses)
+        messages += [route_messages.address(index, cidr) for cidr in addresses]
     for index, interface in interfaces.items():
         for gateway in interface.gateways:
             messages.append(route_messages.route("default", gateway=gateway, index=index))

@@ -98,7 +98,9 @@ class TaskLinks:
         self._route.run([link_messages.link_delete(name=name) for name in old])
 
         def connect() -> None:
-            if any(":" in cidr for link in new.values() for cidr in link.addresses):
+            if any(
+                ":" in cidr for link in new.values() for cidr in (*link.addresses, *link.outbound_addresses)
+            ):
                 namespaces.write_sysctls(dict.fromkeys(NO_IPV6, "0"))
             kept = {link.name for link in links} - {link.name for link in new.values()}
             with contextlib.closing(netlink.Socket()) as inner:

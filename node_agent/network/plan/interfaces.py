@@ -33,6 +33,8 @@ class Interface:
     mac: str
     mtu: int
     addresses: tuple[str, ...]
+    outbound_addresses: tuple[str, ...] = ()
+    """Node-local source addresses, which no name may resolve to."""
     gateways: tuple[str, ...] = ()
     """The gateways of the default routes through this interface, for both families. () if it has no default route."""
     source_gateways: tuple[tuple[str, str], ...] = ()
@@ -96,7 +98,7 @@ def plan_task(
             addresses=(*planned.addresses, *(a for a in link_local if network.spec.enable_ipv6 or is_v4(a))),
             name=requested.interface_name or next(names),
         )
-        if position == outbound[True] and outbound[False] is None:
+        if outbound[False] is None:
             interface = _with_outbound6(interface, plans[attachment.network_id])
         interfaces.append(interface)
     return TaskPlan(
@@ -155,7 +157,7 @@ def _with_outbound6(interface: Interface, plan: NetworkPlan) -> Interface:
         return interface
     return replace(
         interface,
-        addresses=(*interface.addresses, *map(outbound6, interface.addresses[:1])),
+        outbound_addresses=tuple(map(outbound6, interface.addresses[:1])),
         gateways=(*interface.gateways, *map(outbound6, interface.gateways)),
     )
 
