@@ -292,6 +292,7 @@ class Agent:
             worker=self._worker,
             storage=self._storage,
             reserve=self._reserve,
+            path_reports=self._network.path_reports,
             streams=streams,
             commands=commands,
         )

@@ -38,7 +38,17 @@ from node_agent.threads import in_thread
 from pyswarm.clock import Clock
 from pyswarm.concurrency import until_first
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
-from pyswarm.objects import Assignments, Network, Node, Task, TaskState, TaskStatusUpdate, Volume, terminal
+from pyswarm.objects import (
+    Assignments,
+    Network,
+    Node,
+    PeerTable,
+    Task,
+    TaskState,
+    TaskStatusUpdate,
+    Volume,
+    terminal,
+)
 from pyswarm.specs import Hook
 from pyswarm.status.standalone import is_standalone
 
@@ -289,6 +299,9 @@ class Worker:
     def networks(self) -> Sequence[Network]:
         """Return the networks of this node's tasks."""
         return [table.network for table in self._dependencies.tables.networks.values()]
+
+    def peers(self) -> PeerTable:
+        return self._dependencies.tables.peers or PeerTable()
 
     def volumes(self) -> Collection[Volume]:
         """Return the volumes of this node's tasks, as sent by the managers."""

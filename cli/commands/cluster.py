@@ -334,8 +334,10 @@ def join(
     **flags: Any,  # passed to JoinOptions unchanged
 ) -> None:
     """Join a cluster as a worker or a manager, depending on the token."""
+    import asyncio
+
     from cli.commands.node_settings import warn_of_listeners
-    from cli.machine import joining
+    from cli.machine import joining, tunnels
     from pyswarm.host.nodeconfig import Ports
 
     app = current_app()
@@ -354,6 +356,8 @@ def join(
     )
     config = joining.join(options)
     click.echo(f"This node ({config.node_id}) joined a swarm as a {config.role}.")
+    for line in asyncio.run(tunnels.own_paths(config)):
+        click.echo(line, err=True)
     warn_of_listeners(config.role, flags)
 
 

@@ -8,12 +8,16 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from cli import local_agent
+from pyswarm.api.local_agent import DescribePaths
 from pyswarm.api.node_commands import End, Passed, Probe
 from pyswarm.data_path import encrypts
 from pyswarm.errors import PyswarmError
+from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Cluster, Finding, Node, NodeState
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
@@ -27,6 +31,8 @@ SECONDS = 4.0
 """How long the nodes probe each other."""
 CONNECT_SECONDS = 15.0
 """How long a new node's tunnels get to connect before they are reported."""
+PEER_TABLE_SECONDS = 3.0
+"""How long a new node gets to learn of its peers. A leader before 0.4.0 never lists them."""
 HIGH_LATENCY = 0.1
 """The round-trip time in seconds above which a path is reported."""
 _VXLAN_OVERHEAD = 50
@@ -54,6 +60,20 @@ async def check_paths(
         frozenset(ids[name] for name in pair) for pair, result in results.items() if result["delay"] < 0
     )
     return replace(paths, blocked=frozenset(blocked)), findings
+
+
+async def own_paths(config: NodeConfig) -> Sequence[str]:
+    """Describe the paths of this machine, which has just joined. Returns nothing if its agent cannot tell."""
+    started = time.monotonic()
+    with suppress(PyswarmError):
+        async with local_agent.connect(config) as agent:
+            while True:
+                paths = await ask(agent, DescribePaths())
+                limit = CONNECT_SECONDS if paths["lines"] else PEER_TABLE_SECONDS
+                if paths["connected"] or time.monotonic() - started > limit:
+                    return paths["lines"]
+                await asyncio.sleep(0.1)
+    return ()
 
 
 def plain_peers(nodes: Mapping[int, Node], number: int, mode: EncryptionMode) -> tuple[End, ...]:

@@ -13,6 +13,7 @@ import grpc.aio
 from node_agent.commands.exchange import Exchange, on
 from node_agent.commands.run import Commands
 from node_agent.local import objects
+from node_agent.local.peer_paths import PathReports, describe_paths
 from node_agent.local.reserve import KEPT_FROM_MANAGER, Reserve
 from node_agent.storage.task_storage import Storage
 from node_agent.stream_handlers import StreamHandlers
@@ -20,7 +21,13 @@ from node_agent.task.lifecycle import StopOverrides
 from node_agent.worker import Worker
 from pyswarm import __version__, api
 from pyswarm.api import node_commands as ask
-from pyswarm.api.local_agent import BorrowReserve, RemoveContainer, StopContainer
+from pyswarm.api.local_agent import (
+    BorrowReserve,
+    DescribePaths,
+    PathsDescription,
+    RemoveContainer,
+    StopContainer,
+)
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.host.nodeconfig import AGENT_SOCKET, NodeConfig
@@ -56,6 +63,7 @@ class LocalControl:
     reserve: Reserve
     streams: StreamHandlers
     commands: Commands
+    path_reports: PathReports
 
     def __getattr__(self, method: str) -> Callable[..., NoReturn]:
         return _refuse
@@ -176,6 +184,7 @@ class LocalControl:
         own = {
             **on(StopContainer, self._stop),
             **on(RemoveContainer, self._delete),
+            **on(DescribePaths, self._describe_paths),
             **on(BorrowReserve, self._lend),
         }
         if command.verb not in _NODE_COMMANDS.union(request.verb for request in own):
@@ -187,6 +196,9 @@ class LocalControl:
         async with aclosing(cast("AsyncGenerator[api.NodeReply]", replies)):
             async for reply in replies:
                 yield reply
+
+    async def _describe_paths(self, request: DescribePaths, exchange: Exchange) -> PathsDescription:
+        return describe_paths(self.node.id, self.worker.peers(), await anext(self.path_reports()))
 
     async def _stop(self, request: StopContainer, exchange: Exchange) -> ask.Nothing:
         task = objects.find(await self._tasks(), "container", request.name)

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from typing import TypedDict
+
 from pyswarm.api.node_commands.request import NodeRequest, Nothing
 from pyswarm.transport.message import dataclass
 
@@ -32,3 +35,16 @@ class BorrowReserve(NodeRequest[Nothing]):
     """Release the disk reserve until the caller disconnects. The first reply signals that it is released."""
 
     verb = "local.borrow"
+
+
+class PathsDescription(TypedDict):
+    connected: bool
+    """Whether the node knows its peers, and all of its tunnels work."""
+    lines: Sequence[str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DescribePaths(NodeRequest[PathsDescription]):
+    """Describe the paths from this node to the others."""
+
+    verb = "local.paths"

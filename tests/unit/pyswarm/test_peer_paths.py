@@ -1,8 +1,13 @@
 """How the paths between nodes are shown, diagnosed and notified."""
 
+import asyncio
+from unittest.mock import Mock
+
+from cli.machine.tunnels import own_paths
 from cli.output.peer_paths import overview
 from manager.notifications import problems
-from pyswarm.objects import NodeState, PathReport, PeerPath
+from node_agent.local.control import LocalControl
+from pyswarm.objects import EncryptionPolicy, NodeState, PathReport, PeerEntry, PeerPath, PeerTable
 from pyswarm.status import diagnosis
 from pyswarm.status.peer_paths import PathMap
 from pyswarm.status.up_to_date import Known
@@ -48,3 +53,21 @@ def test_an_isolated_node_is_notified_once_and_a_new_leader_does_not_resolve_it(
     assert problem.notice.title == "Node home has no path to other nodes"
     assert problems.find(rounds.view, {}, NOW, [report("home", m1="unknown")])[key].notice is None
     assert not problems.find(rounds.view, {}, NOW, [report("home", m1="direct", w1="relayed")])
+
+
+async def test_join_waits_for_its_tunnels(tmp_path):
+    peers = tuple(PeerEntry(node_id=name, hostname=name) for name in ("m1", "w1"))
+    table = PeerTable(policy=EncryptionPolicy(send="auto"), peers=peers)
+    pending = [PathReport(), report("", m1="direct")]
+
+    async def reports():
+        yield pending.pop(0)
+
+    config, unused = Mock(run=tmp_path), dict.fromkeys(("storage", "reserve", "streams", "commands"))
+    worker = Mock(peers=lambda: table)
+    agent = LocalControl(config=config, node=node("w1"), worker=worker, path_reports=reports, **unused)
+    async with asyncio.TaskGroup() as group:
+        serving = group.create_task(agent.serve())
+        await asyncio.sleep(0)
+        assert await own_paths(config) == ["Path to m1: direct, encrypted"]
+        serving.cancel()

@@ -45,6 +45,7 @@ async def test_anonymous_volumes_are_removed_on_request(
         reserve=Reserve(paths, worker, lambda: "worker"),
         streams=Mock(),
         commands=Mock(),
+        path_reports=Mock(),
     )
     await control._delete(RemoveContainer(name="task", force=True, volumes=volumes), Mock())
     assert {use.volume.name for use in storage.uses.list()} == left
