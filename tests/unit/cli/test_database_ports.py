@@ -39,10 +39,12 @@ def test_commands_that_publish_a_database_warn(tmp_path):
     objects = [Cluster(id="c"), node("n", addr=PUBLIC), network("ingress", ingress=True), network("bridge")]
     file = tmp_path / "compose.yml"
     file.write_text("services: {db: {image: mysql, ports: ['3306:3306']}}")
-    with CliManager(tmp_path, objects=objects) as swarm:
+    with CliManager(tmp_path, node_id="n", objects=objects) as swarm:
         created = swarm("service", "create", "-d", "--no-resolve-image", "--name=db", "-p", "5432:5432", "db")
         assert f"port 5432 (PostgreSQL) on the public address {PUBLIC}" in created.stderr
         assert "(Redis)" in swarm("service", "update", "-d", "--publish-add", "6379:6379", "db").stderr
         assert (
             "(MySQL)" in swarm("stack", "deploy", "-d", "--resolve-image=never", "-c", str(file), "s").stderr
         )
+        file.write_text("services: {db: {image: mongo, ports: ['27017:27017']}}")
+        assert "(MongoDB)" in swarm("compose", "-f", str(file), "-p", "c", "--dry-run", "up", "-d").stderr
