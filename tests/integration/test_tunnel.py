@@ -138,7 +138,13 @@ def test_a_taken_port_a_firewall_and_a_link_that_silently_drops_large_packets(la
         wait_for(lab, manager, home, "down")
     assert str(home.path(manager).reason) == "no WireGuard handshake on UDP port 4790"
 
+    for site in lab.sites:
+        site.container.nft(
+            "table ip deaf { chain input { type filter hook input priority 0; ip protocol icmp drop; }; }"
+        )
     with lab.dropping("meta length > 1300"):
         wait_for(lab, manager, home, "direct")
         request_while_probing(lab, home, manager)
-        assert "mtu 1200" in subprocess.check_output(home.inside.argv("ip", "route"), text=True)
+        assert "mtu 1200" in subprocess.check_output(
+            home.inside.argv("ip", "route", "show", "table", "all"), text=True
+        )

@@ -8,10 +8,11 @@ import socket
 import threading
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
+from functools import partial
 from pathlib import Path
 
 from node_agent.network import link_messages, namespaces, netlink, route_messages
-from node_agent.network.tunnel import settings
+from node_agent.network.tunnel import fragments, settings
 from node_agent.network.tunnel.device import Device, check_port, enlarge_buffers, missing_program
 from node_agent.network.tunnel.echo import EchoSocket
 from node_agent.network.tunnel.keys import Keys, public_key
@@ -242,17 +243,15 @@ class Tunnel:
         }
 
     def _save_paths(self, index: int, plan: TunnelPlan) -> None:
-        """Record the paths, and give those with a small MTU a route of their own.
-
-        The kernel then tells containers to send smaller packets, or fragments them inside the tunnel."""
+        """Record the paths, and give those with a small MTU a route of their own."""
         chosen = self._chosen_paths(plan)
         narrow = {path.destination: path for path in chosen.values() if path.mtu}
         outdated = {path.destination for path in self._saved.values() if path.mtu} - narrow.keys()
-        self.route.run(route_messages.route(to, index=index, delete=True) for to in sorted(outdated))
-        self.route.run(
-            route_messages.route(to, index=index, source=plan.source(path.via), mtu=path.mtu)
-            for to, path in narrow.items()
-        )
+        if narrow or outdated:
+            route = partial(route_messages.route, index=index, table=fragments.ROUTING_TABLE)
+            self.route.run(route(to, delete=True) for to in sorted(outdated))
+            self.route.run([fragments.RULE, *(route(to, mtu=path.mtu) for to, path in narrow.items())])
+            namespaces.run_in(self._path, lambda: fragments.reroute(narrow))
         if chosen != self._saved:
             record = {addr: asdict(path) for addr, path in chosen.items()}
             with contextlib.suppress(OSError):  # without the record, the next agent finds the paths again
