@@ -25,6 +25,7 @@ from node_agent.network import namespaces
 GATEWAY, GATEWAY_IPV6 = "192.0.2.1", "2001:db8::1"
 """The central router's addresses, from which visitors come too."""
 _ETH_P_ALL, _SO_RCVBUFFORCE, _SOL_PACKET, _PACKET_STATISTICS = 3, 33, 263, 6
+_NETLINK_NETFILTER, _CONNTRACK_DELETE, _NLM_F_REQUEST = 12, 0x102, 1
 
 
 class Uplink(enum.StrEnum):
@@ -131,7 +132,9 @@ class Internet:
         customer.ip(f"address flush dev {interface} scope global")
         self._assign(customer, interface, site.machine.link, address)
         site.public_address = address
-        if not translated:
+        if translated:
+            namespaces.run_in(site.router.path, _forget_flows)
+        else:
             site.local_address = address
 
     @contextlib.contextmanager
@@ -184,6 +187,13 @@ def _create_router(path: Path) -> Namespace:
     router = Namespace(path)
     router.ip("link set lo up")
     return router
+
+
+def _forget_flows() -> None:
+    """Flush this namespace's connection tracking, as `conntrack -F` does. Inbound flows would keep the old address."""
+    request = struct.Struct("IHH12x")
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER) as netfilter:
+        netfilter.send(request.pack(request.size, _CONNTRACK_DELETE, _NLM_F_REQUEST))
 
 
 def _packet_socket() -> socket.socket:
