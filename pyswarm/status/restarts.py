@@ -5,7 +5,7 @@ exponential backoff for crash loops. After the n-th consecutive crash, the resta
 wait is capped at `max_delay` (300 s, or `delay` if that is longer).
 
 The backoff resets once a task has run for at least a minute, and for at least twice as long as it had to wait before it
-started. A successful exit is never a crash."""
+started. It also resets when the task is lost in a reboot. A successful exit is never a crash."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from dataclasses import dataclass
 
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.specs import RestartPolicy
+from pyswarm.status.codes import Code
 from pyswarm.status.tasks import SELF_ENDED, ended_at, is_job, ran_for
 
 DEFAULT_DELAY = 5.0
@@ -91,7 +92,8 @@ def after_end(task: Task, service: Service) -> Succession:
     policy = service.spec.task.restart
     start, attempts = _attempts(task, policy, ended_at(task))
     crashed = task.status.state != TaskState.COMPLETE
-    crashes = (1 if ran_well(task, policy) else task.backoff + 1) if crashed else 0
+    rebooted = task.status.reason is not None and task.status.reason.code == Code.CONTAINER_LOST
+    crashes = (1 if rebooted or ran_well(task, policy) else task.backoff + 1) if crashed else 0
     failing_since = (crashes > 1 and task.failing_since) or ended_at(task)
     return Succession(
         failing_since=failing_since if crashed else 0.0,

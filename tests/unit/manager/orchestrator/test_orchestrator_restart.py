@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Literal
 
 import pytest
@@ -10,6 +11,8 @@ from hypothesis import strategies as st
 
 from pyswarm.objects import Service, Task, TaskState, TaskStatus
 from pyswarm.specs import RestartPolicy, ServiceMode, ServiceSpec, TaskSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_error
 from pyswarm.status.restarts import after_end, after_eviction, crash_delay, should_restart
 
 Condition = Literal["none", "on-failure", "any"]
@@ -121,6 +124,12 @@ def test_a_successful_exit_is_not_a_crash() -> None:
 def test_a_task_that_ran_long_enough_resets_the_backoff(ran: float, backoff: int, crashes: int) -> None:
     task = ended(TaskState.FAILED, at=2000.0, since=2000.0 - ran, backoff=backoff)
     assert after_end(task, service(RestartPolicy())).backoff == crashes
+
+
+def test_power_cuts_do_not_add_up_to_a_crash_loop() -> None:
+    task = ended(TaskState.FAILED, backoff=7)
+    lost = replace(task, status=with_error(task.status, reason(Code.CONTAINER_LOST), 0.0))
+    assert after_end(lost, service(RestartPolicy(delay=2.0))).delay == 2.0
 
 
 @given(
