@@ -113,7 +113,10 @@ class Guest:
         """Start the machine. `wait_for_boot` waits for it."""
         files = self.image.directory
         # Without no_timer_check, the kernel can take a slowed timer for a broken one and panic.
-        kernel_options = f"root=/dev/vda console=ttyS0 net.ifnames=0 mitigations=off no_timer_check systemd.hostname={self.name}"
+        kernel_options = (
+            "root=/dev/vda console=ttyS0 net.ifnames=0 mitigations=off no_timer_check "
+            f"systemd.hostname={self.name}"
+        )
         qemu = self.lan.command(
             *("env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", f"FAKETIME=+0 x{1 / SLOWDOWN}"),
             "FAKETIME_DONT_FAKE_MONOTONIC=0",
