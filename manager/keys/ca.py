@@ -311,7 +311,7 @@ class CAService:
         role = self._authority.admit(cluster, request.token)
         node_id = node_id_of(request.csr)
         join_address.check(request)
-        await self._record_manager_address(request)
+        await self._record_manager_address(request, role)
         nodes = await self._manager_nodes() if request.manager_id else []
         request = replace(request, addr=await join_address.choose(request, peer.address, role, voters(nodes)))
         hosts = node_addresses.manager_hosts(nodes)
@@ -341,14 +341,17 @@ class CAService:
         nodes = (await self._store.list("node")).objects
         return [node for node in nodes if isinstance(node, Node) and node.manager_status is not None]
 
-    async def _record_manager_address(self, request: IssueRequest) -> None:
+    async def _record_manager_address(self, request: IssueRequest, role: NodeRole) -> None:
         """Store the address at which the node reached a manager, which may not have known it."""
-        for _ in range(_ATTEMPTS if request.manager_id else 0):
+        host = request.manager_addr
+        for _ in range(_ATTEMPTS if request.manager_id and host else 0):
             manager = await self._store.get("node", request.manager_id)
             if not isinstance(manager, Node) or manager.spec.role != "manager":
                 return
+            if role == "worker" and not join_address.is_plausible(host, manager, await self._manager_nodes()):
+                return
             with suppress(StaleWrite):
-                if (changed := node_addresses.with_external(manager, request.manager_addr)) != manager:
+                if (changed := node_addresses.with_external(manager, host)) != manager:
                     await self._store.commit([Put(changed)])
                 return
 

@@ -10,7 +10,7 @@ from pyswarm import hostport
 from pyswarm.api import IssueRequest
 from pyswarm.data_path import is_private_address
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.node_addresses import nat_addresses
+from pyswarm.node_addresses import MAX_EXTERNAL, advertises_nat_address, hosts_of, nat_addresses
 from pyswarm.objects import Node
 from pyswarm.transport import callback
 
@@ -26,6 +26,22 @@ def check(request: IssueRequest) -> None:
             raise Invalid(f"cannot join: {host!r} is not a machine's IP address") from None
     if not 0 <= request.callback_port < 65536:
         raise Invalid(f"cannot join: {request.callback_port} is not a port")
+
+
+def is_plausible(host: str, manager: Node, managers: Sequence[Node]) -> bool:
+    """Return whether to believe a worker that says it reached `manager` at `host`.
+
+    The leader cannot test this from behind the same NAT. TLS keeps a false address from posing as the manager, and
+    these rules keep it from displacing one that works."""
+    if ip_address(host).is_loopback or len(manager.external_addrs) >= MAX_EXTERNAL:
+        return False
+    if any(host in hosts_of(other) for other in managers if other.id != manager.id):
+        return False
+    own = manager.status.addr
+    may_be_forwarded = (
+        is_private_address(own) or advertises_nat_address(manager) or (":" in own and ":" not in host)
+    )
+    return may_be_forwarded or host in manager.addresses.local
 
 
 async def choose(request: IssueRequest, observed: str, role: str, managers: Sequence[Node]) -> str:

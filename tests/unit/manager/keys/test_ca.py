@@ -297,3 +297,30 @@ async def test_a_manager_with_an_incompatible_etcd_cannot_join(
     assert len((await store.list("node")).objects) == 1
     await service.issue(replace(request(worker), etcd_version="3.4.23"), ANYONE)
     await service.issue(replace(old, etcd_version="3.5.30"), ANYONE)
+
+
+FULL = tuple(f"198.51.100.{host}" for host in range(1, 5))
+
+
+@pytest.mark.parametrize(
+    ("role", "own", "before", "claimed", "after"),
+    [
+        ("worker", "10.0.0.1", (), "203.0.113.9", ("203.0.113.9",)),
+        ("worker", "203.0.113.1", (), "203.0.113.9", ()),
+        ("worker", "10.0.0.1", (), "10.0.0.2", ()),
+        ("worker", "10.0.0.1", (), "127.0.0.2", ()),
+        ("worker", "10.0.0.1", FULL, "203.0.113.9", FULL),
+        ("manager", "10.0.0.1", FULL, "203.0.113.9", (FULL[0], *FULL[2:], "203.0.113.9")),
+    ],
+)
+async def test_a_worker_token_adds_only_plausible_addresses_to_a_manager(
+    service, store, authority, cluster, role, own, before, claimed, after
+) -> None:
+    first = Node(
+        id="m1", spec=NodeSpec(role="manager"), status=NodeStatus(addr=own), manager_status=ManagerStatus()
+    )
+    second = replace(first, id="m2", status=NodeStatus(addr="10.0.0.2"))
+    await store.commit([Put(replace(first, external_addrs=before)), Put(second)])
+    token = authority.tokens(cluster)[role == "manager"]
+    await service.issue(replace(request(token), manager_id="m1", manager_addr=claimed), ANYONE)
+    assert (await store.get("node", "m1")).external_addrs == after
