@@ -50,11 +50,12 @@ def _public_addresses(spec: ServiceSpec, port: PortConfig, nodes: Iterable[Node]
         if port.publish_mode == "host" and not node_matches(spec.task.placement.constraints, node):
             continue
         local = {node.data_path_addr, *node.addresses.local}
+        forwarded = {node.status.addr, *node.external_addrs} - local
         if port.host_ip in ("", "0.0.0.0", "::"):
-            yield from filter(_is_public, (node.status.addr, *local))
+            yield from filter(_is_public, local | forwarded)
         elif port.host_ip in local:
-            translated = port.host_ip == node.data_path_addr and node.status.addr not in local
-            yield from filter(_is_public, (node.status.addr if translated else port.host_ip,))
+            outside = forwarded if port.host_ip == node.data_path_addr else ()
+            yield from filter(_is_public, (port.host_ip, *outside))
 
 
 def _is_public(address: str) -> bool:

@@ -48,3 +48,10 @@ def test_commands_that_publish_a_database_warn(tmp_path):
         )
         file.write_text("services: {db: {image: mongo, ports: ['27017:27017']}}")
         assert "(MongoDB)" in swarm("compose", "-f", str(file), "-p", "c", "--dry-run", "up", "-d").stderr
+
+
+@pytest.mark.parametrize(("host_ip", "warned"), [("", True), (PRIVATE, True), ("127.0.0.1", False)])
+def test_an_external_address_counts_as_public(host_ip, warned):
+    server = replace(node("n", addr=PRIVATE, data_path_addr=PRIVATE), external_addrs=(PUBLIC,))
+    database = service("db", ports=[PortConfig(target_port=5432, published_port=5432, host_ip=host_ip)])
+    assert any(PUBLIC in text for text in database_warnings([database.spec], [server])) == warned
