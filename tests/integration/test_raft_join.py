@@ -85,6 +85,10 @@ class Cluster:
         )
         member.supervise()
 
+    def expire_learner(self, member_id: str) -> None:
+        """Use up one learner's time to start, without shortening that of later ones."""
+        self.role_manager._learners[member_id] = SystemClock().monotonic() - module.LEARNER_TIMEOUT
+
     async def nodes(self) -> Sequence[Node]:
         return [n for n in (await self.store.list("node")).objects if isinstance(n, Node)]
 
@@ -170,17 +174,15 @@ async def test_three_managers_join_and_share_the_sealing_key(cluster: Cluster) -
     assert await cluster.store.get("task", "t1") is not None
 
 
-async def test_a_sole_manager_is_notified_before_a_second_one_joins(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_sole_manager_is_notified_before_a_second_one_joins(cluster: Cluster) -> None:
     """It is notified again if the second manager never arrives, because a sole manager may use a long lease."""
-    monkeypatch.setattr(module, "LEARNER_TIMEOUT", 1.0)
     async with asyncio.timeout(15):
         while cluster.sole_manager_reports != [True]:  # noqa: ASYNC110
             await asyncio.sleep(0.02)
     member = await cluster.new()
-    await cluster.ask(member)("Raft.Join", JoinRaftRequest(peer_url=member.config.peer_url))
+    answer = await cluster.ask(member)("Raft.Join", JoinRaftRequest(peer_url=member.config.peer_url))
     assert cluster.sole_manager_reports == [True, False]
+    cluster.expire_learner(answer.member_id)
     async with asyncio.timeout(15):
         while cluster.sole_manager_reports != [True, False, True]:  # noqa: ASYNC110
             await asyncio.sleep(0.02)
@@ -299,13 +301,11 @@ async def test_a_manager_whose_data_are_lost_gets_a_new_member(cluster: Cluster)
     assert len(await Membership(cluster.store.client).members()) == 3
 
 
-async def test_an_unused_learner_is_replaced_by_the_next_joining_manager(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_an_unused_learner_is_replaced_by_the_next_joining_manager(cluster: Cluster) -> None:
     """A manager that dies after it was added, but before it started etcd, leaves a learner without a name."""
-    monkeypatch.setattr(module, "LEARNER_TIMEOUT", 1.0)
     lost = await cluster.new()
-    await cluster.ask(lost)("Raft.Join", JoinRaftRequest(peer_url=lost.config.peer_url))
+    answer = await cluster.ask(lost)("Raft.Join", JoinRaftRequest(peer_url=lost.config.peer_url))
+    cluster.expire_learner(answer.member_id)
     await cluster.join(await cluster.new())
     assert await voters(cluster.store) == ["m1", "m3"]
     assert len(await Membership(cluster.store.client).members()) == 2
