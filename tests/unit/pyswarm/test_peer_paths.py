@@ -71,3 +71,8 @@ async def test_join_waits_for_its_tunnels(tmp_path):
         await asyncio.sleep(0)
         assert await own_paths(config) == ["Path to m1: direct, encrypted"]
         serving.cancel()
+
+
+def test_healthy_encrypted_paths_are_summarized():
+    paths = PathMap.of_nodes(NODES[1:], [report("m1", w1="direct"), report("w1", m1="direct")])
+    assert paths.tunnels and list(overview(paths)) == ["Paths: 1 direct; all encrypted"]

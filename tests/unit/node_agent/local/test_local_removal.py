@@ -1,12 +1,17 @@
-"""`pyswarm rm` without a manager, on real volumes."""
+"""`pyswarm rm` and `volume prune` without a manager, on real volumes."""
 
 from __future__ import annotations
 
+import asyncio
+from contextlib import nullcontext
 from pathlib import Path
 from unittest.mock import Mock, create_autospec
 
 import pytest
 
+from cli import local_agent
+from node_agent.commands.exchange import on
+from node_agent.commands.run import Commands
 from node_agent.interfaces import Paths
 from node_agent.local.control import LocalControl
 from node_agent.local.reserve import Reserve
@@ -14,9 +19,12 @@ from node_agent.storage.task_storage import Storage
 from node_agent.volumes import LocalVolume
 from node_agent.worker import Worker
 from pyswarm.api.local_agent import RemoveContainer
+from pyswarm.api.node_commands import ListVolumes, PruneVolumes
 from pyswarm.clock import SystemClock
 from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Node, Task
+from pyswarm.remote import node_client, volume_deletion
 from pyswarm.specs import ContainerSpec, Mount, TaskSpec
 
 
@@ -49,3 +57,35 @@ async def test_anonymous_volumes_are_removed_on_request(
     )
     await control._delete(RemoveContainer(name="task", force=True, volumes=volumes), Mock())
     assert {use.volume.name for use in storage.uses.list()} == left
+
+
+async def test_a_worker_prunes_no_volume_because_a_service_may_name_it(tmp_path: Path) -> None:
+    paths, config = Paths(state=tmp_path, run=tmp_path / "run"), Mock(run=tmp_path, session_file=tmp_path)
+    storage, worker = Storage(paths, Node(id="node"), SystemClock()), Mock(tasks=dict)
+    storage.uses.create(LocalVolume(name="idle"))
+
+    async def rows(*_: object) -> list[dict[str, object]]:
+        return [{"Name": "idle", "Labels": {}}]
+
+    control = LocalControl(
+        config=config,
+        node=Node(id="node"),
+        worker=worker,
+        storage=storage,
+        reserve=Reserve(paths, worker, lambda: "worker"),
+        streams=Mock(),
+        commands=Commands(on(ListVolumes, rows)),
+        path_reports=Mock(),
+    )
+    async with asyncio.TaskGroup() as group:
+        serving = group.create_task(control.serve())
+        await asyncio.sleep(0)
+        async with local_agent.connect(config) as client:
+            everything = Mock(takes=lambda *_: True)
+            pruned = await volume_deletion.prune(client, everything, named=True, trying=nullcontext)
+            assert not pruned["deleted"]
+            with pytest.raises(Unavailable, match="needs a manager"):
+                await node_client.ask(client, PruneVolumes(all=True))
+            with pytest.raises(Conflict, match="connected to the managers"):
+                await client.remove("volume", "idle", force=True)
+        serving.cancel()
