@@ -53,6 +53,11 @@ def is_legacy(node: Node) -> bool:
     return not node.description.project_files
 
 
+def is_legacy_manager(node: Node) -> bool:
+    """Return whether a node could become a leader that sends no peer table."""
+    return node.manager_status is not None and is_legacy(node)
+
+
 def needs_tunnel(mode: EncryptionMode, node: Node | PeerEntry) -> bool:
     """Return whether all of a node's paths are encrypted. Even in the mode `off`, they are if plain VXLAN cannot
     reach the node: it has no IPv4, or is known only by its tunnel address."""

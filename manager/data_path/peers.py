@@ -110,6 +110,7 @@ def _relays(node: Node) -> bool:
 
 
 def _plain_entry(node: Node) -> PeerEntry:
+    observed = node.addresses.observed
     return PeerEntry(
         node_id=node.id,
         hostname=node.description.hostname,
@@ -118,6 +119,7 @@ def _plain_entry(node: Node) -> PeerEntry:
         number=node.number,
         private=is_private(node),
         legacy=is_legacy(node),
+        observed_addr="" if observed == node.data_path_addr or ":" in observed else observed,
     )
 
 

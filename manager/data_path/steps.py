@@ -12,7 +12,7 @@ from itertools import chain, islice
 from manager.data_path.paths import live_nodes, tunnel_paths
 from manager.data_path.peers import registered_nodes
 from manager.state import View
-from pyswarm.data_path import is_legacy, needs_tunnel
+from pyswarm.data_path import is_legacy, is_legacy_manager, needs_tunnel
 from pyswarm.errors import Conflict
 from pyswarm.objects import ENCRYPTED_SCHEMA, Cluster, EncryptionPolicy, EncryptionState, PathReport, Reason
 from pyswarm.specs import ENCRYPTION_MODES, EncryptionMode
@@ -32,6 +32,7 @@ def begin(view: View, cluster: Cluster, mode: EncryptionMode | None) -> Cluster:
     if mode is None or mode not in ENCRYPTION_MODES or mode == mode_of(cluster.spec):
         return cluster
     policy, nodes = cluster.encryption.policy, live_nodes(view)
+    nodes += [node for node in registered_nodes(view) if is_legacy_manager(node) and node not in nodes]
     adds_pairs = any(needs_tunnel(mode, node) and not needs_tunnel(policy.send, node) for node in nodes)
     if adds_pairs and len(nodes) > 1 and (obstacles := list(filter(None, map(tunnel_obstacle, nodes)))):
         listed = "; ".join(obstacle.text for obstacle in obstacles[:MAX_LISTED])
@@ -105,6 +106,6 @@ def _schema(view: View, cluster: Cluster) -> int:
     nodes = registered_nodes(view)
     if not any(needs_tunnel(cluster.encryption.policy.send, node) for node in nodes):
         return 1 if cluster.schema_version == ENCRYPTED_SCHEMA else cluster.schema_version
-    if any(node.manager_status is not None and is_legacy(node) for node in nodes):
+    if any(map(is_legacy_manager, nodes)):
         return cluster.schema_version  # locking out a member could cost the quorum
     return max(cluster.schema_version, ENCRYPTED_SCHEMA)

@@ -65,6 +65,9 @@ class PeerEntry(Message):
     """Whether the node is Down. Its containers may still run."""
     mtu: int = 0
     """See `NodeDescription.mtu`."""
+    observed_addr: str = ""
+    """Its observed IPv4 address, if that is not `local_addr`, also in a cluster without tunnels. A masquerading router
+    gives its plain VXLAN packets this source."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from pyswarm.data_path import is_legacy, needs_tunnel
-from pyswarm.objects import Cluster, Finding, Node, Reason
+from pyswarm.data_path import is_legacy, is_legacy_manager, needs_tunnel
+from pyswarm.objects import Cluster, Finding, Node, NodeState, Reason
 from pyswarm.specs import ClusterSpec, EncryptionMode
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -28,7 +28,7 @@ def tunnel_obstacle(node: Node) -> Reason | None:
 def plain_text_finding(spec: ClusterSpec, nodes: Iterable[Node]) -> Finding | None:
     """Warn of a cluster that sends plain text where `auto` would encrypt, unless a user chose that."""
     if spec.data_path_encryption is not None:
-        return None
+        return None if spec.data_path_encryption == "off" else _legacy_manager_finding(nodes)
     plain = [node for node in nodes if node.data_path_addr and not needs_tunnel("off", node)]
     names = sorted(node.description.hostname or node.id for node in plain if needs_tunnel("auto", node))
     if not names or len(plain) < 2:
@@ -40,6 +40,19 @@ def plain_text_finding(spec: ClusterSpec, nodes: Iterable[Node]) -> Finding | No
         f"({', '.join(names[:MAX_NAMED])}{more})",
         remedy="Encrypt it while services run: `pyswarm swarm update --data-path-encryption auto` "
         "(or `off` to accept this).",
+    )
+
+
+def _legacy_manager_finding(nodes: Iterable[Node]) -> Finding | None:
+    registered = (node for node in nodes if node.data_path_addr and node.status.state != NodeState.UNKNOWN)
+    names = sorted(node.description.hostname or node.id for node in registered if is_legacy_manager(node))
+    if not names:
+        return None
+    return Finding(
+        check="encryption",
+        text=f"while a manager older than 0.4.0 ({', '.join(names)}) leads, old and newly joined nodes do not "
+        "encrypt their traffic, and may be unreachable",
+        remedy="Run `pyswarm upgrade`, or demote it.",
     )
 
 

@@ -1656,7 +1656,7 @@ class EncryptionState(_message.Message):
     def __init__(self, policy: _Optional[_Union[EncryptionPolicy, _Mapping]] = ..., failures: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ...) -> None: ...
 
 class PeerEntry(_message.Message):
-    __slots__ = ("node_id", "hostname", "node_addr", "local_addr", "number", "private", "legacy", "key", "addresses", "endpoints", "relay", "down", "mtu")
+    __slots__ = ("node_id", "hostname", "node_addr", "local_addr", "number", "private", "legacy", "key", "addresses", "endpoints", "relay", "down", "mtu", "observed_addr")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     HOSTNAME_FIELD_NUMBER: _ClassVar[int]
     NODE_ADDR_FIELD_NUMBER: _ClassVar[int]
@@ -1670,6 +1670,7 @@ class PeerEntry(_message.Message):
     RELAY_FIELD_NUMBER: _ClassVar[int]
     DOWN_FIELD_NUMBER: _ClassVar[int]
     MTU_FIELD_NUMBER: _ClassVar[int]
+    OBSERVED_ADDR_FIELD_NUMBER: _ClassVar[int]
     node_id: str
     hostname: str
     node_addr: str
@@ -1683,7 +1684,8 @@ class PeerEntry(_message.Message):
     relay: bool
     down: bool
     mtu: int
-    def __init__(self, node_id: _Optional[str] = ..., hostname: _Optional[str] = ..., node_addr: _Optional[str] = ..., local_addr: _Optional[str] = ..., number: _Optional[int] = ..., private: _Optional[bool] = ..., legacy: _Optional[bool] = ..., key: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ..., endpoints: _Optional[_Iterable[str]] = ..., relay: _Optional[bool] = ..., down: _Optional[bool] = ..., mtu: _Optional[int] = ...) -> None: ...
+    observed_addr: str
+    def __init__(self, node_id: _Optional[str] = ..., hostname: _Optional[str] = ..., node_addr: _Optional[str] = ..., local_addr: _Optional[str] = ..., number: _Optional[int] = ..., private: _Optional[bool] = ..., legacy: _Optional[bool] = ..., key: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ..., endpoints: _Optional[_Iterable[str]] = ..., relay: _Optional[bool] = ..., down: _Optional[bool] = ..., mtu: _Optional[int] = ..., observed_addr: _Optional[str] = ...) -> None: ...
 
 class PeerTable(_message.Message):
     __slots__ = ("complete", "policy", "peers", "removed")

@@ -61,12 +61,13 @@ def plan_data_path(table: PeerTable | None, node: Node) -> DataPath:
     any_tunnel = any(needs_tunnel(policy.prepare, peer) for peer in table.peers)
     # After an address change, only the leader can tell whether this node is still on the private network.
     confirmed = others if own.local_addr == node.local_addr else []
+    senders = [peer for peer in confirmed if not encrypts(policy.require, own, peer)]
     return DataPath(
         node_addr=own.node_addr,
         nodes=nodes,
         plain={peer.node_addr: peer.local_addr for peer in confirmed if peer.node_addr not in encrypted},
         encrypted=encrypted,
-        senders=frozenset(peer.local_addr for peer in confirmed if not encrypts(policy.require, own, peer)),
+        senders=frozenset(addr for peer in senders for addr in (peer.local_addr, peer.observed_addr) if addr),
         tunnel_peers=frozenset(
             peer.node_addr
             for peer in others

@@ -14,6 +14,7 @@ from manager.data_path.addressing import probe_address
 from manager.dispatcher import clones, peer_feed
 from manager.raft.role_manager import RoleManager
 from manager.scheduler.filters import request_of, static_reason
+from node_agent.network.plan.data_path import plan_data_path
 from pyswarm.api import (
     AssignmentsRequest,
     Empty,
@@ -31,6 +32,7 @@ from pyswarm.objects import (
     Cluster,
     EncryptionPolicy,
     EncryptionState,
+    ManagerStatus,
     Network,
     NetworkAttachment,
     Node,
@@ -42,10 +44,12 @@ from pyswarm.objects import (
 )
 from pyswarm.specs import ENCRYPTION_MODES, NetworkSpec, NodeSpec
 from pyswarm.status.codes import Code
+from pyswarm.status.encryption import plain_text_warnings
 from pyswarm.transport import wire
 from pyswarm.transport.rpc import Peer, source_address
 from tests.unit.cli_manager import CliManager
 from tests.unit.leader import leading, node, peer, task
+from tests.unit.node_agent.network.test_network_plan import NODE
 
 KEY = "A" * 43 + "="
 HOME, ROUTER, SERVER, OTHER_SERVER = "192.168.1.10", "198.51.100.7", "203.0.113.1", "203.0.113.2"
@@ -347,3 +351,32 @@ def test_an_upgraded_cluster_warns_until_a_mode_is_chosen(tmp_path):
         assert warned() == [True] * 3
         pyswarm("swarm", "update", "--data-path-encryption", "off")
         assert warned() == [False] * 3
+
+
+@pytest.mark.parametrize(
+    ("mode", "source", "senders"),
+    [("off", ROUTER, {HOME, ROUTER}), ("off", "2001:db8::2", {HOME}), ("auto", ROUTER, set())],
+)
+async def test_a_plain_peer_may_send_through_a_masquerading_router(mode, source, senders):
+    async with leading(objects=NODES) as leader:
+        await set_mode(leader, mode)
+        await Agent(leader, "a").register(HOME, source, old=True)
+        await Agent(leader, "a").register(HOME, source)
+        table = (await (await Agent(leader, "m").register(NODE.local_addr)).receive()).peers
+        assert plan_data_path(table, replace(NODE, id="m")).senders == senders
+
+
+async def test_an_old_manager_blocks_a_switch_even_while_down_and_is_warned_of():
+    async with leading(objects=NODES) as leader:
+        await two_servers(leader)
+        old = (await Agent(leader, "b").register(HOME, old=True)).node
+        await leader.put(
+            replace(old, manager_status=ManagerStatus(), status=NodeStatus(state=NodeState.DOWN))
+        )
+        view = leader.controller.state.view
+        with pytest.raises(Conflict, match="b is too old"):
+            steps.begin(view, view.cluster, "auto")
+        await set_mode(leader, "auto")
+        assert "older than 0.4.0 (b)" in plain_text_warnings(view.cluster, view.nodes())[0]
+        await set_mode(leader, "off")
+        assert not plain_text_warnings(view.cluster, view.nodes())
