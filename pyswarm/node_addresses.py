@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
+from pyswarm import hostport
 from pyswarm.data_path import is_private_address
 from pyswarm.objects import Node
 
@@ -86,3 +87,11 @@ def _share_network(one: Node, other: Node) -> bool:
         return True
     same_router = bool(one.addresses.observed) and one.addresses.observed == other.addresses.observed
     return same_router and one.data_path_addr != other.data_path_addr
+
+
+def api_addresses(managers: Iterable[Node]) -> Iterator[str]:
+    """Yield the addresses at which a client may reach the managers, also from outside their NAT."""
+    for node in managers:
+        if node.manager_status is not None and (api := node.manager_status.api):
+            yield api
+            yield from (hostport.with_host(api, host) for host in node.external_addrs)

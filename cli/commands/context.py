@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -19,7 +20,7 @@ from pyswarm.clock import rfc3339
 from pyswarm.contexts import context_store
 from pyswarm.contexts.ssh import address as ssh_address
 from pyswarm.docker.gotemplate import Struct
-from pyswarm.errors import Invalid
+from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.status import context_expiry
 
 if TYPE_CHECKING:
@@ -133,6 +134,7 @@ async def export(client: Client, name: str, file: str, user: str, lifetime: floa
     """Export a context file for access to this cluster from another machine. The file contains a new client
     certificate; load it there with `pyswarm context import`. Anyone who has the file has the user's permissions, or
     full access if no user is given."""
+    from pyswarm.node_addresses import api_addresses
     from pyswarm.transport import pki
 
     key = pki.new_key()
@@ -140,7 +142,10 @@ async def export(client: Client, name: str, file: str, user: str, lifetime: floa
     if lifetime and (issued := context_expiry.of_certificate(name, response.cert)):
         # An external CA or an older manager chooses the lifetime itself.
         click.echo(f"The context {context_expiry.state(issued, current_app().now())}", err=True)
-    host = "tcp://" + ",".join(response.managers)
+    addresses = list(response.managers)
+    with suppress(PermissionDenied):
+        addresses += api_addresses(await client.managers())
+    host = "tcp://" + ",".join(dict.fromkeys(addresses))
     stored = context_store.Stored(
         context_store.Context(name, host), response.ca.encode(), response.cert.encode(), key
     )

@@ -6,7 +6,7 @@ import contextlib
 import ipaddress
 import shlex
 import socket
-from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -19,6 +19,7 @@ from pyswarm.contexts.known_nodes import KnownNodes
 from pyswarm.contexts.ssh import address as ssh_address
 from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import Invalid, Locked, PyswarmError, Unavailable
+from pyswarm.node_addresses import api_addresses
 from pyswarm.objects import Node
 from pyswarm.transport.sync_grpc import NotUnderstood, without_loop
 
@@ -167,7 +168,7 @@ class Endpoint:
             managers = await client.managers(timeout=LEARN_TIMEOUT)
             stored = known = known_nodes.load(self._context)
             if self.login is None:
-                known = replace(known, managers=tuple(_api_addresses(managers)))
+                known = replace(known, managers=tuple(api_addresses(managers)))
             else:
                 if all(known.logins.get(node.id) != str(self.login) for node in managers):
                     info = await client.info()
@@ -175,13 +176,6 @@ class Endpoint:
                 known = with_ssh_managers(known, managers, self.login)
             if known != stored:
                 known_nodes.save(self._context, known)
-
-
-def _api_addresses(managers: Sequence[Node]) -> Iterator[str]:
-    for node in managers:
-        if node.manager_status is not None and (api := node.manager_status.api):
-            yield api
-            yield from (hostport.with_host(api, host) for host in node.external_addrs)
 
 
 def with_ssh_managers(known: KnownNodes, managers: Sequence[Node], used: Address) -> KnownNodes:

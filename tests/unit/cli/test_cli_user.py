@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 
 import pytest
 
+from pyswarm.contexts import context_store
 from pyswarm.errors import Invalid
-from pyswarm.objects import Cluster, Grant
+from pyswarm.objects import Cluster, Grant, ManagerStatus
 from pyswarm.validation.roles import grants, written
 from tests.unit.cli_manager import CliManager
+from tests.unit.rounds import node
 
 
 @pytest.fixture
@@ -52,3 +55,11 @@ def test_invalid_roles_are_refused(text):
 def test_formatted_roles_parse_back_unchanged():
     given = (Grant(role="operator", stack="a"), Grant(role="operator", stack="b"), Grant())
     assert grants(written(given).split()) == given
+
+
+def test_an_exported_context_has_the_managers_external_addresses(tmp_path):
+    status = ManagerStatus(api="172.31.1.10:2378")
+    manager = replace(node("m1"), role="manager", manager_status=status, external_addrs=("203.0.113.1",))
+    with CliManager(tmp_path, objects=[Cluster(id="c1"), manager]) as swarm:
+        swarm("context", "export", "laptop", str(tmp_path / "file"))
+    assert "203.0.113.1:2378" in context_store.unpacked((tmp_path / "file").read_bytes()).context.host
