@@ -149,6 +149,7 @@ class Code(StrEnum):
     TUNNEL_FAILED = auto()
     TUNNEL_NO_ROUTE = auto()
     TUNNEL_NO_HANDSHAKE = auto()
+    TUNNEL_NO_PUBLIC_ADDRESS = auto()
     TUNNEL_BEHIND_NAT = auto()
     TUNNEL_NO_RELAY = auto()
     TUNNEL_LARGE_PACKETS_LOST = auto()

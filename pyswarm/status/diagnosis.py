@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from pyswarm.api import Domain
 from pyswarm.docker import human
@@ -116,7 +116,18 @@ def _sentence(text: object) -> str:
 
 def service(found: Service, cluster: Cluster) -> Answer:
     tasks = [task for task in cluster.tasks if task.service_id == found.id]
-    return judged(found, tasks, health.progress_of(found, tasks, cluster.now, cluster.known), cluster)
+    answer = judged(found, tasks, health.progress_of(found, tasks, cluster.now, cluster.known), cluster)
+    node_ids = {task.node_id for task in tasks if not terminal(task.status.state)}
+    cut_off = sorted(filter(cluster.paths.is_cut_off, node_ids))
+    if not cut_off:
+        return answer
+    text = f"Its tasks on {cluster.paths.listed(cut_off)} are cut off from other nodes."
+    return replace(
+        answer,
+        well=False,
+        said=(text, *answer.said[1:]) if answer.well else (*answer.said, text),
+        todo=(*answer.todo, f"Run `pyswarm why {cluster.host(cut_off[0])}`."),
+    )
 
 
 def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: Cluster) -> Answer:
@@ -313,8 +324,9 @@ def node(found: Node, cluster: Cluster) -> Answer:
         )
         sentences += [f"{each}." for each in volume_warnings]
     sentences += [_sentence(each) for each in state.reasons if each.code == Code.MANAGER_UNREACHABLE]
+    prefix = "" if status.state == NodeState.READY else "Earlier, it reported: "
     for finding in found.description.findings:
-        sentences.append(_sentence(finding.text))
+        sentences.append(_sentence(prefix + finding.text))
         todo.append(finding.remedy)
     if found.spec.availability != "active":
         sentences.append(f"It takes no new tasks: its availability is {found.spec.availability}.")

@@ -62,6 +62,13 @@ class PathMap:
             path.state in ("direct", "relayed") for pair, path in self.tunnels.items() if node_id in pair
         )
 
+    def is_cut_off(self, node_id: str) -> bool:
+        """Return whether a node has no working path to most other nodes."""
+        if not self.tunnels:
+            return False
+        paths = [self.between(node_id, peer_id) for peer_id in self.names if peer_id != node_id]
+        return 2 * sum(path.encrypted and path.state == "down" for path in paths) > len(paths)
+
     def route(self, path: PeerPath) -> str:
         if path.state == "relayed":
             return f"relayed through {self.names.get(path.relay_id, 'a manager')}"

@@ -236,6 +236,7 @@ TEXT: dict[str, Template] = {
     Code.TUNNEL_FAILED: "WireGuard cannot be set up on {node}: {error}",
     Code.TUNNEL_NO_ROUTE: "{node} has no route to any address of {peer}",
     Code.TUNNEL_NO_HANDSHAKE: "no WireGuard handshake on UDP port {port}",
+    Code.TUNNEL_NO_PUBLIC_ADDRESS: "no public address of {node} is known (see `join --external-addr`)",
     Code.TUNNEL_BEHIND_NAT: "both nodes are behind NAT, and neither accepts UDP port {port}",
     Code.TUNNEL_NO_RELAY: "both nodes are behind NAT, and no manager reaches both on UDP port {port}",
     Code.TUNNEL_LARGE_PACKETS_LOST: "small packets arrive, but those of {size} bytes or more are lost",
@@ -446,4 +447,10 @@ def advice(*reasons: Reason | None, name: str = "") -> str:
         for each in reason.walk():
             by_code.setdefault(each.code, each)
     best = next((code for code in ADVICE if code in by_code), None)
-    return "" if best is None else _render(ADVICE[best], Fields(by_code[best], name=name))
+    remedy = "" if best is None else _render(ADVICE[best], Fields(by_code[best], name=name))
+    # The scheduler does not check the constraints of unavailable nodes, so one of them may match.
+    if best == Code.CONSTRAINT_UNMET and by_code.keys() & _NODE_LOST:
+        return f"If a matching node is down, start it. Otherwise: {remedy}"
+    if best == Code.CONSTRAINT_UNMET and by_code.keys() & _NODE_INACTIVE:
+        return f"If a matching node is drained or paused, activate it. Otherwise: {remedy}"
+    return remedy

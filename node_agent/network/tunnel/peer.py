@@ -106,11 +106,16 @@ class Peer:
 
     def _obstacle(self, plan: TunnelPlan, port: int, routable: bool) -> Reason:
         """Return why there is no direct path."""
+        relayed = self.choice.state == "relayed"
         if not routable:
+            if not relayed and any(plan.relays[via].is_dual_stack for via in plan.relays_to(self.node)):
+                return reason(Code.TUNNEL_NO_HANDSHAKE, port=port)
             return reason(Code.TUNNEL_NO_ROUTE, node=plan.own.name, peer=self.node.name)
         if plan.own.hidden and self.node.hidden:
-            relayed = self.choice.state == "relayed"
             return reason(Code.TUNNEL_BEHIND_NAT if relayed else Code.TUNNEL_NO_RELAY, port=port)
+        for caller, called in ((plan.own, self.node), (self.node, plan.own)):
+            if relayed and caller.hidden and called.has_only_private_addresses:
+                return reason(Code.TUNNEL_NO_PUBLIC_ADDRESS, node=called.name)
         return reason(Code.TUNNEL_NO_HANDSHAKE, port=port)
 
 

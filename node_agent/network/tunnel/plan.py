@@ -59,6 +59,14 @@ class TunnelNode:
         """Whether NAT may keep others from starting a handshake. A manager must have its ports forwarded."""
         return self.translated and not self.relays
 
+    @property
+    def is_dual_stack(self) -> bool:
+        return {":" in host for host in self.candidates} == {True, False}
+
+    @property
+    def has_only_private_addresses(self) -> bool:
+        return bool(self.candidates) and all(map(is_private_address, self.candidates))
+
     def candidate_endpoints(self, port: int) -> tuple[str, ...]:
         """Return the endpoints at which WireGuard may reach the node, the most likely first."""
         hosts = (f"[{host}]" if ":" in host else host for host in self.candidates or (self.addr,))

@@ -164,3 +164,22 @@ def test_the_key_in_use_survives_renewals_while_the_managers_are_away(tmp_path: 
     for _ in range(3):
         keys.renew(before=4e9)
         assert public_key(keys.in_force(announced)) == announced != keys.offered()
+
+
+@pytest.mark.parametrize(
+    ("relay_hosts", "code"),
+    [(("203.0.113.1",), Code.TUNNEL_NO_ROUTE), (("203.0.113.1", "2001:db8::1"), Code.TUNNEL_NO_HANDSHAKE)],
+)
+def test_ip_versions_are_blamed_only_if_no_relay_has_both(relay_hosts: tuple[str, ...], code: Code) -> None:
+    run(peer := Peer(W4), 15, only())
+    plan = replace(PLAN, peers=(replace(M1, candidates=relay_hosts), W4))
+    cause = peer.report(plan, 4790, routable=False).reason
+    assert cause and cause.code == code
+
+
+def test_both_ends_name_the_node_without_a_known_public_address() -> None:
+    private = replace(W4, translated=False, candidates=("172.31.2.10",))
+    for own, other in ((PLAN.own, private), (private, W4)):
+        run(peer := Peer(other), 15, only(1))
+        cause = peer.report(replace(PLAN, own=own), 4790, routable=True).reason
+        assert str(cause).startswith(f"no public address of {private.name} is known")

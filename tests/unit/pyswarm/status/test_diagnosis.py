@@ -11,6 +11,8 @@ from pyswarm.objects import (
     Finding,
     NodeState,
     NodeStatus,
+    PathReport,
+    PeerPath,
     Service,
     Task,
     TaskState,
@@ -31,6 +33,7 @@ from pyswarm.specs import (
 )
 from pyswarm.status import diagnosis
 from pyswarm.status.diagnosis import Answer, Cluster
+from pyswarm.status.peer_paths import PathMap
 from pyswarm.status.pending_reasons import advice
 from pyswarm.status.up_to_date import Known
 from tests.unit.pyswarm.status.test_cli_convergence import COMPLETE, FAILED, NODES, RUNNING, service, task
@@ -110,6 +113,8 @@ def test_a_pending_task_does_not_suggest_checking_another_service() -> None:
         ("cannot pull image x: manifest unknown", "image name and tag"),
         ("task: non-zero exit (137): OOM killed", "limits.memory"),
         ("task: unhealthy container (probe exited 127): x", "not in the image"),
+        ("no suitable node (2 nodes: 1 not matching node.hostname==n1, 1 down)", "is down, start it"),
+        ("no suitable node (2 nodes: 1 not matching node.hostname==n1, 1 drained)", "activate it"),
         ("nobody knows", ""),
     ],
 )
@@ -210,3 +215,22 @@ def test_a_stuck_update_counts_the_old_task() -> None:
 def test_a_volume_on_an_unhealthy_node_suggests_repairing_the_node() -> None:
     held = task(1, TaskState.PENDING, err="waiting for node w1, which holds the volume data: unwell (disk)")
     assert "`pyswarm why w1`" in explained(held).todo[0]
+
+
+def test_old_findings_are_not_given_as_the_cause_of_a_lost_node() -> None:
+    description = replace(NODES["n1"].description, findings=(Finding(check="dns", text="no DNS"),))
+    down = replace(NODES["n1"], description=description, status=NodeStatus(state=NodeState.DOWN))
+    assert diagnosis.node(down, cluster()).said[1] == "Earlier, it reported: no DNS."
+
+
+@pytest.mark.parametrize(
+    ("host", "encrypted", "well"), [("n1", True, False), ("n2", True, True), ("n1", False, True)]
+)
+def test_a_service_on_a_node_that_is_cut_off_is_not_healthy(host: str, encrypted: bool, well: bool) -> None:
+    down = tuple(PeerPath(peer_id=peer, state="down", encrypted=encrypted) for peer in ("n2", "n3"))
+    paths = PathMap.of_names(
+        {name: name for name in ("n1", "n2", "n3")}, [PathReport(node_id="n1", paths=down)]
+    )
+    running = task(1, RUNNING, node=host, running_since=100.0)
+    answer = diagnosis.service(ONE, replace(cluster([running]), paths=paths))
+    assert (answer.well, answer.todo) == (well, () if well else ("Run `pyswarm why n1`.",))
