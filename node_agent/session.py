@@ -70,6 +70,7 @@ Most tasks reach RUNNING within this time, so starting a task costs only one rep
 of the nodes' network tables.
 """
 STATS_PERIOD = 5.0
+REPORT_RETRY_DELAY = 0.5
 RPC_TIMEOUT = 5.0
 SHUTDOWN_ACK_TIMEOUT = 3.0
 """Seconds that a node which is shutting down waits for a manager's acknowledgement."""
@@ -508,12 +509,20 @@ class Session:
         raise Unavailable("the manager closed the assignment stream")
 
     async def _report(self, stub: Stub, session: str) -> None:
+        """Send tasks' statuses. If the only manager cannot store them, as on a slow disk, the session and its builds
+        continue: there is no other manager to try, and heartbeats detect a lost connection."""
         while True:
             batch = await self._outbox.batch()
-            await stub.unary(
-                "Dispatcher.UpdateStatus", UpdateStatusRequest(session_id=session, updates=batch)
-            )
-            self._outbox.confirm(batch)
+            try:
+                await stub.unary(
+                    "Dispatcher.UpdateStatus", UpdateStatusRequest(session_id=session, updates=batch)
+                )
+            except Unavailable:
+                if len(self._managers) > 1:
+                    raise
+                await asyncio.sleep(REPORT_RETRY_DELAY)
+            else:
+                self._outbox.confirm(batch)
 
     async def _report_description(self, stub: Stub, first: SessionMessage) -> None:
         while True:

@@ -326,6 +326,8 @@ class EtcdClient:
         def send(endpoint: _Endpoint, left: float) -> Awaitable[ResponseT]:
             if repeatable:
                 return endpoint.unary(call, request, min(left, attempt))
+            if self.one_member():  # it cannot lose its leader, but a slow disk can silence it
+                return endpoint.unary(call, request, left)
             return endpoint.write(call, request, left)
 
         return await self._send_with_failover(send, repeatable, timeout)

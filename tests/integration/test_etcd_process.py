@@ -157,6 +157,21 @@ async def test_leadership_is_lost_when_etcd_is_paused(member: Member, patience: 
     await store.close()
 
 
+async def test_a_write_waits_for_a_stalled_only_member(member: Member) -> None:
+    await member.start()
+    store, pid = member.store(), member.process.pid
+    assert pid is not None
+    store.client.timeout = HANG
+    await store.list()
+    os.kill(pid, signal.SIGSTOP)
+    writing = asyncio.create_task(store.commit([Put(task("t1"))]))
+    await asyncio.wait([writing], timeout=2.0)
+    os.kill(pid, signal.SIGCONT)
+    await writing
+    await store.close()
+    assert await read_ids(member) == ["t1"]
+
+
 async def test_stop_leaves_nothing_and_start_finds_the_data(member: Member) -> None:
     await member.start()
     await write_some(member)

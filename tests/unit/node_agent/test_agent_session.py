@@ -271,7 +271,7 @@ async def test_sessions_that_fail_immediately_are_retried_with_a_delay(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "MIN_STABLE_SESSION", 60.0)
-    async with agent(Manager(refuse=2), tmp_path, monkeypatch, own="own:1") as rig:
+    async with agent(Manager(managers=("m1", "m2"), refuse=2), tmp_path, monkeypatch, own="own:1") as rig:
         await rig.manager.until(lambda: bool(rig.manager.reports))
         assert list(filter(None, rig.registered)) == ["m1", "own:1", "127.0.0.1:1"]
 
@@ -370,7 +370,7 @@ async def test_a_status_report_is_resent_until_a_manager_receives_it(
     async with agent(Manager(refuse=2), tmp_path, monkeypatch) as rig:
         rig.outbox.put(TaskStatusUpdate(task_id="t1", status=TaskStatus(state=TaskState.FAILED)))
         await rig.manager.until(lambda: any(u.task_id == "t1" for u in rig.manager.reports))
-        assert rig.manager.sessions == 3
+        assert rig.manager.sessions == 1, "a new session would end running builds"
 
 
 async def test_a_session_that_fails_during_registration_is_retried(
