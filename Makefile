@@ -61,7 +61,7 @@ BY_MODULE := --dist loadfile --no-loadscope-reorder
 test: deps-test .venv/installed-test ## Run the fast tests and, as root, real containers on one node and on three
 	$(BIN)/python -m pytest -q -n $(WORKERS) $(BY_MODULE) -m "fast or core" $(ARGS)
 
-test-all: deps-dev test test-long test-gitops test-ssh test-project test-encryption test-migrate ## Run `test` and the long, git, SSH fault, WordPress, encryption and migration tests (as root)
+test-all: deps-dev test test-long test-gitops test-ssh test-project test-encryption test-routed-managers test-migrate ## Run `test` and the long, git, SSH fault, WordPress, encryption, NAT and migration tests (as root)
 
 # Run the other cluster and browser tests, the simulation and the comparisons with Docker (as root)
 test-long: deps-dev .venv/installed-dev test-runtimes

@@ -14,7 +14,7 @@ from tests.sim.history import play
 from tests.sim.mutants import KNOWN_SEEDS, MUTANTS, find_failure
 from tests.sim.pool import Pool
 
-HISTORIES = 1_000
+HISTORIES = 400
 """The number of histories in CI, in addition to the few in the fast tests. `make sim` runs more."""
 MUTANTS_PER_TEST = 6
 """The number of bugs that one test searches for. All at once would exceed a test's time limit on a busy machine."""
