@@ -49,11 +49,15 @@ Play = Callable[[int, int], Outcome]
 def play(seed: int, steps: int = STEPS_PER_HISTORY) -> Outcome:
     """Run the history of this seed. The result is deterministic."""
     outcome = Outcome(seed)
-    logging.getLogger("manager").setLevel(logging.CRITICAL)
+    logger = logging.getLogger("manager")
+    level = logger.level
+    logger.setLevel(logging.CRITICAL)
     try:
         clock.run(_history(outcome, steps))
     except (AssertionError, Exception) as error:
         outcome.error = error
+    finally:
+        logger.setLevel(level)
     return outcome
 
 
