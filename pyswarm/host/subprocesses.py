@@ -81,6 +81,15 @@ async def _kill(process: Process, *, group: bool) -> None:
             os.killpg(process.pid, signal.SIGKILL)
         elif process.returncode is None:
             process.kill()
+    reaping = asyncio.ensure_future(_reap(process))
+    try:
+        await asyncio.shield(reaping)
+    except asyncio.CancelledError:
+        await reaping  # otherwise the pipes stay open
+        raise
+
+
+async def _reap(process: Process) -> None:
     # asyncio closes a pipe only after all of it was read, and `wait` waits for that.
     await within(PIPE_TIMEOUT, both(_discard(process.stdout), _discard(process.stderr)))
     await process.wait()

@@ -71,3 +71,17 @@ async def test_a_child_that_keeps_the_pipes_open_does_not_block_the_caller(monke
     assert process.returncode == -9
     running.rmdir()
     await process.communicate()
+
+
+async def test_a_cancellation_during_the_cleanup_still_reaps_the_process():
+    processes = []
+
+    async def use():
+        async with spawn("sleep", "600") as process:
+            processes.append(process)
+            task.cancel()
+
+    task = asyncio.create_task(use())
+    with pytest.raises(asyncio.CancelledError):
+        await task
+    assert processes[0].returncode == -9 and processes[0].stdout.at_eof()
