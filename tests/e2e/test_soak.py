@@ -16,4 +16,4 @@ def test_a_small_server_recovers_unattended_and_stops_growing() -> None:
         for fault in ("power cut during a boot", "daemon crash during a release", "database crash"):
             server.play(fault)
         server.fill_history()
-        server.check_growth([server.play_calm_round() for _ in range(growth.MIN_SAMPLES)])
+        server.check_growth([server.play_calm_round() for _ in range(growth.MIN_SAMPLES)], warm=False)

@@ -16,4 +16,4 @@ from tests.chaos.soak.growth import DISK, Sample, trends
 )
 def test_trends(name: str, sizes: tuple[int, ...], is_level: bool, per_thousand: int) -> None:
     (trend,) = trends([Sample(100 * number, {name: size}) for number, size in enumerate(sizes)])
-    assert (trend.is_level, trend.per_thousand) == (is_level, per_thousand)
+    assert (trend.is_level(), trend.per_thousand) == (is_level, per_thousand)

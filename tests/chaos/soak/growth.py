@@ -13,6 +13,8 @@ MIN_SAMPLES = 6
 DISK_TOLERANCE_MIB = 1.25 * LAYER_MIB
 """Allows for one layer that awaits collection, or for one more segment of etcd's log."""
 MEMORY_TOLERANCE_MIB = 10.0
+WARM_UP_MIB = 10.0
+"""What a daemon may gain besides in its first releases after a boot, while its threads' heaps fill."""
 
 
 @dataclass(frozen=True)
@@ -39,9 +41,10 @@ class Trend:
     def per_thousand(self) -> float:
         return 1000 * self.growth / self.operations
 
-    @property
-    def is_level(self) -> bool:
-        return self.growth <= (DISK_TOLERANCE_MIB if self.name == DISK else MEMORY_TOLERANCE_MIB)
+    def is_level(self, *, warm: bool = True) -> bool:
+        if self.name == DISK:
+            return self.growth <= DISK_TOLERANCE_MIB
+        return self.growth <= MEMORY_TOLERANCE_MIB + (0 if warm else WARM_UP_MIB)
 
 
 def trends(samples: Sequence[Sample]) -> list[Trend]:

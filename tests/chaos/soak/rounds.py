@@ -148,7 +148,7 @@ class Server:
         until(lambda: self._job_runs() > runs, "the scheduled job runs")
         until(lambda: self.swarm.running("soak_site"), "the manager answers")
 
-    def check_growth(self, samples: Sequence[growth.Sample]) -> None:
+    def check_growth(self, samples: Sequence[growth.Sample], *, warm: bool = True) -> None:
         """Print the run's report, and check that disk use and memory have leveled off."""
         totals = {**self.counts, "scheduled runs": self._job_runs(), "rows": len(self.ledger.acknowledged)}
         print(", ".join(f"{name}: {count}" for name, count in totals.items()))
@@ -157,7 +157,7 @@ class Server:
         )
         trends = growth.trends(samples)
         print(growth.table(trends))
-        growing = [trend.name for trend in trends if not trend.is_level]
+        growing = [trend.name for trend in trends if not trend.is_level(warm=warm)]
         assert not growing, f"still growing: {', '.join(growing)}"
 
     # ------------------------------------------------------------------------------ observations
