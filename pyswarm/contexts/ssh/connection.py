@@ -77,7 +77,8 @@ def direct_destination(address: Address) -> tuple[str, int] | None:
     result = subprocess.run(
         _command_line(address, "-G"), stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
     )
-    settings = dict(line.partition(" ")[::2] for line in result.stdout.splitlines())
+    lines = (line.partition(" ") for line in result.stdout.splitlines())
+    settings = {name: value for name, _, value in lines}
     if settings.keys() & {"proxyjump", "proxycommand"} or not settings.get("port", "").isdecimal():
         return None
     return settings.get("hostname", address.host), int(settings["port"])
