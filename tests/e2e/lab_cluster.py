@@ -155,14 +155,14 @@ def web_context(directory: Path) -> Path:
 
 
 def fetch(address: str, seconds: float = 3.0, path: str = "/cgi-bin/who") -> str:
-    """Fetch a page from the host and return the response; "" if nothing answers."""
+    """Fetch a page from the host and return the response; "" if there is none, or it is cut off."""
     import http.client
 
     connection = http.client.HTTPConnection(address, timeout=seconds)
     try:
         connection.request("GET", path)
         return connection.getresponse().read().decode().strip()
-    except OSError:
+    except (OSError, http.client.HTTPException):
         return ""
     finally:
         connection.close()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import http.client
 import os
 import random
 import shutil
@@ -163,10 +162,7 @@ class Server:
     # ------------------------------------------------------------------------------ observations
 
     def _served_checksum(self) -> str:
-        try:
-            return fetch(f"{self.machine.address}:{project.SITE_PORT}", 10.0, "/cgi-bin/checksum")
-        except http.client.HTTPException:  # an interrupted release went on, and stopped the task
-            return ""
+        return fetch(f"{self.machine.address}:{project.SITE_PORT}", 10.0, "/cgi-bin/checksum")
 
     def _job_runs(self) -> int:
         log = self._volumes / "soak_runs/_data/log"
