@@ -145,6 +145,8 @@ def test_a_paused_container_of_a_service(shared: Cluster) -> None:
 
 
 def test_disk_use(shared: Cluster, command: Docker) -> None:
+    command("image", "prune", "--force")  # other modules leave untagged images and build cache
+    command("builder", "prune", "--all", "--force")
     command(
         "run",
         "--detach",
