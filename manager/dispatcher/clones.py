@@ -62,6 +62,9 @@ class CloneGuard:
 
     async def admit(self, node_id: str, request: SessionRequest, source: str = "") -> None:
         """Return once the machine at `source` may register as the node. Raises Cloned or Contested."""
+        session = self.session_of(node_id)
+        if not (request.clone or request.boot_id or (session and session.boot_id)):
+            return  # agents before 0.4.0 send no boot id to compare
         deadline = self.clock.monotonic() + MAX_WAIT
         while node := await self.controller.read(lambda view: view.get(Node, node_id)):
             address = _location(request.moved_to or request.addr, source if node.addresses.translated else "")
