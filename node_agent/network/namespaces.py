@@ -21,16 +21,20 @@ CURRENT = Path("/proc/thread-self/ns/net")
 _CLONE_NEWNET = 0x40000000
 _MS_BIND = 0x1000
 _MNT_DETACH = 2
+_SYS_FSOPEN, _SYS_FSCONFIG, _SYS_FSMOUNT = 430, 431, 432
+_FSOPEN_CLOEXEC = _FSMOUNT_CLOEXEC = 1
+_FSCONFIG_CMD_CREATE = 6
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
 T = TypeVar("T")
 
 
-def _check(result: int, operation: str) -> None:
+def _check(result: int, operation: str) -> int:
     if result < 0:
         code = ctypes.get_errno()
         raise OSError(code, f"{operation}: {os.strerror(code)}")
+    return result
 
 
 def _run_in_new_thread(enter: Callable[[], None], work: Callable[[], T]) -> T:
@@ -109,6 +113,18 @@ def is_mounted(path: Path) -> bool:
         return path.stat().st_dev != path.parent.stat().st_dev
     except FileNotFoundError:
         return False
+
+
+def write_sysfs(path: str, value: str) -> None:
+    """Write a sysfs file of this thread's namespace. /sys shows the host's devices, so this uses a mount of its own,
+    which is attached nowhere and ends with its descriptor."""
+    with contextlib.ExitStack() as stack:
+        context = _check(_libc.syscall(_SYS_FSOPEN, b"sysfs", _FSOPEN_CLOEXEC), "fsopen")
+        stack.callback(os.close, context)
+        _check(_libc.syscall(_SYS_FSCONFIG, context, _FSCONFIG_CMD_CREATE, None, None, 0), "fsconfig")
+        mount = _check(_libc.syscall(_SYS_FSMOUNT, context, _FSMOUNT_CLOEXEC, 0), "fsmount")
+        stack.callback(os.close, mount)
+        Path(f"/proc/self/fd/{mount}", path).write_text(value)
 
 
 def write_sysctls(values: Mapping[str, str]) -> None:

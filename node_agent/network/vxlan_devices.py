@@ -10,7 +10,7 @@ from node_agent.network import link_messages, netlink, route_messages
 from node_agent.network.host_side import HostSide
 from node_agent.network.plan.vxlan import Device, device_indexes
 from node_agent.network.route_messages import ON_BRIDGE, ON_DEVICE
-from node_agent.network.tunnel import Tunnel
+from node_agent.network.tunnel import Tunnel, gro
 from pyswarm.errors import Conflict
 
 
@@ -129,6 +129,8 @@ class VxlanDevices:
                 f"{exc}; another program or agent on this machine may use this VXLAN id on UDP port "
                 f"{self._port}: give one of them a different data path port"
             ) from exc
+        if not wanted.plain:
+            gro.merge_segments(wanted.name, self._descriptor)
         device = self._devices[wanted.index] = replace(wanted, bridge=0, forwards={})
         self._filter()
         return device

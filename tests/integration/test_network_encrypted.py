@@ -127,6 +127,10 @@ async def test_an_encrypted_network_sends_nothing_in_plain_text(lab: Lab) -> Non
         assert not any(frame[12:14] == b"\x08\x00" and frame[20] & 0x3F for frame in wire.frames)
         assert one.in_task("m1", lambda: _send_text("10.0.1.2", text)) == b"m2 " + text
         until(lambda: wire.carries(text))
+        with contextlib.closing(two.in_task("m2", lambda: Wire("eth1"))) as link:
+            one.in_task("m1", lambda: _send_text("10.0.2.2", long))
+        received = [frame for frame in link.frames if frame[26:30] == socket.inet_aton("10.0.2.10")]
+        assert max(map(len, received)) > 1514, "segments from the tunnel are merged before they reach a task"
 
 
 async def test_traffic_continues_while_keys_programs_and_agents_are_replaced(lab: Lab) -> None:

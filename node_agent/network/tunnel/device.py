@@ -38,12 +38,12 @@ def missing_program() -> MissingProgram | None:
     """
     if shutil.which("wg") is None:
         return MissingProgram("wg", "wireguard-tools", "it encrypts traffic between nodes")
-    if not _in_kernel() and shutil.which("wireguard-go") is None:
+    if not in_kernel() and shutil.which("wireguard-go") is None:
         return MissingProgram("wireguard-go", "wireguard-go", "this kernel has no WireGuard")
     return None
 
 
-def _in_kernel() -> bool:
+def in_kernel() -> bool:
     """Return whether WireGuard is in the kernel or available as a module."""
     if Path("/sys/module/wireguard").exists():
         return True
