@@ -108,6 +108,7 @@ test-machines-short: deps-machines .venv/installed-dev
 # Run the part of test-machines that covers direct and relayed paths with the kernel's WireGuard (as root)
 test-wireguard: deps-machines .venv/installed-dev
 	$(GUEST_TESTS) -s tests/machines/test_kernel_wireguard.py $(ARGS)
+
 # Test several managers behind NAT and with IPv6 only (as root)
 test-routed-managers: deps-dev .venv/installed-dev
 	$(BIN)/python -m pytest tests/e2e/routed_managers.py $(ARGS)
@@ -193,7 +194,7 @@ chaos-postgres: deps-dev .venv/installed-dev
 	$(BIN)/python -m tests.chaos.postgres --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),20)
 
 soak: deps-dev .venv/installed-dev ## Run releases, crashes and power cuts on a small server, and report growth (SEED=7, FOR=15m; as root)
-	$(BIN)/python -m tests.chaos.soak --seed $(or $(SEED),1) --for $(or $(FOR),15m)
+	$(BIN)/python -m tests.chaos.soak --seed $(or $(SEED),1) --for $(or $(FOR),15m) $(ARGS)
 
 BENCHMARKS = $(filter-out simulated_agents network_traffic,$(basename $(notdir $(wildcard benchmarks/*.py))))
 # Only the command line overrides this: some systems export NAME as the host's name.

@@ -12,10 +12,11 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--for", dest="seconds", metavar="DURATION", type=duration, default="15m")
+    parser.add_argument("--no-faults", action="store_true", help="measure growth for the whole time")
     options = parser.parse_args()
     start = time.monotonic()
     with soak(options.seed) as server:
-        for fault in server.shuffled_faults():
+        for fault in () if options.no_faults else server.shuffled_faults():
             server.play(fault)
             if time.monotonic() > start + options.seconds / 2:
                 break
