@@ -61,13 +61,17 @@ BY_MODULE := --dist loadfile --no-loadscope-reorder
 test: deps-test .venv/installed-test ## Run the fast tests and, as root, real containers on one node and on three
 	$(BIN)/python -m pytest -q -n $(WORKERS) $(BY_MODULE) -m "fast or core" $(ARGS)
 
-test-all: deps-dev test test-long test-gitops test-ssh test-project test-encryption test-routed-managers test-migrate ## Run `test` and the long, git, SSH fault, WordPress, encryption, NAT and migration tests (as root)
+test-all: deps-dev test test-long test-extended test-gitops test-ssh test-project test-encryption test-routed-managers test-migrate ## Run `test` and the long, git, SSH fault, WordPress, encryption, NAT and migration tests (as root)
 
 # Run the other cluster and browser tests, the simulation and the comparisons with Docker (as root)
 test-long: deps-dev .venv/installed-dev test-runtimes
 	$(BIN)/python -m pytest -q -m alone $(ARGS)
-	$(BIN)/python -m pytest -q -n $(LANES) $(BY_MODULE) --durations=30 -m "not (fast or core or alone)" \
+	$(BIN)/python -m pytest -q -n $(LANES) $(BY_MODULE) --durations=30 -m "not (fast or core or alone or extended)" \
 		--ignore-glob '*/integration/test_runtime*.py' $(ARGS)
+
+# Run the long variants of tests that CI runs (as root)
+test-extended: deps-dev .venv/installed-dev
+	$(BIN)/python -m pytest -q -n $(LANES) $(BY_MODULE) -m extended $(ARGS)
 
 RUNTIME_TESTS := $(BIN)/python -m pytest -q tests/integration/test_runtime*.py
 

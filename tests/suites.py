@@ -23,7 +23,6 @@ LONGEST_FIRST = (
     "e2e/test_soak.py",
     "e2e/test_clients.py",
     "e2e/test_systemd.py",
-    "e2e/test_installing.py",
     "e2e/test_ingress.py",
     "e2e/test_across_nat.py",
     "e2e/test_volumes.py",
@@ -32,7 +31,6 @@ LONGEST_FIRST = (
     "e2e/test_delivery.py",
     "e2e/test_examples.py",
     "e2e/test_demo.py",
-    "e2e/test_upgrade_from_previous_release.py",
     "e2e/test_volume_postgres.py",
     *CORE,
 )

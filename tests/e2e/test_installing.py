@@ -28,6 +28,7 @@ def run(*command: str | Path, **more: object) -> str:
     return done.stdout
 
 
+@pytest.mark.extended
 def test_a_debian_package_installs_runs_and_uninstalls(tmp_path: Path) -> None:
     package = Path(run(ROOT / "packaging" / "deb.sh", tmp_path / "deb").strip().splitlines()[-1])
     machine = SystemdMachine(tmp_path / "machine")

@@ -25,7 +25,7 @@ PORT = 18099
 
 @pytest.fixture(scope="module")
 def swarm() -> Iterator[LabCluster]:
-    with released_cluster(versions.CODE_0_2) as cluster:
+    with released_cluster(versions.PREVIOUS_CODE) as cluster:
         yield cluster
 
 
