@@ -14,7 +14,7 @@ import shutil
 import signal
 import sys
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from dataclasses import astuple, dataclass, replace
+from dataclasses import astuple, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -31,23 +31,23 @@ from node_agent.commands.paths import PathCommands
 from node_agent.commands.proxy import ProxyCommands
 from node_agent.commands.run import Commands
 from node_agent.commands.volumes import VolumeCommands
-from node_agent.description import describe, subnets_differ
-from node_agent.docker_socket import engine_socket
+from node_agent.description import describe
+from node_agent.description_monitor import DescriptionMonitor
 from node_agent.docker_socket.docker_relay import DockerRelay
 from node_agent.fence import Fence
 from node_agent.health import as_struct
 from node_agent.health.report import HealthMonitor
 from node_agent.health.stalls import StallDetector
 from node_agent.health.usage import MachineUsage
-from node_agent.identity import Identity, reconnect_on_trust_change, with_trust
+from node_agent.housekeeping import Housekeeping
+from node_agent.identity import Identity, reconnect_on_trust_change
 from node_agent.images.buildah import Images
 from node_agent.images.direct import DirectImages
-from node_agent.images.room import DOWNLOAD
 from node_agent.interfaces import Paths
 from node_agent.local.control import LocalControl
 from node_agent.local.reserve import Reserve
 from node_agent.logs.forwarding import Forwarder
-from node_agent.logs.log_files import Logs, limits
+from node_agent.logs.log_files import Logs
 from node_agent.network.manager import NetworkManager
 from node_agent.network.plan.managers import manager_ports
 from node_agent.node_settings import NodeSettings
@@ -63,15 +63,14 @@ from node_agent.storage.task_storage import Storage
 from node_agent.stream_handlers import StreamHandlers
 from node_agent.task.containers import Containers
 from node_agent.task.offline_restart import ManagerLink
-from node_agent.threads import LastRead, ThreadPool, in_thread
-from node_agent.volumes import disk
+from node_agent.threads import ThreadPool, in_thread
 from node_agent.volumes.freeze import VolumeFreezer
 from node_agent.volumes.store import remove_tree
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock, in_step
 from pyswarm.concurrency import run_isolated
 from pyswarm.docker import human
-from pyswarm.errors import Cloned, Contested, Fatal, Invalid, PyswarmError, Removed
+from pyswarm.errors import Cloned, Contested, Fatal, PyswarmError, Removed
 from pyswarm.host import addresses, clones, daemons, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import (
     keep_threads_at_fork,
@@ -83,29 +82,16 @@ from pyswarm.host.limits import (
 from pyswarm.host.nodeconfig import NodeConfig, RegistrationProblem, record_registration_problem
 from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.images.access import RegistryAccess
-from pyswarm.objects import ContainerStats, Node, NodeDescription, Task, TaskState, TaskStatusUpdate, alive
+from pyswarm.objects import ContainerStats, Node, TaskState, TaskStatusUpdate, alive
 from pyswarm.specs import NodeSpec
 from pyswarm.status import docker_socket
 from pyswarm.status.standalone import is_standalone
 from pyswarm.transport import pki
-from pyswarm.transport.rpc import TLS
 
 log = logging.getLogger(__name__)
 
-ROTATE_PERIOD = 1.0
-"""Seconds between checks of the container logs' sizes."""
-IDLE_PERIOD = 5.0
-"""Seconds between log rotation checks on a node without tasks, instead of ROTATE_PERIOD."""
-COLLECT_PERIOD = 300.0
-TRASH_PERIOD = 5.0
-WIREGUARD_PERIOD = 60.0
-MACHINE_PERIOD = 60.0
-SUBNETS_PERIOD = 10.0
-HEALTH_PERIOD = 10.0
 ADDRESS_PERIOD = 2.0
 CLONE_STOP_GRACE = 10.0
-WIREGUARD_KEY_LIFETIME = 12 * 3600.0
-"""Seconds after which the WireGuard key is replaced. Swarm's keys for encrypted networks have the same lifetime."""
 RESOURCE_RETRY_DELAY = 1.0
 """Seconds before restarting an agent loop that failed for lack of file descriptors, processes or space."""
 Part = Callable[[], Coroutine[Any, Any, None]]
@@ -125,15 +111,6 @@ SPANS = {
 """Maps methods of the worker's interfaces to the names of their timing spans."""
 
 
-@dataclass(frozen=True, slots=True)
-class _Stored:
-    """The data from the disk that the node needs to register with a manager."""
-
-    tls: TLS
-    description: NodeDescription
-    """Only the fields about certificates and volumes are current."""
-
-
 class Agent:
     """Wires together and runs the components of a node's agent."""
 
@@ -150,9 +127,6 @@ class Agent:
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._outbox = Outbox()
         self._stalls = StallDetector(self._paths.state, self._clock)
-        self._stored = LastRead(self._read_stored)
-        self._certificate = config.cert("node.pem")
-        self._has_reflinks = disk.has_reflinks(self._paths.state / "volumes")
         self._other_port = asyncio.Event()
         """Set when the cluster's data path port has changed."""
         self._other_managers = asyncio.Event()
@@ -166,13 +140,13 @@ class Agent:
             clock=self._clock,
         )
         self._health = HealthMonitor(lambda: self._config, self._clock)
-        self._description = replace(
+        description = replace(
             describe(config, self._runtime.cgroup, cdi.read()), findings=self._health.findings()
         )
         node = Node(
             id=config.node_id,
-            spec=NodeSpec(name=self._description.hostname),
-            description=self._description,
+            spec=NodeSpec(name=description.hostname),
+            description=description,
             data_path_addr=config.data_path_addr,
         )
         access = RegistryAccess(
@@ -195,7 +169,17 @@ class Agent:
         )
         self._proxy = Proxy(self._paths.run / "proxy", self._paths.access_log, self._network.open_to_proxy)
         self._logs = Logs(self._paths, clock=self._clock)
-        self._forwarder = Forwarder(self._paths, self._logs, node)
+        self._description = DescriptionMonitor(
+            description,
+            settings=self._settings,
+            paths=self._paths,
+            runtime=self._runtime,
+            storage=self._storage,
+            network=self._network,
+            health=self._health,
+            stalls=self._stalls,
+            clock=self._clock,
+        )
         self._current_session: Session | None = None
         self._managers = ManagerLink(
             self._heartbeat, lambda task_id: self._fence.forbids(task_id) or clones.is_clone(config.run)
@@ -214,6 +198,14 @@ class Agent:
             disk_stalled=self._stalls.excuses,
         )
         self._node = node
+        self._housekeeping = Housekeeping(
+            self._paths,
+            self._worker,
+            self._images,
+            self._storage,
+            self._logs,
+            Forwarder(self._paths, self._logs, node),
+        )
         self._reserve = Reserve(self._paths, self._worker, lambda: self._config.role)
         self._oom_ranking = OomRanking(self._runtime, self._worker.tasks)
         self._fence = Fence(
@@ -301,9 +293,9 @@ class Agent:
             request_handler=streams,
             outbox=self._outbox,
             managers=self._config.managers,
-            refresh=self._stored.refresh,
-            tls=lambda: self._stored.value.tls,
-            describe=self._describe,
+            refresh=self._description.stored.refresh,
+            tls=lambda: self._description.stored.value.tls,
+            describe=self._description.describe,
             stats=self._stats,
             machine_stats=MachineUsage(self._config.state).sample,
             proxy_reports=self._proxy.reports,
@@ -340,9 +332,6 @@ class Agent:
     def _data_path(self) -> tuple[str, int]:
         """Return the address and port at which other nodes send overlay traffic to this node."""
         return self._config.data_path_addr, self._config.data_path_port
-
-    def _tls(self) -> TLS:
-        return TLS(self._config.cert("ca.pem"), self._config.cert("node.pem"), self._config.cert("node.key"))
 
     def _remember_managers(self, managers: Sequence[str]) -> None:
         self._settings.change(managers=tuple(managers))
@@ -397,37 +386,6 @@ class Agent:
             self._other_port.clear()
             await self._network.use_port(self._config.data_path_port)
 
-    def _read_stored(self) -> _Stored:
-        self._certificate = self._config.cert("node.pem")
-        tls = self._tls()
-        description = replace(
-            with_trust(self._description, self._config),
-            volumes=self._storage.uses.held(),
-            inherited_volumes=self._storage.uses.inherited(self._config.node_id),
-            volume_filesystem=disk.filesystem_type(self._paths.state / "volumes"),
-        )
-        return _Stored(tls, description)
-
-    def _describe(self) -> NodeDescription:
-        """Return the node's current description, including its certificate, subnets and volumes."""
-        stored = self._stored.value.description
-        return replace(
-            self._description,
-            findings=(*self._stalls.findings, *self._description.findings),
-            root_ca=stored.root_ca,
-            certificate_issuer=stored.certificate_issuer,
-            store_roots=stored.store_roots,
-            wireguard_key=self._network.wireguard_key,
-            subnets=self._network.machine_subnets(),
-            mtu=self._network.link_mtu(),
-            volumes=stored.volumes,
-            inherited_volumes=stored.inherited_volumes,
-            volume_filesystem=stored.volume_filesystem,
-            preflight=True,
-            project_files=True,
-            volume_reflinks=self._has_reflinks,
-        )
-
     def _manager_addresses(self) -> tuple[str, str]:
         """Return the join and API addresses of this node's manager; both are "" on a worker."""
         config = self._config
@@ -458,7 +416,7 @@ class Agent:
             self._stand_down()
         elif isinstance(reason, Contested) or clones.is_clone(self._config.run):
             return
-        expired_for = self._clock.now() - pki.identity(self._certificate).not_after
+        expired_for = self._clock.now() - pki.identity(self._description.certificate).not_after
         if expired_for >= 0:
             ended = f"this node's certificate expired {human.duration(expired_for).lower()} ago"
             fix = "run `pyswarm leave --force` and join again"
@@ -513,35 +471,10 @@ class Agent:
                 await self._storage.moves.recover()
                 self._storage.moves.direct = self._direct
                 session = self._current_session = self._session()
-                parts: list[Part] = [
-                    session.run,
-                    self._fence.run,
-                    self._settings.run,
-                    lambda: self._stalls.run(session.update_description),
-                    self._reserve.run,
-                    self._local_control.serve,
-                    self._oom_ranking.run,
-                    self._proxy.run,
-                    self._identity.run,
-                    self._docker_relay.run,
-                    restart_after_thread_exhaustion,
-                    self._rotate_logs,
-                    self._follow_port,
-                    self._follow_managers,
-                    self._follow_address,
-                    self._collect_images,
-                    self._collect_bundles,
-                    self._sweep_trash,
-                    lambda: self._renew_wireguard_key(session),
-                    lambda: self._follow_machine(session),
-                    lambda: self._follow_subnets(session),
-                    lambda: self._follow_health(session),
-                    lambda: reconnect_on_trust_change(session, lambda: self._config),
-                ]
-                if self._config.service_manager == "supervisor":
-                    parts.append(lambda: supervisor.keep(self._config.state, self._config.run))
                 async with asyncio.TaskGroup() as group:
-                    work = [group.create_task(restart_on_resource_error(part)) for part in parts]
+                    work = [
+                        group.create_task(restart_on_resource_error(part)) for part in self._parts(session)
+                    ]
                     await stop.wait()
                     if await asyncio.to_thread(daemons.is_shutting_down):
                         log.info("the machine is shutting down: stopping its containers")
@@ -555,118 +488,36 @@ class Agent:
             await self._network.stop(remove=False)
             self._runtime.close()
 
-    async def _sweep_trash(self) -> None:
-        """Periodically delete old data from the trash (where removed volumes are kept for a while), to keep the trash
-        within its limits.
-
-        This runs more often than image garbage collection, so that on a filling disk the trash is cleared before
-        images are deleted.
-        """
-        while True:
-            await asyncio.sleep(in_step(TRASH_PERIOD))
-            if not await asyncio.to_thread(lambda: self._storage.trash.empty):
-                try:
-                    await asyncio.to_thread(self._storage.trash.sweep)
-                except OSError as error:
-                    log.warning("cannot clean up the volume trash: %s", error)
-
-    async def _collect_bundles(self) -> None:
-        while True:
-            await asyncio.sleep(COLLECT_PERIOD)
-            mounts = (mount for task in self._worker.tasks().values() for mount in task.spec.container.mounts)
-            try:
-                await self._worker.bundles.collect({mount.bundle for mount in mounts if mount.bundle})
-            except OSError as error:
-                log.warning("cannot delete unused project files: %s", error)
-
-    async def _collect_images(self) -> None:
-        """Remove what the previous agent left unfinished, and then collect images and build cache periodically."""
-        await self._images.collector.remove_leftovers()
-        while True:
-            await asyncio.sleep(COLLECT_PERIOD)
-            try:
-                if gone := await self._images.collector.collect():
-                    log.warning("the disk is nearly full: removed %d unused images and caches", len(gone))
-                await self._images.room.make(DOWNLOAD)
-            except (PyswarmError, OSError) as error:
-                log.warning("cannot free disk space: %s", error)
-
-    async def _renew_wireguard_key(self, session: Session) -> None:
-        """Renew the WireGuard key when it is due. Notify the managers when the key has changed, or WireGuard has
-        been installed or uninstalled.
-        """
-        while True:
-            await asyncio.sleep(WIREGUARD_PERIOD)
-            if await self._network.renew_wireguard_key(self._clock.now(), WIREGUARD_KEY_LIFETIME):
-                session.update_description()
-
-    async def _follow_machine(self, session: Session) -> None:
-        """Report changes of the machine to the managers: devices, CPUs, memory and kernel features.
-
-        A new host name is not reported until the agent restarts, because running tasks and placement constraints
-        refer to the old one.
-        """
-        while True:
-            await asyncio.sleep(in_step(MACHINE_PERIOD))
-            found = replace(
-                await asyncio.to_thread(
-                    describe, self._config, self._runtime.cgroup, await asyncio.to_thread(cdi.read)
-                ),
-                hostname=self._description.hostname,
-                findings=self._description.findings,
-            )
-            if found != self._description:
-                self._description = found
-                session.update_description()
-
-    async def _follow_subnets(self, session: Session) -> None:
-        """Periodically check the machine's own subnets and MTU, and report changes (a new VPN, say) to the managers.
-
-        The managers avoid those subnets when they allocate new overlay networks.
-        """
-        while True:
-            await asyncio.sleep(in_step(SUBNETS_PERIOD))
-            with contextlib.suppress(PyswarmError):
-                subnets = await asyncio.to_thread(self._network.machine_subnets)
-                reported, mtu = session.reported, self._network.link_mtu()
-                if reported is not None and (
-                    subnets_differ(reported.subnets, subnets) or reported.mtu != mtu
-                ):
-                    session.update_description()
-
-    async def _follow_health(self, session: Session) -> None:
-        """Report this machine's health findings when they appear or go away."""
-        while True:
-            await asyncio.sleep(in_step(HEALTH_PERIOD))
-            if self._reserve.is_lent:  # the free space is not for new tasks
-                continue
-            with contextlib.suppress(OSError):  # out of processes or files: the next check comes soon
-                await self._health.check_if_due(session.clock_offset)
-            if self._stored.overdue:
-                session.update_description()
-            found = await asyncio.to_thread(self._health.findings)
-            if {(f.check, f.severe) for f in found} != {
-                (f.check, f.severe) for f in self._description.findings
-            }:
-                self._description = replace(self._description, findings=found)
-                session.update_description()
-
-    async def _rotate_logs(self) -> None:
-        """Periodically rotate container logs, start log forwarding, and refresh mounts of the Engine API socket."""
-        async with asyncio.TaskGroup() as group:
-            while True:
-                tasks = self._worker.tasks()
-                await self._forwarder.start_readers(tasks, group)
-                if with_socket := [task for task in tasks.values() if engine_socket.mounted(task)]:
-                    await asyncio.to_thread(engine_socket.renew, self._paths, with_socket)
-                if tasks:
-                    await in_thread(self._rotate_full_logs, tasks)
-                await asyncio.sleep(ROTATE_PERIOD if tasks else in_step(IDLE_PERIOD))
-
-    def _rotate_full_logs(self, tasks: Mapping[str, Task]) -> None:
-        for task_id, task in tasks.items():
-            with contextlib.suppress(Invalid, FileNotFoundError):  # the task may be removed meanwhile
-                self._logs.rotate(task_id, limits(task.spec.log_driver))
+    def _parts(self, session: Session) -> Sequence[Part]:
+        """Return the loops that run for as long as the agent does."""
+        parts: list[Part] = [
+            session.run,
+            self._fence.run,
+            self._settings.run,
+            lambda: self._stalls.run(session.update_description),
+            self._reserve.run,
+            self._local_control.serve,
+            self._oom_ranking.run,
+            self._proxy.run,
+            self._identity.run,
+            self._docker_relay.run,
+            restart_after_thread_exhaustion,
+            self._housekeeping.rotate_logs,
+            self._follow_port,
+            self._follow_managers,
+            self._follow_address,
+            self._housekeeping.collect_images,
+            self._housekeeping.collect_bundles,
+            self._housekeeping.sweep_trash,
+            lambda: self._description.renew_wireguard_key(session),
+            lambda: self._description.follow_machine(session),
+            lambda: self._description.follow_subnets(session),
+            lambda: self._description.follow_health(session, self._reserve),
+            lambda: reconnect_on_trust_change(session, lambda: self._config),
+        ]
+        if self._config.service_manager == "supervisor":
+            parts.append(lambda: supervisor.keep(self._config.state, self._config.run))
+        return parts
 
     async def leave(self, *, purge: bool) -> None:
         """Remove every container and its resources. With `purge`, also remove volumes and images."""

@@ -1,0 +1,96 @@
+"""The agent's periodic work that keeps logs, images, project files and the volume trash within their bounds."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from node_agent.docker_socket import engine_socket
+from node_agent.images.buildah import Images
+from node_agent.images.room import DOWNLOAD
+from node_agent.interfaces import Paths
+from node_agent.logs.forwarding import Forwarder
+from node_agent.logs.log_files import Logs, limits
+from node_agent.storage.task_storage import Storage
+from node_agent.threads import in_thread
+from node_agent.worker import Worker
+from pyswarm.clock import in_step
+from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.objects import Task
+
+log = logging.getLogger(__name__)
+
+ROTATE_PERIOD = 1.0
+"""Seconds between checks of the container logs' sizes."""
+IDLE_PERIOD = 5.0
+"""Seconds between log rotation checks on a node without tasks, instead of ROTATE_PERIOD."""
+COLLECT_PERIOD = 300.0
+TRASH_PERIOD = 5.0
+
+
+@dataclass(frozen=True)
+class Housekeeping:
+    """Each coroutine runs until it is cancelled."""
+
+    paths: Paths
+    worker: Worker
+    images: Images
+    storage: Storage
+    logs: Logs
+    forwarder: Forwarder
+
+    async def sweep_trash(self) -> None:
+        """Periodically delete old data from the trash (where removed volumes are kept for a while), to keep the trash
+        within its limits.
+
+        This runs more often than image garbage collection, so that on a filling disk the trash is cleared before
+        images are deleted.
+        """
+        while True:
+            await asyncio.sleep(in_step(TRASH_PERIOD))
+            if not await asyncio.to_thread(lambda: self.storage.trash.empty):
+                try:
+                    await asyncio.to_thread(self.storage.trash.sweep)
+                except OSError as error:
+                    log.warning("cannot clean up the volume trash: %s", error)
+
+    async def collect_bundles(self) -> None:
+        while True:
+            await asyncio.sleep(COLLECT_PERIOD)
+            mounts = (mount for task in self.worker.tasks().values() for mount in task.spec.container.mounts)
+            try:
+                await self.worker.bundles.collect({mount.bundle for mount in mounts if mount.bundle})
+            except OSError as error:
+                log.warning("cannot delete unused project files: %s", error)
+
+    async def collect_images(self) -> None:
+        """Remove what the previous agent left unfinished, and then collect images and build cache periodically."""
+        await self.images.collector.remove_leftovers()
+        while True:
+            await asyncio.sleep(COLLECT_PERIOD)
+            try:
+                if gone := await self.images.collector.collect():
+                    log.warning("the disk is nearly full: removed %d unused images and caches", len(gone))
+                await self.images.room.make(DOWNLOAD)
+            except (PyswarmError, OSError) as error:
+                log.warning("cannot free disk space: %s", error)
+
+    async def rotate_logs(self) -> None:
+        """Periodically rotate container logs, start log forwarding, and refresh mounts of the Engine API socket."""
+        async with asyncio.TaskGroup() as group:
+            while True:
+                tasks = self.worker.tasks()
+                await self.forwarder.start_readers(tasks, group)
+                if with_socket := [task for task in tasks.values() if engine_socket.mounted(task)]:
+                    await asyncio.to_thread(engine_socket.renew, self.paths, with_socket)
+                if tasks:
+                    await in_thread(self._rotate_full_logs, tasks)
+                await asyncio.sleep(ROTATE_PERIOD if tasks else in_step(IDLE_PERIOD))
+
+    def _rotate_full_logs(self, tasks: Mapping[str, Task]) -> None:
+        for task_id, task in tasks.items():
+            with contextlib.suppress(Invalid, FileNotFoundError):  # the task may be removed meanwhile
+                self.logs.rotate(task_id, limits(task.spec.log_driver))
