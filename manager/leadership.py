@@ -18,6 +18,7 @@ from manager.control.auth.authorization import Guard
 from manager.control.service import Control, ManagerInfo
 from manager.control.stacks import Builder
 from manager.controller import Controller
+from manager.data_path.admission import check_raft_join
 from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.image_prefetch import ImagePrefetch
@@ -266,7 +267,7 @@ def _role_manager(context: LeaderContext, controller: Controller, leadership: Le
         context.clock,
         own_node_id=own_node_id,
         on_single_manager=set_single_manager,
-        stored_schema=lambda: cluster.schema_version if (cluster := controller.state.view.cluster) else 1,
+        admit=lambda node_id, schema: check_raft_join(controller.state.view, node_id, schema),
     )
 
 

@@ -70,7 +70,7 @@ from node_agent.worker import Worker
 from pyswarm.clock import SystemClock, in_step
 from pyswarm.concurrency import run_isolated
 from pyswarm.docker import human
-from pyswarm.errors import Cloned, Contested, Fatal, PyswarmError, Removed
+from pyswarm.errors import Cloned, Contested, Fatal, NotAdmitted, PyswarmError, Removed
 from pyswarm.host import addresses, clones, daemons, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import (
     keep_threads_at_fork,
@@ -427,7 +427,9 @@ class Agent:
                 )
             found = RegistrationProblem(f"{ended}, so the managers reject it: {fix}", lasting=True)
         else:
-            found = RegistrationProblem(str(reason), lasting=isinstance(reason, (Removed, Cloned)))
+            found = RegistrationProblem(
+                str(reason), lasting=isinstance(reason, (Removed, Cloned, NotAdmitted))
+            )
         record_registration_problem(self._config, found)
 
     def _images_in_use(self) -> list[str]:

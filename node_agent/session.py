@@ -37,7 +37,7 @@ from pyswarm.api import (
 )
 from pyswarm.clock import Clock, in_step
 from pyswarm.concurrency import Background, run_isolated
-from pyswarm.errors import Cloned, Contested, PyswarmError, Removed, Unavailable
+from pyswarm.errors import Cloned, Contested, NotAdmitted, PyswarmError, Removed, Unavailable
 from pyswarm.host.telemetry import leaves
 from pyswarm.objects import (
     Assignments,
@@ -273,7 +273,7 @@ class Session:
                 if self._reconnect_reason or self._shutdown_announced:
                     backoff, started = BACKOFF_MIN, self._clock.monotonic()
                     break
-                if reasons and isinstance(reasons[-1], (Cloned, Contested)):
+                if reasons and isinstance(reasons[-1], (Cloned, Contested, NotAdmitted)):
                     del reasons[:-1]
                     break  # the leader has answered, and a clone must not turn to its own copy of a manager
             if reasons and not self._reconnect_reason and not self._shutdown_announced:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import lru_cache
 from ipaddress import IPv4Network, ip_address
 
-from pyswarm.objects import Node, PeerEntry
+from pyswarm.objects import Node, NodeState, PeerEntry
 from pyswarm.specs import EncryptionMode
 
 TUNNEL_RANGE = IPv4Network("240.0.0.0/4")
@@ -55,7 +55,12 @@ def is_legacy(node: Node) -> bool:
 
 def is_legacy_manager(node: Node) -> bool:
     """Return whether a node could become a leader that sends no peer table."""
-    return node.manager_status is not None and is_legacy(node)
+    has_registered = bool(node.data_path_addr) and node.status.state != NodeState.UNKNOWN
+    return (
+        has_registered
+        and (node.spec.role == "manager" or node.manager_status is not None)
+        and is_legacy(node)
+    )
 
 
 def needs_tunnel(mode: EncryptionMode, node: Node | PeerEntry) -> bool:

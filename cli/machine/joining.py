@@ -116,12 +116,18 @@ def _wait_manages(config: NodeConfig) -> None:
 
 def _wait_registered(config: NodeConfig) -> None:
     """Wait until the agent has a session with a manager."""
-    if failure := daemons.wait_until(config, config.session_file.exists, REGISTER_TIMEOUT):
+
+    def is_decided() -> bool:
+        return config.session_file.exists() or nodeconfig.registration_problem(config).lasting
+
+    leftover = f"The cluster keeps a record of the attempt: remove it with `pyswarm node rm --force {config.node_id}`"
+    if failure := daemons.wait_until(config, is_decided, REGISTER_TIMEOUT):
         raise Unavailable(
             f"the agent has not registered with a manager ({failure}), so this machine has not joined. "
-            f"The cluster keeps a record of the attempt: remove it with `pyswarm node rm {config.node_id}`\n"
-            + daemons.last_log_lines(config)
+            f"{leftover}\n{daemons.last_log_lines(config)}"
         )
+    if (problem := nodeconfig.registration_problem(config)).lasting:
+        raise PermissionDenied(f"this machine has not joined: {problem.text}. {leftover}")
 
 
 async def _request_admission(

@@ -20,10 +20,10 @@ from pyswarm.api.node_commands import ConfirmUpgrade, DescribeProgram, TakePacka
 from pyswarm.api.node_commands import Upgrade as Install
 from pyswarm.clock import Clock
 from pyswarm.concurrency import run_concurrently
-from pyswarm.data_path import needs_tunnel
 from pyswarm.errors import Conflict, Invalid, PyswarmError
-from pyswarm.objects import Cluster, EncryptionPolicy, Node, NodeState, TaskState
+from pyswarm.objects import Cluster, Node, NodeState, TaskState
 from pyswarm.remote.node_client import CHUNK, ask
+from pyswarm.status.encryption import encrypting_nodes, mode_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -117,11 +117,10 @@ def encrypts_paths(version: str) -> bool:
 
 def check_keeps_encryption(cluster: Cluster | None, nodes: Iterable[Node], old_version: str) -> None:
     """Raise Conflict if the cluster encrypts paths, which `old_version` cannot do."""
-    policy = cluster.encryption.policy if cluster else EncryptionPolicy()
-    if names := [name_of(node) for node in nodes if node.data_path_addr and needs_tunnel(policy.send, node)]:
+    if cluster and (names := [name_of(node) for node in encrypting_nodes(cluster, nodes)]):
         fix = (
             "remove these nodes, which plain VXLAN cannot reach"
-            if policy.send == "off"
+            if cluster.encryption.policy.send == mode_of(cluster.spec) == "off"
             else "run `pyswarm swarm update --data-path-encryption off`"
         )
         raise Conflict(f"{old_version} cannot encrypt the traffic of {', '.join(names)}: first {fix}")

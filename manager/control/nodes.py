@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from manager.control import query
+from manager.data_path import admission
 from manager.keys import trust
 from manager.planner import Transaction
 from manager.raft.addresses import check_promotion
@@ -23,6 +24,7 @@ def update_node(tx: Transaction, node: Node, spec: NodeSpec) -> Node:
         check_quorum_without(tx.view, node)
     if node.spec.role != "manager" and spec.role == "manager":
         check_promotion(query.display_name(node), node, tx.view.nodes())
+        admission.check_promotion(tx.view, node)
     changed = replace(node, spec=spec)
     tx.put(changed)
     return changed

@@ -14,10 +14,18 @@ from manager.data_path.peers import registered_nodes
 from manager.state import View
 from pyswarm.data_path import is_legacy, is_legacy_manager, needs_tunnel
 from pyswarm.errors import Conflict
-from pyswarm.objects import ENCRYPTED_SCHEMA, Cluster, EncryptionPolicy, EncryptionState, PathReport, Reason
+from pyswarm.objects import (
+    ENCRYPTED_SCHEMA,
+    Cluster,
+    EncryptionPolicy,
+    EncryptionState,
+    Node,
+    PathReport,
+    Reason,
+)
 from pyswarm.specs import ENCRYPTION_MODES, EncryptionMode
 from pyswarm.status.codes import Code
-from pyswarm.status.encryption import mode_of, tunnel_obstacle
+from pyswarm.status.encryption import encrypting_nodes, mode_of, tunnel_obstacle
 from pyswarm.status.reasons import reason
 
 MAX_LISTED = 10
@@ -31,10 +39,16 @@ def begin(view: View, cluster: Cluster, mode: EncryptionMode | None) -> Cluster:
     """Return the cluster, ready for its setting to become `mode`. Raises Conflict if a node could not follow."""
     if mode is None or mode not in ENCRYPTION_MODES or mode == mode_of(cluster.spec):
         return cluster
-    policy, nodes = cluster.encryption.policy, live_nodes(view)
-    nodes += [node for node in registered_nodes(view) if is_legacy_manager(node) and node not in nodes]
-    adds_pairs = any(needs_tunnel(mode, node) and not needs_tunnel(policy.send, node) for node in nodes)
-    if adds_pairs and len(nodes) > 1 and (obstacles := list(filter(None, map(tunnel_obstacle, nodes)))):
+    policy, registered, live = cluster.encryption.policy, registered_nodes(view), live_nodes(view)
+
+    def adds_pairs(nodes: list[Node]) -> bool:
+        added = (needs_tunnel(mode, node) and not needs_tunnel(policy.send, node) for node in nodes)
+        return len(nodes) > 1 and any(added)
+
+    affected = live if adds_pairs(live) else []
+    if adds_pairs(registered):  # a node that is Down may return while an old manager leads
+        affected += [node for node in registered if is_legacy_manager(node) and node not in affected]
+    if obstacles := list(filter(None, map(tunnel_obstacle, affected))):
         listed = "; ".join(obstacle.text for obstacle in obstacles[:MAX_LISTED])
         raise Conflict(f"cannot encrypt the traffic between nodes, so nothing was changed: {listed}")
     return replace(cluster, encryption=EncryptionState(policy=policy))
@@ -104,7 +118,7 @@ def advance(view: View, cluster: Cluster, reports: Mapping[str, PathReport], *, 
 def _schema(view: View, cluster: Cluster) -> int:
     """Return the schema number, which locks out managers before 0.4.0 for as long as they would undo encryption."""
     nodes = registered_nodes(view)
-    if not any(needs_tunnel(cluster.encryption.policy.send, node) for node in nodes):
+    if not encrypting_nodes(cluster, nodes):
         return 1 if cluster.schema_version == ENCRYPTED_SCHEMA else cluster.schema_version
     if any(map(is_legacy_manager, nodes)):
         return cluster.schema_version  # locking out a member could cost the quorum

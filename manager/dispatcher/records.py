@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from manager.data_path import addressing
+from manager.data_path import addressing, admission
 from manager.dispatcher import registration
 from manager.dispatcher.clones import with_clone_finding
 from manager.orchestrator.survivors import keep_survivors
@@ -46,6 +46,8 @@ def register(tx: Transaction, request: SessionRequest, peer: Peer) -> Node:
         addresses=addressing.classify(node, request, peer.address),
     )
     changed, *displaced = addressing.assign(tx.view, node, changed)
+    if not node.data_path_addr:
+        admission.check_new_node(tx.view, changed)
     for other in displaced:
         tx.put(other)
     if changed != node:

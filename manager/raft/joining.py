@@ -193,7 +193,9 @@ async def watch_membership(
             member_id = stored_member_id(config)
             if not member_id or await client.has_leader(config.local_endpoint):
                 continue
-            request = JoinRaftRequest(peer_url=config.peer_url, member_id=member_id)
+            request = JoinRaftRequest(
+                peer_url=config.peer_url, member_id=member_id, schema_version=SCHEMA_VERSION
+            )
             with contextlib.suppress(Unavailable, Conflict, PermissionDenied):
                 answer: JoinRaftResponse = await call_manager("Raft.Join", request)
                 if answer.member_id != member_id:

@@ -73,7 +73,7 @@ class RoleManager:
         own_node_id: str = "",
         on_single_manager: Callable[[bool], Awaitable[None]] = _ignore_single_manager,
         period: float = CHECK_PERIOD,
-        stored_schema: Callable[[], int] = lambda: 1,
+        admit: Callable[[str, int], None] = lambda node_id, schema_version: None,
     ) -> None:
         """Set up the role manager, which runs on the leader.
 
@@ -85,7 +85,7 @@ class RoleManager:
         does the removal itself.
 
         `on_single_manager` is called with True when this becomes the only manager, and with False before another
-        manager is added."""
+        manager is added. `admit` raises an error if a node with that schema version may not join."""
         self._membership = membership
         self._nodes = nodes
         self._write = write
@@ -96,7 +96,7 @@ class RoleManager:
         self._reported_single: bool | None = False
         """The last value passed to the `on_single_manager` callback, or None if that call may have failed."""
         self._period = period
-        self._stored_schema = stored_schema
+        self._admit = admit
         self._joiners: dict[str, Joiner] = {}
         """The managers that are waiting to join, by node id."""
         self._learners: dict[str, float] = {}
@@ -117,11 +117,7 @@ class RoleManager:
             raise Invalid(
                 f"{request.peer_url!r} is not an address for etcd: it must have the form https://host:port"
             )
-        if request.schema_version < self._stored_schema():  # it would exit, and be missing from the quorum
-            raise Conflict(
-                f"node {await self._name(peer.node_id)} is too old to be a manager of this cluster: "
-                "run `pyswarm upgrade`"
-            )
+        self._admit(peer.node_id, request.schema_version)
         joiner = Joiner(
             peer.node_id, request.peer_url, request.member_id, request.join_addr, request.api_addr
         )

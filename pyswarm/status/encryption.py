@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pyswarm.data_path import is_legacy, is_legacy_manager, needs_tunnel
-from pyswarm.objects import Cluster, Finding, Node, NodeState, Reason
+from pyswarm.objects import Cluster, Finding, Node, Reason
 from pyswarm.specs import ClusterSpec, EncryptionMode
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -15,6 +15,14 @@ MAX_NAMED = 3
 
 def mode_of(spec: ClusterSpec) -> EncryptionMode:
     return spec.data_path_encryption or "off"
+
+
+def encrypting_nodes(cluster: Cluster | None, nodes: Iterable[Node]) -> list[Node]:
+    """Return the nodes whose paths are all encrypted, now or once the current switch has ended."""
+    if cluster is None:
+        return []
+    modes = (cluster.encryption.policy.send, mode_of(cluster.spec))
+    return [node for node in nodes if node.data_path_addr and any(needs_tunnel(mode, node) for mode in modes)]
 
 
 def tunnel_obstacle(node: Node) -> Reason | None:
@@ -44,14 +52,13 @@ def plain_text_finding(spec: ClusterSpec, nodes: Iterable[Node]) -> Finding | No
 
 
 def _legacy_manager_finding(nodes: Iterable[Node]) -> Finding | None:
-    registered = (node for node in nodes if node.data_path_addr and node.status.state != NodeState.UNKNOWN)
-    names = sorted(node.description.hostname or node.id for node in registered if is_legacy_manager(node))
+    names = sorted(node.description.hostname or node.id for node in nodes if is_legacy_manager(node))
     if not names:
         return None
     return Finding(
         check="encryption",
-        text=f"while a manager older than 0.4.0 ({', '.join(names)}) leads, old and newly joined nodes do not "
-        "encrypt their traffic, and may be unreachable",
+        text=f"while a manager older than 0.4.0 ({', '.join(names)}) leads, a node that joins or changes its address "
+        "is not protected by encryption, and may be unreachable",
         remedy="Run `pyswarm upgrade`, or demote it.",
     )
 

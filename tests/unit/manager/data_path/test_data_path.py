@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from functools import partial
 from itertools import product
 
 import pytest
 
 from cli.machine.upgrading import check_keeps_encryption
-from manager.data_path import service, steps
+from manager.control.nodes import update_node
+from manager.data_path import admission, service, steps
 from manager.data_path.addressing import probe_address
 from manager.dispatcher import clones, peer_feed
 from manager.raft.role_manager import RoleManager
@@ -25,7 +27,7 @@ from pyswarm.api import (
 )
 from pyswarm.clock import SystemClock
 from pyswarm.data_path import needs_tunnel
-from pyswarm.errors import Conflict, Contested, Invalid
+from pyswarm.errors import Conflict, Contested, Invalid, NotAdmitted, Unavailable
 from pyswarm.objects import (
     AllocatedPool,
     Assignments,
@@ -295,13 +297,64 @@ async def test_a_switch_needs_both_directions_skips_down_nodes_and_outlives_the_
         switch.cancel()
 
 
-async def test_a_manager_that_cannot_read_the_state_is_kept_out_of_the_quorum():
-    async def nodes():
-        return NODES
+async def set_role(leader, name, role):
+    await leader.controller.submit(lambda tx: update_node(tx, tx.view.node(name), NodeSpec(role=role)))
 
-    roles = RoleManager(None, nodes, None, tuple, SystemClock(), stored_schema=lambda: 2)
-    with pytest.raises(Conflict, match="too old"):
-        await roles.join(JoinRaftRequest(peer_url="https://127.0.0.1:2380"), peer("m"))
+
+@pytest.mark.parametrize("switched", [True, False])
+async def test_an_old_node_cannot_become_a_manager_once_a_switch_has_begun(switched):
+    async with leading(objects=NODES) as leader:
+        await Agent(leader, "a").register(SERVER)
+        await Agent(leader, "b").register(HOME, old=True)
+        await set_mode(leader, "auto", at_once=switched)
+        view = leader.controller.state.view
+        with pytest.raises(Conflict, match="b is too old"):
+            await set_role(leader, "b", "manager")
+        with pytest.raises(NotAdmitted, match="m is too old"):
+            await Agent(leader, "m").register("10.0.0.1", old=True)
+        roles = RoleManager(
+            None, None, None, tuple, SystemClock(), admit=partial(admission.check_raft_join, view)
+        )
+        with pytest.raises(Conflict, match="m is too old"):
+            await roles.join(JoinRaftRequest(peer_url="https://127.0.0.1:2380"), peer("m"))
+        with pytest.raises(Conflict, match="--data-path-encryption off"):
+            check_keeps_encryption(view.cluster, view.nodes(), "0.3.0")
+
+
+@pytest.mark.parametrize(("mode", "address"), [("auto", "10.0.0.{}"), ("off", "203.0.113.{}")])
+async def test_old_managers_work_where_no_path_is_encrypted(mode, address):
+    async with leading(objects=NODES) as leader:
+        await set_mode(leader, mode)
+        await Agent(leader, "m").register(address.format(1), old=True)
+        await Agent(leader, "a").register(address.format(2), old=True)
+        await set_role(leader, "a", "manager")
+        admission.check_raft_join(leader.controller.state.view, "a", 1)
+        assert (await Agent(leader, "b").register(address.format(3))).node.status.state == NodeState.READY
+
+
+@pytest.mark.parametrize("registration", [(SERVER,), (HOME, ROUTER)])
+async def test_a_node_that_needs_encryption_joins_only_once_no_manager_is_old(registration):
+    async with leading(objects=NODES) as leader:
+        await set_mode(leader, "auto")
+        await Agent(leader, "m").register("10.0.0.1", old=True)
+        with pytest.raises(NotAdmitted, match=r"older than 0.4.0 \(m\)"):
+            await Agent(leader, "a").register(*registration)
+        view = leader.controller.state.view
+        assert not view.node("a").data_path_addr
+        with pytest.raises(Unavailable, match="to register"):
+            admission.check_raft_join(view, "a", 2)
+        await Agent(leader, "m").register("10.0.0.1")
+        assert needs_tunnel("auto", (await Agent(leader, "a").register(*registration)).node)
+
+
+async def test_an_old_manager_blocks_a_switch_for_a_public_node_that_is_down():
+    async with leading(objects=NODES) as leader:
+        await Agent(leader, "m").register(HOME, old=True)
+        await Agent(leader, "a").register(SERVER)
+        await leader.dispatcher.leave(Empty(), peer("a"))
+        view = leader.controller.state.view
+        with pytest.raises(Conflict, match="m is too old"):
+            steps.begin(view, view.cluster, "auto")
 
 
 def upgraded_cluster(tmp_path, **second):
