@@ -304,6 +304,7 @@ def _merged(current: ManagerStatus | None, observed: ManagerStatus | None) -> Ma
     return replace(
         current,
         addr=observed.addr or current.addr,
+        raft_addr=observed.raft_addr,
         api=observed.api or current.api,
         raft_id=observed.raft_id,
         etcd_version=observed.etcd_version,

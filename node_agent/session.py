@@ -350,7 +350,9 @@ class Session:
             self._managers = list(message.managers)
             self._remember_managers(self._managers)
         if message.manager_hosts:  # a 0.3.0 leader sends none
-            self._remember_hosts({manager.api: list(manager.hosts) for manager in message.manager_hosts})
+            self._remember_hosts(
+                {manager.api: list(manager.hosts) for manager in message.manager_hosts if manager.hosts}
+            )
         self._on_node(message.node, message.root_ca)
         self._on_data_port(message.data_path_port)
 

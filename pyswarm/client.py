@@ -369,6 +369,16 @@ class Client:
         request = UpdateRequest(kind="service", id=service.id, promote=True)
         return await self._update_unless_changed(service, request, "spec")
 
+    async def set_external_addrs(
+        self, node: Node, addrs: Sequence[str], spec: NodeSpec | None = None
+    ) -> Node:
+        """Replace the addresses that a router forwards to the node, including those learned from joins. A `spec` is
+        stored in the same transaction."""
+        request = UpdateRequest(
+            kind="node", id=node.id, spec=box(spec or node.spec), external_addrs=tuple(addrs)
+        )
+        return await self._update_unless_changed(node, request, "spec")
+
     async def move(self, volume: Volume, node: str) -> Volume:
         """Start moving the volume and its data to a node (name or id). `Volume.move` reports the progress."""
         request = UpdateRequest(kind="volume", id=volume.id, node=node, move=True)

@@ -27,36 +27,38 @@ def is_outbound_only(node: Node) -> bool:
 def nat_addresses(node: Node) -> tuple[str, ...]:
     """Return the addresses that a router is known to forward to the node."""
     advertised = (node.status.addr,) if advertises_nat_address(node) else ()
-    return (*advertised, *(host for host in node.external_addrs if host not in node.addresses.local))
+    return (*advertised, *(host for host in node.outside_addrs if host not in node.addresses.local))
 
 
-def with_external(node: Node, host: str) -> Node:
+def with_learned(node: Node, host: str) -> Node:
     """Record an address at which the node was reached. The first one is never dropped."""
-    if host in ("", node.status.addr, *node.external_addrs):
+    if host in ("", node.status.addr, *node.outside_addrs):
         return node
-    first, *later = (*node.external_addrs, host)
-    return replace(node, external_addrs=(first, *later[1 - MAX_EXTERNAL :]))
+    first, *later = (*node.learned_addrs, host)
+    return replace(node, learned_addrs=(first, *later[1 - MAX_EXTERNAL :]))
 
 
 def hosts_of(node: Node) -> tuple[str, ...]:
     """Return the addresses to try for a manager. The one behind NAT comes first, so that its neighbours use it."""
     behind_nat = (node.data_path_addr,) if advertises_nat_address(node) else ()
     other_family = [host for host in node.addresses.local if (":" in host) != (":" in node.status.addr)]
-    hosts = (*behind_nat, node.status.addr, *node.external_addrs, *other_family[:1])
+    hosts = (*behind_nat, node.status.addr, *node.outside_addrs, *other_family[:1])
     return tuple(dict.fromkeys(filter(None, hosts)))
 
 
 def manager_hosts(nodes: Iterable[Node]) -> dict[str, tuple[str, ...]]:
     """Return the addresses to try for each manager that has several, by its advertised API address.
 
-    An address that two managers have in different networks is left out, because it could lead to the wrong one."""
-    by_api = {node.manager_status.api: hosts_of(node) for node in nodes if node.manager_status}
-    owners = Counter(host for hosts in by_api.values() for host in hosts)
-    return {
-        api: unique
-        for api, hosts in by_api.items()
-        if api and len(hosts) > 1 and (unique := tuple(host for host in hosts if owners[host] == 1))
+    An address that two managers have in different networks is left out, because it could lead to the wrong one.
+    External addresses are always kept."""
+    by_api = {node.manager_status.api: node for node in nodes if node.manager_status}
+    owners = Counter(host for node in by_api.values() for host in hosts_of(node))
+    usable = {
+        api: tuple(host for host in hosts_of(node) if owners[host] == 1 or host in node.external_addrs)
+        for api, node in by_api.items()
+        if api and len(hosts_of(node)) > 1
     }
+    return {api: hosts for api, hosts in usable.items() if hosts}
 
 
 def known_addresses(node: Node) -> set[str]:
@@ -94,4 +96,4 @@ def api_addresses(managers: Iterable[Node]) -> Iterator[str]:
     for node in managers:
         if node.manager_status is not None and (api := node.manager_status.api):
             yield api
-            yield from (hostport.with_host(api, host) for host in node.external_addrs)
+            yield from (hostport.with_host(api, host) for host in node.outside_addrs)

@@ -20,6 +20,7 @@ from cli.app import (
 )
 from cli.commands import node_settings
 from cli.commands.completion import complete
+from cli.commands.leader_version import require_new_leader
 from cli.commands.service import show_tasks
 from cli.lazy import Entry, LazyGroup
 from cli.output import inspection, pretty, rows
@@ -136,6 +137,11 @@ async def ps(
 @click.option("--role", type=click.Choice(("worker", "manager")), help="Role of the node.")
 @click.option("--label-add", multiple=True, help="Add or update a node label (key=value).")
 @click.option("--label-rm", multiple=True, help="Remove a node label if exists.")
+@click.option(
+    "--external-addr",
+    multiple=True,
+    help='Replace the IP addresses that NAT forwards to the node, also learned ones; "" removes all.',
+)
 @node_settings.options
 @connected
 async def update(
@@ -145,10 +151,13 @@ async def update(
     role: str | None,
     label_add: Sequence[str],
     label_rm: Sequence[str],
+    external_addr: Sequence[str],
     **settings: Any,
 ) -> None:
     """Update a node. Its settings take effect without a restart."""
     found = await client.get(Node, name)
+    if external_addr:
+        await require_new_leader(client, "--external-addr")
     missing = [key for key in label_rm if key not in found.spec.labels]
     if missing:
         raise Invalid(f"key {missing[0]} doesn't exist in node's labels")
@@ -158,7 +167,9 @@ async def update(
     await node_settings.change(client, replace(found, spec=spec), settings)
     draining = spec.availability == "drain" != found.spec.availability
     tasks = await client.tasks([("node", found.id)]) if draining else ()
-    if spec != found.spec or not any(settings.values()):
+    if external_addr:
+        await client.set_external_addrs(found, [addr for addr in external_addr if addr], spec)
+    elif spec != found.spec or not any(settings.values()):
         await client.update(found, spec)
     click.echo(name)
     if draining:

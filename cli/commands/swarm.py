@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected
+from cli.commands.leader_version import require_new_leader
 from cli.commands.trust import UNLOCK_HINT, cluster_of, external_cas
 from cli.lazy import Entry, LazyGroup
 from cli.parsing.parameters import DURATION
@@ -157,7 +158,7 @@ async def update(
     if pools_change := changes.keys() & {"default_address_pool", "subnet_size"}:
         check_pool_flags(spec.default_address_pool, spec.subnet_size)
     if mode := changes.get("data_path_encryption"):
-        await _require_new_leader(client)
+        await require_new_leader(client, "--data-path-encryption")
     await client.update(cluster, spec)
     click.echo(f"Switching data path encryption to {mode}." if mode else "Swarm updated.")
     if pools_change:
@@ -172,19 +173,6 @@ async def update(
         from cli.output.encryption import follow_switch
 
         await follow_switch(client, mode)
-
-
-async def _require_new_leader(client: Client) -> None:
-    """Refuse a leader before 0.4.0, which would store the encryption mode and ignore it."""
-    from pyswarm.data_path import is_legacy
-    from pyswarm.errors import Conflict
-
-    for node in await client.nodes():
-        if node.manager_status is not None and node.manager_status.leader and is_legacy(node):
-            raise Conflict(
-                f"manager {node.description.hostname} is too old for --data-path-encryption: "
-                "run `pyswarm upgrade` first"
-            )
 
 
 async def _show_ui_domain(client: Client) -> None:

@@ -185,6 +185,21 @@ def _healthcheck(check: Healthcheck | None) -> list[str]:
     ]
 
 
+def _other_addresses(member: Node) -> list[str]:
+    """Return a line for each kind of address that differs from the advertised one."""
+    addresses = {
+        "Local": member.data_path_addr,
+        "Observed": member.addresses.observed,
+        "External": ", ".join(member.external_addrs),
+        "Learned": ", ".join(member.learned_addrs),
+    }
+    return [
+        f" {kind + ' Address:':22}\t{text}"
+        for kind, text in addresses.items()
+        if text not in ("", member.status.addr)
+    ]
+
+
 def node(found: Node) -> str:
     """Format a node."""
     description = found.description
@@ -198,6 +213,7 @@ def node(found: Node) -> str:
         *([f" Message:              \t{found.status.message}"] if found.status.message else []),
         f" Availability:         \t{found.spec.availability.capitalize()}",
         f" Address:\t\t{found.status.addr}",
+        *_other_addresses(found),
     ]
     if found.manager_status is not None:
         manager = found.manager_status

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
+from ipaddress import ip_address
 
 from manager.control import query
 from manager.data_path import admission
 from manager.keys import trust
 from manager.planner import Transaction
-from manager.raft.addresses import check_promotion
+from manager.raft.addresses import check_promotion, voters
 from manager.state import View
-from pyswarm.errors import Conflict
+from pyswarm.errors import Conflict, Invalid
+from pyswarm.node_addresses import MAX_EXTERNAL
 from pyswarm.objects import Node, NodeState, RemovedNode, TaskState
 from pyswarm.specs import NodeSpec
 from pyswarm.validation import validate
@@ -28,6 +32,31 @@ def update_node(tx: Transaction, node: Node, spec: NodeSpec) -> Node:
     changed = replace(node, spec=spec)
     tx.put(changed)
     return changed
+
+
+def with_external_addrs(view: View, node: Node, addrs: Sequence[str]) -> Node:
+    """Return the node with these external addresses, and without learned ones."""
+    hosts = tuple(dict.fromkeys(map(_external_addr, addrs)))
+    if len(hosts) > MAX_EXTERNAL:
+        raise Invalid(f"a node has at most {MAX_EXTERNAL} external addresses")
+    in_use = node.manager_status.raft_addr if node.manager_status else ""
+    if in_use not in ("", node.status.addr, *hosts) and len(voters(view.nodes())) > 1:
+        # Its next certificate would lack the address, and the others' etcd would reject it.
+        raise Conflict(
+            f"the other managers reach node {query.display_name(node)} at {in_use}: "
+            "keep that address, or demote the node first"
+        )
+    return replace(node, external_addrs=hosts, learned_addrs=())
+
+
+def _external_addr(text: str) -> str:
+    with suppress(ValueError):
+        ip = ip_address(text)
+        if not ("%" in text or ip.is_unspecified or ip.is_loopback or ip.is_multicast):
+            return str(ip)
+    raise Invalid(
+        f"invalid external address {text!r}: use an IP address that other machines reach, without a port"
+    )
 
 
 def remove_node(tx: Transaction, node: Node, *, force: bool) -> None:

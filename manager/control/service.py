@@ -422,6 +422,8 @@ class Control:
             case Service():
                 return self._update_service(tx, obj, request)
             case Node() if spec.node is not None:
+                if request.external_addrs is not None:
+                    obj = nodes.with_external_addrs(tx.view, obj, request.external_addrs)
                 return nodes.update_node(tx, obj, spec.node)
             case Cluster() if spec.cluster is not None:
                 return self._update_cluster(tx, obj, spec.cluster)

@@ -136,7 +136,7 @@ def _tunnel_entry(node: Node, endpoints: Sequence[str]) -> PeerEntry:
 
 
 def _candidates(node: Node) -> tuple[str, ...]:
-    known = [node.data_path_addr, node.status.addr, node.addresses.observed, *node.external_addrs]
+    known = [node.data_path_addr, node.status.addr, node.addresses.observed, *node.outside_addrs]
     if node.addresses.translated:
         known.sort(key=is_private_address)
     others = sorted(node.addresses.local, key=is_private_address)

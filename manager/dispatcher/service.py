@@ -242,11 +242,15 @@ class Dispatcher:
             session.end()
 
     def _session_message(self, session: Session, node: Node) -> SessionMessage:
-        hosts = node_addresses.manager_hosts(self._controller.state.view.nodes())
+        managers = tuple(self._managers())
+        # Every manager is listed, because agents take an empty list for that of a 0.3.0 leader.
+        hosts = dict.fromkeys(managers, ()) | node_addresses.manager_hosts(
+            self._controller.state.view.nodes()
+        )
         return SessionMessage(
             session_id=session.id,
             node=node,
-            managers=tuple(self._managers()),
+            managers=managers,
             manager_hosts=tuple(ManagerHosts(api=api, hosts=hosts[api]) for api in hosts),
             heartbeat_period=self._announce_period(session),
             data_path_port=self._spec().data_path_port,

@@ -282,7 +282,7 @@ def node_id_of(csr: str) -> str:
 
 def _addresses(node: Node) -> tuple[str, ...]:
     """Return the addresses that the node reported, without ports."""
-    reported = [node.status.addr, node.data_path_addr, *node.external_addrs]
+    reported = [node.status.addr, node.data_path_addr, *node.outside_addrs]
     if node.manager_status is not None:
         reported.append(node.manager_status.addr)
     return tuple(dict.fromkeys(host for text in reported if (host := host_of(text))))
@@ -351,7 +351,7 @@ class CAService:
             if role == "worker" and not join_address.is_plausible(host, manager, await self._manager_nodes()):
                 return
             with suppress(StaleWrite):
-                if (changed := node_addresses.with_external(manager, host)) != manager:
+                if (changed := node_addresses.with_learned(manager, host)) != manager:
                     await self._store.commit([Put(changed)])
                 return
 

@@ -33,7 +33,7 @@ def is_plausible(host: str, manager: Node, managers: Sequence[Node]) -> bool:
 
     The leader cannot test this from behind the same NAT. TLS keeps a false address from posing as the manager, and
     these rules keep it from displacing one that works."""
-    if ip_address(host).is_loopback or len(manager.external_addrs) >= MAX_EXTERNAL:
+    if ip_address(host).is_loopback or len(manager.learned_addrs) >= MAX_EXTERNAL:
         return False
     if any(host in hosts_of(other) for other in managers if other.id != manager.id):
         return False

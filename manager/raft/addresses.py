@@ -22,7 +22,7 @@ def voters(nodes: Iterable[Node]) -> list[Node]:
 def peer_host(manager: Node, joiner_host: str) -> str:
     """Return the address of the only manager's etcd that suits a second manager at `joiner_host`."""
     local = manager.data_path_addr if advertises_nat_address(manager) else manager.status.addr
-    hosts = (manager.status.addr, local, *reversed(nat_addresses(manager)))
+    hosts = (manager.status.addr, local, *manager.external_addrs, *reversed(nat_addresses(manager)))
     return next((host for host in hosts if _kind(host) == _kind(joiner_host)), manager.status.addr)
 
 

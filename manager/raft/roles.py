@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
+from urllib.parse import urlsplit
 
 from manager.raft.membership import MemberState
 from pyswarm.errors import Conflict
@@ -206,7 +207,11 @@ def _status(node: Node, member: MemberState | None) -> ManagerStatus | None:
         reach = "reachable" if member.reachable else "unreachable"
         known = old or ManagerStatus()
         version = member.version or known.etcd_version
-        return replace(known, raft_id=member.id, reachability=reach, etcd_version=version)
+        host = urlsplit(member.peer_url).hostname or ""
+        raft_addr = host if host in node.outside_addrs else ""
+        return replace(
+            known, raft_id=member.id, reachability=reach, etcd_version=version, raft_addr=raft_addr
+        )
     if node.spec.role != "manager":
         return None if member is None else old or ManagerStatus()
     if old is None or not old.raft_id:

@@ -170,6 +170,8 @@ class UpdateRequest(Message):
     the service's `previous_spec`; otherwise from its current spec."""
     promote: bool = False
     """For services: end the canary phase and continue the update. `spec` is ignored."""
+    external_addrs: tuple[str, ...] | None = None
+    """For nodes: replace the external addresses, and forget the learned ones."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

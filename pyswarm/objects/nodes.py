@@ -122,6 +122,8 @@ class ManagerStatus(Message):
     raft_id: str = ""
     """etcd's member id, in hexadecimal."""
     etcd_version: str = ""
+    raft_addr: str = ""
+    """The external or learned address at which the other managers reach its etcd, if they use one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -173,7 +175,14 @@ class Node(Message):
     """A small number that is unique in the cluster and gives the node's tunnel addresses; 0 until it registers."""
     addresses: NodeAddresses = field(default_factory=NodeAddresses)
     external_addrs: tuple[str, ...] = ()
-    """Other addresses at which SSH or a joining node reached this node, such as its public one behind 1:1 NAT."""
+    """The addresses that a router forwards to this node, as an administrator gave them."""
+    learned_addrs: tuple[str, ...] = ()
+    """Other addresses at which joining nodes say that they reached this manager."""
+
+    @property
+    def outside_addrs(self) -> tuple[str, ...]:
+        """Return the external addresses, and then the learned ones."""
+        return (*self.external_addrs, *self.learned_addrs)
 
     @property
     def node_addr(self) -> str:

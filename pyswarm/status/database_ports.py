@@ -50,7 +50,7 @@ def _public_addresses(spec: ServiceSpec, port: PortConfig, nodes: Iterable[Node]
         if port.publish_mode == "host" and not node_matches(spec.task.placement.constraints, node):
             continue
         local = {node.data_path_addr, *node.addresses.local}
-        forwarded = {node.status.addr, *node.external_addrs} - local
+        forwarded = {node.status.addr, *node.outside_addrs} - local
         if port.host_ip in ("", "0.0.0.0", "::"):
             yield from filter(_is_public, local | forwarded)
         elif port.host_ip in local:

@@ -136,7 +136,7 @@ class CreateRequest(_message.Message):
     def __init__(self, spec: _Optional[_Union[SpecBox, _Mapping]] = ..., idempotency_key: _Optional[str] = ..., resolve_image: _Optional[str] = ...) -> None: ...
 
 class UpdateRequest(_message.Message):
-    __slots__ = ("kind", "id", "version", "spec", "rollback", "node", "move", "back_up", "snapshot", "only", "force", "resolve_image", "previous_login", "promote")
+    __slots__ = ("kind", "id", "version", "spec", "rollback", "node", "move", "back_up", "snapshot", "only", "force", "resolve_image", "previous_login", "promote", "external_addrs")
     KIND_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -151,6 +151,7 @@ class UpdateRequest(_message.Message):
     RESOLVE_IMAGE_FIELD_NUMBER: _ClassVar[int]
     PREVIOUS_LOGIN_FIELD_NUMBER: _ClassVar[int]
     PROMOTE_FIELD_NUMBER: _ClassVar[int]
+    EXTERNAL_ADDRS_FIELD_NUMBER: _ClassVar[int]
     kind: str
     id: str
     version: int
@@ -165,7 +166,8 @@ class UpdateRequest(_message.Message):
     resolve_image: str
     previous_login: bool
     promote: bool
-    def __init__(self, kind: _Optional[str] = ..., id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[SpecBox, _Mapping]] = ..., rollback: _Optional[bool] = ..., node: _Optional[str] = ..., move: _Optional[bool] = ..., back_up: _Optional[bool] = ..., snapshot: _Optional[str] = ..., only: _Optional[bool] = ..., force: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., previous_login: _Optional[bool] = ..., promote: _Optional[bool] = ...) -> None: ...
+    external_addrs: _objects_pb2.StringList
+    def __init__(self, kind: _Optional[str] = ..., id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[SpecBox, _Mapping]] = ..., rollback: _Optional[bool] = ..., node: _Optional[str] = ..., move: _Optional[bool] = ..., back_up: _Optional[bool] = ..., snapshot: _Optional[str] = ..., only: _Optional[bool] = ..., force: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., previous_login: _Optional[bool] = ..., promote: _Optional[bool] = ..., external_addrs: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class RemoveRequest(_message.Message):
     __slots__ = ("kind", "ref", "force")

@@ -1139,20 +1139,22 @@ class NodeStatus(_message.Message):
     def __init__(self, state: _Optional[_Union[NodeState, str]] = ..., message: _Optional[str] = ..., addr: _Optional[str] = ..., since: _Optional[float] = ..., restarting_since: _Optional[float] = ..., answers: _Optional[bool] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., boot_id: _Optional[str] = ...) -> None: ...
 
 class ManagerStatus(_message.Message):
-    __slots__ = ("addr", "api", "leader", "reachability", "raft_id", "etcd_version")
+    __slots__ = ("addr", "api", "leader", "reachability", "raft_id", "etcd_version", "raft_addr")
     ADDR_FIELD_NUMBER: _ClassVar[int]
     API_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     REACHABILITY_FIELD_NUMBER: _ClassVar[int]
     RAFT_ID_FIELD_NUMBER: _ClassVar[int]
     ETCD_VERSION_FIELD_NUMBER: _ClassVar[int]
+    RAFT_ADDR_FIELD_NUMBER: _ClassVar[int]
     addr: str
     api: str
     leader: bool
     reachability: str
     raft_id: str
     etcd_version: str
-    def __init__(self, addr: _Optional[str] = ..., api: _Optional[str] = ..., leader: _Optional[bool] = ..., reachability: _Optional[str] = ..., raft_id: _Optional[str] = ..., etcd_version: _Optional[str] = ...) -> None: ...
+    raft_addr: str
+    def __init__(self, addr: _Optional[str] = ..., api: _Optional[str] = ..., leader: _Optional[bool] = ..., reachability: _Optional[str] = ..., raft_id: _Optional[str] = ..., etcd_version: _Optional[str] = ..., raft_addr: _Optional[str] = ...) -> None: ...
 
 class IssuedCertificate(_message.Message):
     __slots__ = ("serial", "until")
@@ -1175,7 +1177,7 @@ class NodeAddresses(_message.Message):
     def __init__(self, local: _Optional[_Iterable[str]] = ..., observed: _Optional[str] = ..., translated: _Optional[bool] = ..., tunnel: _Optional[str] = ...) -> None: ...
 
 class Node(_message.Message):
-    __slots__ = ("id", "meta", "spec", "description", "status", "manager_status", "role", "data_path_addr", "certificate_serial", "certificates", "certificate_wanted", "number", "addresses", "external_addrs")
+    __slots__ = ("id", "meta", "spec", "description", "status", "manager_status", "role", "data_path_addr", "certificate_serial", "certificates", "certificate_wanted", "number", "addresses", "external_addrs", "learned_addrs")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -1190,6 +1192,7 @@ class Node(_message.Message):
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     EXTERNAL_ADDRS_FIELD_NUMBER: _ClassVar[int]
+    LEARNED_ADDRS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: NodeSpec
@@ -1204,7 +1207,8 @@ class Node(_message.Message):
     number: int
     addresses: NodeAddresses
     external_addrs: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., manager_status: _Optional[_Union[ManagerStatus, _Mapping]] = ..., role: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., certificate_serial: _Optional[str] = ..., certificates: _Optional[_Iterable[_Union[IssuedCertificate, _Mapping]]] = ..., certificate_wanted: _Optional[str] = ..., number: _Optional[int] = ..., addresses: _Optional[_Union[NodeAddresses, _Mapping]] = ..., external_addrs: _Optional[_Iterable[str]] = ...) -> None: ...
+    learned_addrs: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., manager_status: _Optional[_Union[ManagerStatus, _Mapping]] = ..., role: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., certificate_serial: _Optional[str] = ..., certificates: _Optional[_Iterable[_Union[IssuedCertificate, _Mapping]]] = ..., certificate_wanted: _Optional[str] = ..., number: _Optional[int] = ..., addresses: _Optional[_Union[NodeAddresses, _Mapping]] = ..., external_addrs: _Optional[_Iterable[str]] = ..., learned_addrs: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class VirtualIP(_message.Message):
     __slots__ = ("network_id", "addr")

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
 from cli.machine import initializing
+from cli.output import pretty
 from cli.ssh.server import Server
 from manager.keys import join_address
-from manager.raft import addresses
+from manager.raft import addresses, roles
+from manager.raft.membership import MemberState
 from pyswarm import hostport, node_addresses
 from pyswarm.api import IssueRequest
 from pyswarm.contexts.ssh.address import Address
@@ -18,6 +21,7 @@ from pyswarm.host.nodeconfig import Ports
 from pyswarm.objects import ManagerStatus, Node, NodeStatus
 from pyswarm.objects.nodes import NodeAddresses
 from pyswarm.transport import callback
+from tests.unit.cli_manager import CliManager
 
 
 def node(local: str, *, advertised: str = "", seen: str = "", external: str = "") -> Node:
@@ -121,3 +125,48 @@ def test_only_a_direct_ssh_connection_shows_the_public_address(
 ) -> None:
     monkeypatch.setenv("PYSWARM_SSH", f"ssh -F /dev/null {options}")
     assert Server(Address("server"), "root", "10.0.0.4", port=22).external_ip() == external
+
+
+def test_a_learned_address_neither_outranks_nor_displaces_an_external_one() -> None:
+    first = node_addresses.with_learned(FIRST, "198.51.100.9")
+    assert addresses.peer_host(first, "203.0.113.2") == "203.0.113.1"
+    assert (
+        node_addresses.manager_host(HOME, first) == node_addresses.transfer_host(HOME, first) == "203.0.113.1"
+    )
+    second = node_addresses.with_learned(manager(NEIGHBOUR), "203.0.113.1")
+    assert [*node_addresses.manager_hosts([FIRST, second]).values()] == [
+        ("10.0.0.4", "203.0.113.1"),
+        ("10.0.0.5",),
+    ]
+
+
+def test_an_administrator_replaces_and_removes_external_and_learned_addresses(tmp_path: Path) -> None:
+    first = replace(FIRST, id="m1", learned_addrs=("198.51.100.9",))
+    with CliManager(tmp_path, objects=[first]) as pyswarm:
+
+        def update(*hosts: str, code: int = 0) -> tuple[str, ...]:
+            pyswarm("node", "update", *(f"--external-addr={host}" for host in hosts), "m1", code=code)
+            return pyswarm.objects(lambda view: view.node("m1").outside_addrs)
+
+        assert update() == first.outside_addrs
+        for invalid in ("example.com", "203.0.113.5:2377", "0.0.0.0", "127.0.0.1", "fe80::1%eth0"):
+            assert update(invalid, code=1) == first.outside_addrs
+        assert update(*(f"192.0.2.{host}" for host in range(1, 6)), code=1) == first.outside_addrs
+        assert update("203.0.113.5", "2001:DB8:0::5") == ("203.0.113.5", "2001:db8::5")
+        assert update("") == ()
+
+
+def test_the_address_that_other_managers_use_is_not_removed(tmp_path: Path) -> None:
+    member = MemberState("1", FIRST.id, "https://203.0.113.1:2380", "", learner=False)
+    with CliManager(tmp_path, objects=[*roles.with_health([FIRST], [member]), manager(CLOUD)]) as pyswarm:
+        assert (
+            "at 203.0.113.1: keep" in pyswarm("node", "update", "--external-addr=", FIRST.id, code=1).stderr
+        )
+        pyswarm("node", "update", "--external-addr=203.0.113.5", "--external-addr=203.0.113.1", FIRST.id)
+
+
+def test_inspect_shows_the_addresses_that_differ_from_the_advertised_one() -> None:
+    assert "Address: 192.168.1.10 Observed Address: 203.0.113.3 Platform" in " ".join(
+        pretty.node(HOME).split()
+    )
+    assert pretty.node(NEIGHBOUR).count("Address") == 1

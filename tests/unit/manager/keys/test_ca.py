@@ -320,7 +320,9 @@ async def test_a_worker_token_adds_only_plausible_addresses_to_a_manager(
         id="m1", spec=NodeSpec(role="manager"), status=NodeStatus(addr=own), manager_status=ManagerStatus()
     )
     second = replace(first, id="m2", status=NodeStatus(addr="10.0.0.2"))
-    await store.commit([Put(replace(first, external_addrs=before)), Put(second)])
+    await store.commit(
+        [Put(replace(first, external_addrs=("192.0.2.7",), learned_addrs=before)), Put(second)]
+    )
     token = authority.tokens(cluster)[role == "manager"]
     await service.issue(replace(request(token), manager_id="m1", manager_addr=claimed), ANYONE)
-    assert (await store.get("node", "m1")).external_addrs == after
+    assert (await store.get("node", "m1")).outside_addrs == ("192.0.2.7", *after)

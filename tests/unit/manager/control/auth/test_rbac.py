@@ -218,6 +218,10 @@ async def test_an_operator_of_a_stack_has_access_only_to_that_stack():
             c.update(ann, own, replace(own.spec, labels={STACK_LABEL: "blog"})),
             c.update(ann, own, replace(own.spec, labels={})),
             c.api.update(UpdateRequest(kind="node", id="n1", spec=SpecBox(node=NodeSpec())), ann),
+            c.api.update(
+                UpdateRequest(kind="node", id="n1", spec=SpecBox(node=node("n1").spec), external_addrs=()),
+                ann,
+            ),
             c.create(ann, service=service(name="spy", secrets=(FileReference(source_id=secret.id),))),
         ]
         for number, attempt in enumerate(attempts):
