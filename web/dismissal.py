@@ -54,7 +54,7 @@ def for_service(
     return Fingerprint(causes, health.since)
 
 
-def for_node(node: Node, health: Health) -> Fingerprint:
+def for_node(node: Node, health: Health, paths_down: int = 0) -> Fingerprint:
     """Return the fingerprint of a node's problem. A node that is down is not an outage in itself: the services that
     depend on it have problems of their own."""
     if node.status.state != NodeState.READY:
@@ -62,7 +62,7 @@ def for_node(node: Node, health: Health) -> Fingerprint:
     causes = Counter(finding.check for finding in node.description.findings)
     causes.update(f"{finding.check} severe" for finding in node.description.findings if finding.severe)
     causes.update(each.code for each in health.reasons if each.code != Code.NODE_UNHEALTHY)
-    return Fingerprint(causes)
+    return Fingerprint(causes + Counter({"paths down": paths_down}))
 
 
 def for_volume(health: Health) -> Fingerprint:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncGenerator, Collection, Mapping, Sequence
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from sys import intern
 from typing import Any, cast
@@ -20,9 +20,11 @@ from pyswarm.client import Client, unbox
 from pyswarm.clock import Clock
 from pyswarm.concurrency import Background, run_concurrently
 from pyswarm.errors import PyswarmError
-from pyswarm.objects import KINDS, Node, Object, Service, Task, Volume, kind_of
+from pyswarm.objects import KINDS, Finding, Node, Object, Service, Task, Volume, kind_of
+from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.status import diagnosis, health
 from pyswarm.status.codes import Code
+from pyswarm.status.peer_paths import PathMap
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.wording import MOVE_STEPS
 from web import dismissal, fixes
@@ -37,6 +39,9 @@ RETRY_DELAY = 1.0
 """Seconds to wait before retrying when the managers do not answer."""
 TEXT_REFRESH = 10.0
 """Seconds between refreshes of texts that contain a duration ("for 3 minutes")."""
+PATHS_REFRESH = 3.0
+"""Seconds between requests for the paths between nodes, whose changes cause no events."""
+_NO_PATHS = PathMap({}, {})
 LINGER = 5.0
 """Seconds to keep following events after the last browser has left, so that a reload is fast."""
 SIGN_IN_TIMEOUT = 60.0
@@ -61,6 +66,8 @@ class Status:
     """Whether the problem is minor: a service that is still converging, or a node that has only a warning."""
     fingerprint: dismissal.Fingerprint | None = None
     """Identifies the problem if users may dismiss it."""
+    paths_down: int = 0
+    """The number of a node's paths that are down."""
 
 
 class Viewer:
@@ -91,6 +98,9 @@ class Watch:
         self._tasks: dict[str, dict[str, Task]] = {}
         """The tasks, by service id and then by task id."""
         self._statuses: dict[Ref, Status] = {}
+        self._paths = _NO_PATHS
+        """The paths between nodes, while any is down."""
+        self._outages: Mapping[str, Sequence[Finding]] = {}
         self._viewers: set[Viewer] = set()
         self._stale: set[Ref] = set()
         """The objects whose status must be recomputed."""
@@ -213,11 +223,26 @@ class Watch:
                     fresh.clear()
                     break
                 fresh += _snapshot_objects(event)
-            async for event in events:
-                self._apply(event)
+            async with run_concurrently(self._follow_paths()):
+                async for event in events:
+                    self._apply(event)
+
+    async def _follow_paths(self) -> None:
+        while True:
+            nodes = list(cast("dict[str, Node]", self._objects.get("node", {})).values())
+            with suppress(PyswarmError):  # the event stream reports a lost connection
+                self._set_paths(await fetch_paths(self._client, nodes))
+            await asyncio.sleep(PATHS_REFRESH)
+
+    def _set_paths(self, paths: PathMap) -> None:
+        self._outages = paths.outages()
+        before, self._paths = self._paths, paths if self._outages else _NO_PATHS
+        if self._paths != before:
+            self._mark_stale({ref for ref in self._statuses if ref[0] != "volume"})
 
     def _forget(self) -> None:
         self._objects, self._tasks, self._statuses, self._synced = {}, {}, {}, False
+        self._paths, self._outages = _NO_PATHS, {}
 
     def _load_snapshot(self, found: Sequence[Object]) -> None:
         """Replace the state with a full snapshot."""
@@ -337,13 +362,17 @@ class Watch:
         )
 
     def _node_status(self, node: Node, tasks: Sequence[Task]) -> Status:
-        answer = diagnosis.node(node, self._cluster(tasks))
+        # A node that is cut off is one problem, and not also one of each other node.
+        paths = self._paths if node.id in self._outages else _NO_PATHS
+        paths_down = len(paths.outages_of(node.id))
+        answer = diagnosis.node(node, replace(self._cluster(tasks), paths=paths))
         return Status(
             None,
             None if answer.well else answer,
             fixes.for_node(node),
-            minor=answer.health.level == "warning",
-            fingerprint=dismissal.for_node(node, answer.health),
+            minor=answer.health.level == "warning" and not paths_down,
+            fingerprint=dismissal.for_node(node, answer.health, paths_down),
+            paths_down=paths_down,
         )
 
     def _cluster(self, tasks: Sequence[Task]) -> diagnosis.Cluster:
@@ -352,13 +381,17 @@ class Watch:
             cast("dict[str, Service]", self._objects.get("service", {})),
         )
         volumes = cast("dict[str, Volume]", self._objects.get("volume", {})).values()
-        return diagnosis.Cluster(known=known, tasks=tasks, now=self._clock.now(), volumes=volumes)
+        return diagnosis.Cluster(
+            known=known, tasks=tasks, now=self._clock.now(), volumes=volumes, paths=self._paths
+        )
 
     def _service_status(self, service: Service) -> Status:
         tasks = tuple(self._tasks.get(service.id, {}).values())
         cluster = self._cluster(tasks)
         progress = health.progress_of(service, tasks, cluster.now, cluster.known)
-        answer = diagnosis.judged(service, tasks, progress, cluster)
+        judged = diagnosis.judged(service, tasks, progress, cluster)
+        answer = diagnosis.with_cut_off_tasks(judged, tasks, cluster)
+        is_cut_off = answer != judged
         lagging = [
             {"name": each.name, "state": each.state, "reason": each.reason, "task": each.task_id}
             for each in progress.lagging
@@ -377,8 +410,10 @@ class Watch:
             None if answer.well else answer,
             fixes.for_service(service, answer.health),
             str((answer.health.notice and answer.health.notice.find(Code.UPDATE_ROLLED_BACK)) or ""),
-            minor=answer.health.level == "converging",
-            fingerprint=dismissal.for_service(service, tasks, progress, answer.health, cluster.known),
+            minor=answer.health.level == "converging" and not is_cut_off,
+            fingerprint=None
+            if is_cut_off
+            else dismissal.for_service(service, tasks, progress, answer.health, cluster.known),
         )
 
 
@@ -406,6 +441,8 @@ def _serialize_status(status: Status | None) -> dict[str, Any] | None:
             "fixes": status.fixes,
             "fingerprint": dismissal.serialize(status.fingerprint),
         }
+    if status.paths_down:
+        found["paths_down"] = status.paths_down
     if status.notice:
         found["notice"] = status.notice
     return found

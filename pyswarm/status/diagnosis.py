@@ -117,6 +117,11 @@ def _sentence(text: object) -> str:
 def service(found: Service, cluster: Cluster) -> Answer:
     tasks = [task for task in cluster.tasks if task.service_id == found.id]
     answer = judged(found, tasks, health.progress_of(found, tasks, cluster.now, cluster.known), cluster)
+    return with_cut_off_tasks(answer, tasks, cluster)
+
+
+def with_cut_off_tasks(answer: Answer, tasks: Sequence[Task], cluster: Cluster) -> Answer:
+    """Add to a service's diagnosis that some of its tasks have no path to most other nodes, if so."""
     node_ids = {task.node_id for task in tasks if not terminal(task.status.state)}
     cut_off = sorted(filter(cluster.paths.is_cut_off, node_ids))
     if not cut_off:

@@ -137,6 +137,7 @@ customElements.define(
                 ["Role", role(node)],
                 [{ ready: "Ready for", down: "Down for" }[stateOfNode(node)] ?? "In this state for", since(node.status?.since)],
                 ["Address", h("span", { class: "mono" }, node.status?.addr ?? "")],
+                ["Observed address", node.addresses?.translated && node.addresses.observed && h("span", { class: "mono" }, node.addresses.observed)],
                 ["System", [description.os_name, description.platform?.architecture, description.kernel].filter(Boolean).join(" · ")],
                 ["Version", description.engine_version],
                 ["Devices", (description.devices ?? []).join(", ")],

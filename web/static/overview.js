@@ -84,7 +84,7 @@ customElements.define(
           { class: small ? "node-cards small" : "node-cards" },
           unassigned.length > 0 &&
             h("section", { class: "card node-card unassigned", key: "unassigned", "aria-label": "Unassigned tasks" }, h("div", { class: "row head" }, h("h2", { class: "grow" }, "Not assigned to a node")), this.#tiles(unassigned, small, "not assigned to a node")),
-          nodes.map((node, i) => cached(node.id, [cluster.version(`tasks on ${node.id}`), node, small, stack, cluster.version("usage"), i < drawn], () => this.#nodeCard(node, small, stack, i < drawn))),
+          nodes.map((node, i) => cached(node.id, [cluster.version(`tasks on ${node.id}`), node, conditionOfNode(node).label, small, stack, cluster.version("usage"), i < drawn], () => this.#nodeCard(node, small, stack, i < drawn))),
         ),
       ];
     }

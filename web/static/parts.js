@@ -53,6 +53,8 @@ export const stateOfNode = (node) => node.status?.state ?? "unknown";
 export function conditionOfNode(node) {
   const state = stateOfNode(node);
   if (state !== "ready") return { tone: "bad", label: state };
+  const pathsDown = cluster.status("node", node.id).paths_down;
+  if (pathsDown) return { tone: "bad", label: `${plural(pathsDown, "path")} down` };
   const availability = node.spec.availability ?? "active";
   if (availability !== "active") return { tone: "idle", label: availability === "drain" ? "drained" : "paused" };
   if (node.description?.findings?.length) return { tone: "busy", label: "warning" };

@@ -6,7 +6,9 @@ from dataclasses import replace
 from pyswarm.objects import Cluster, EncryptionPolicy, EncryptionState
 from pyswarm.specs import ClusterSpec
 from tests.unit.rounds import node
+from tests.unit.web.test_web import following_state
 from tests.unit.web_client import web_client_over
+from web import watch
 
 
 def public_node(name, number, key):
@@ -15,7 +17,8 @@ def public_node(name, number, key):
     return replace(member, number=number, description=description)
 
 
-async def test_every_view_names_the_cause_of_a_path_that_is_down(tmp_path):
+async def test_every_view_names_the_cause_of_a_path_that_is_down(tmp_path, monkeypatch):
+    monkeypatch.setattr(watch, "PATHS_REFRESH", 0.01)
     encryption = EncryptionState(policy=EncryptionPolicy(prepare="auto", send="auto", require="auto"))
     cluster = Cluster(id="c", spec=ClusterSpec(data_path_encryption="auto"), encryption=encryption)
     async with web_client_over(
@@ -27,3 +30,10 @@ async def test_every_view_names_the_cause_of_a_path_that_is_down(tmp_path):
         for command, code in (("node ls", 0), ("why w1", 1)):
             result = await asyncio.to_thread(ui.manager, *command.split(), code=code)
             assert "w1 has no WireGuard" in result.stdout + result.stderr
+        async with following_state(ui) as wait_for_state:
+            status = (await wait_for_state(lambda state: state["status"].get("node/w1")))["status"]
+            assert status["node/w1"]["paths_down"] == 1
+            assert "w1 has no WireGuard" in " ".join(status["node/w1"]["trouble"]["lines"])
+            assert not status["node/m1"], "a path is one problem, not two"
+            await asyncio.to_thread(ui.manager, "node", "rm", "--force", "m1")
+            await wait_for_state(lambda state: not state["status"]["node/w1"])
