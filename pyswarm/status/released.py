@@ -83,6 +83,7 @@ _TASK_ERRORS: _Patterns = (
         Code.UNHEALTHY,
         r"task: unhealthy container(?: \(probe exited (?P<exit_code>-?\d+)\))?(?:: (?P<output>.*))?",
     ),
+    (Code.CONTAINER_LOST, r"task: the container is gone \(the node was restarted\)"),
     (Code.HOOK_FAILED, r"task: (?P<detail>post_start\[.*)"),
     (
         Code.BIND_SOURCE_MISSING,

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.specs import RestartPolicy
 from pyswarm.status.codes import Code
+from pyswarm.status.reasons import task_error
 from pyswarm.status.tasks import SELF_ENDED, ended_at, is_job, ran_for
 
 DEFAULT_DELAY = 5.0
@@ -92,7 +93,7 @@ def after_end(task: Task, service: Service) -> Succession:
     policy = service.spec.task.restart
     start, attempts = _attempts(task, policy, ended_at(task))
     crashed = task.status.state != TaskState.COMPLETE
-    rebooted = task.status.reason is not None and task.status.reason.code == Code.CONTAINER_LOST
+    rebooted = (error := task_error(task.status)) is not None and error.code == Code.CONTAINER_LOST
     crashes = (1 if rebooted or ran_well(task, policy) else task.backoff + 1) if crashed else 0
     failing_since = (crashes > 1 and task.failing_since) or ended_at(task)
     return Succession(
