@@ -507,24 +507,14 @@ class Session:
             applied = await self._worker.apply(message)
             if message.acknowledge and applied:
                 request = UpdateStatusRequest(session_id=session, applied=message.acknowledge)
-                await stub.unary("Dispatcher.UpdateStatus", request)
+                await _send_status(stub, request)
         raise Unavailable("the manager closed the assignment stream")
 
     async def _report(self, stub: Stub, session: str) -> None:
-        """Send tasks' statuses. If the only manager cannot store them, as on a slow disk, the session and its builds
-        continue: there is no other manager to try, and heartbeats detect a lost connection."""
         while True:
             batch = await self._outbox.batch()
-            try:
-                await stub.unary(
-                    "Dispatcher.UpdateStatus", UpdateStatusRequest(session_id=session, updates=batch)
-                )
-            except Unavailable:
-                if len(self._managers) > 1:
-                    raise
-                await asyncio.sleep(REPORT_RETRY_DELAY)
-            else:
-                self._outbox.confirm(batch)
+            await _send_status(stub, UpdateStatusRequest(session_id=session, updates=batch))
+            self._outbox.confirm(batch)
 
     async def _report_description(self, stub: Stub, first: SessionMessage) -> None:
         while True:
@@ -538,7 +528,7 @@ class Session:
             self._description_changed.clear()
             await self._refresh()
             request = UpdateStatusRequest(session_id=first.session_id, description=self._describe())
-            await stub.unary("Dispatcher.UpdateStatus", request)
+            await _send_status(stub, request)
             self.reported = request.description
 
     async def _report_stats(self, stub: Stub, session: str) -> None:
@@ -546,24 +536,20 @@ class Session:
             await asyncio.sleep(in_step(STATS_PERIOD))
             stats, machine = tuple(await self._stats()), await asyncio.to_thread(self._machine_stats)
             if stats or machine:
-                await stub.unary(
-                    "Dispatcher.UpdateStatus",
+                await _send_status(
+                    stub,
                     UpdateStatusRequest(session_id=session, stats=stats, machine=machine),
                 )
 
     async def _report_proxy(self, stub: Stub, session: str) -> None:
         if self._proxy_reports is not None:
             async for report in self._proxy_reports():
-                await stub.unary(
-                    "Dispatcher.UpdateStatus", UpdateStatusRequest(session_id=session, proxy=report)
-                )
+                await _send_status(stub, UpdateStatusRequest(session_id=session, proxy=report))
 
     async def _report_paths(self, stub: Stub, session: str) -> None:
         if self._path_reports is not None:
             async for report in self._path_reports():
-                await stub.unary(
-                    "Dispatcher.UpdateStatus", UpdateStatusRequest(session_id=session, paths=report)
-                )
+                await _send_status(stub, UpdateStatusRequest(session_id=session, paths=report))
 
     async def _listen(self, stub: Stub, session: str) -> None:
         demands: AsyncIterator[Demand] = stub.stream("Dispatcher.Listen", ListenRequest(session_id=session))
@@ -600,6 +586,16 @@ class Session:
             )
         finally:
             inputs.close()
+
+
+async def _send_status(stub: Stub, request: UpdateStatusRequest) -> None:
+    """Send a report until the leader has stored it. Ending the session over a slow disk would end its builds too,
+    and heartbeats detect a lost connection or leader."""
+    while True:
+        with suppress(Unavailable):
+            await stub.unary("Dispatcher.UpdateStatus", request)
+            return
+        await asyncio.sleep(REPORT_RETRY_DELAY)
 
 
 class Inputs:

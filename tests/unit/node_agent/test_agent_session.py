@@ -50,6 +50,7 @@ class Manager:
     answers: asyncio.Queue[AnswerMessage | None] = field(default_factory=asyncio.Queue[AnswerMessage | None])
     managers: tuple[str, ...] = ()
     refuse: int = 0
+    refusal: type[Exception] = Unavailable
     empty: int = 0
     inputs: int = 0
     registering: Callable[[], None] = lambda: None
@@ -101,7 +102,7 @@ class Manager:
     async def update_status(self, request: UpdateStatusRequest, peer: Peer) -> Empty:
         if self.refuse:
             self.refuse -= 1
-            raise Unavailable("not now")
+            raise self.refusal("not now")
         self.reports += request.updates
         if request.description is not None and self.takes_descriptions:
             self.descriptions.append(request.description)
@@ -262,7 +263,9 @@ async def test_after_a_lost_session_the_other_managers_are_tried_first(
     """Connecting to a dead machine takes seconds to time out, and the next leader would mark this node down
     meanwhile."""
     monkeypatch.setattr(module, "MIN_STABLE_SESSION", 0.0)
-    async with agent(Manager(managers=("m1", "m2"), refuse=1), tmp_path, monkeypatch) as rig:
+    async with agent(
+        Manager(managers=("m1", "m2"), refuse=1, refusal=NotFound), tmp_path, monkeypatch
+    ) as rig:
         await rig.manager.until(lambda: bool(rig.manager.reports))
         assert rig.registered == ["m1", "", "m2"]
 
@@ -271,7 +274,9 @@ async def test_sessions_that_fail_immediately_are_retried_with_a_delay(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "MIN_STABLE_SESSION", 60.0)
-    async with agent(Manager(managers=("m1", "m2"), refuse=2), tmp_path, monkeypatch, own="own:1") as rig:
+    async with agent(
+        Manager(managers=("m1", "m2"), refuse=2, refusal=NotFound), tmp_path, monkeypatch, own="own:1"
+    ) as rig:
         await rig.manager.until(lambda: bool(rig.manager.reports))
         assert list(filter(None, rig.registered)) == ["m1", "own:1", "127.0.0.1:1"]
 
@@ -367,7 +372,7 @@ async def test_tables_are_acknowledged_on_request_once_they_are_applied(
 async def test_a_status_report_is_resent_until_a_manager_receives_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with agent(Manager(refuse=2), tmp_path, monkeypatch) as rig:
+    async with agent(Manager(managers=("m1", "m2"), refuse=2), tmp_path, monkeypatch) as rig:
         rig.outbox.put(TaskStatusUpdate(task_id="t1", status=TaskStatus(state=TaskState.FAILED)))
         await rig.manager.until(lambda: any(u.task_id == "t1" for u in rig.manager.reports))
         assert rig.manager.sessions == 1, "a new session would end running builds"
