@@ -42,6 +42,8 @@ def test_managers_in_three_clouds_outlive_the_first() -> None:
             cluster.first.pyswarm("node", "promote", "w2")
         cluster.cli("node", "promote", "w1")
         wait_for(cluster, ready=4, followers=2)
+        with pytest.raises(PyswarmError, match="keep that address"):
+            cluster.first.pyswarm("node", "update", "--external-addr", "", "m1")
         cluster.first.end_processes()
         wait_for(cluster, ready=3, followers=1, at=1)
 
