@@ -180,12 +180,14 @@ def test_an_unknown_host_key_is_not_accepted(servers: Servers) -> None:
 def test_a_command_for_one_machine_runs_on_the_server_with_its_flags_and_arguments(servers: Servers) -> None:
     servers.start(1)
     program = servers.directory / "run1/pyswarm"
-    program.write_text("#!/bin/sh\nprintf '%s\\n' \"$@\"; exit 3\n")
+    program.write_text("#!/bin/sh\nprintf '%s\\n' \"$@\"; [ $1 = --version ] || exit 3\n")
     program.chmod(0o755)
     line = ("migrate", "shop", "--apply", "-o", "my stacks", "--timeout=1m", "blog")
     ran = servers.pyswarm("-H", servers.url(1), *line, code=3).stdout.splitlines()
     flags = ["--apply", "--output=my stacks", "--timeout=60.000000s"]
     assert ran == ["Welcome", "migrate", *flags, "--", "shop", "blog"]
+    program.write_text("#!/missing/python\n")
+    assert "pyswarm does not run on" in servers.pyswarm("-H", servers.url(1), *line, code=1).stderr
 
 
 def test_a_jump_host_in_the_users_configuration_is_used(servers: Servers) -> None:
