@@ -3,7 +3,7 @@ a task.
 
 Every task has an IPv4 address, and many servers listen only on IPv4. So traffic to `[::]:PORT` is proxied, as with
 Docker's userland proxy (`docker-proxy`), unless nftables routes it directly to a task that listens on IPv6. For a
-proxied connection, the container sees the node as the client, and the connection closes when the agent stops.
+proxied connection, the container sees the node as the client, and the connection is reset when the agent stops.
 """
 
 from __future__ import annotations

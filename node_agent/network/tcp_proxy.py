@@ -28,7 +28,6 @@ _PAUSE = 1.0
 _ACCEPT_BATCH = 64
 """Connections accepted per wake-up, so that other work is not starved."""
 _MESSAGE = 4096
-_RESET = struct.pack("@ii", 1, 0)
 
 Target = tuple[str, int]
 """Address and port."""
@@ -88,6 +87,7 @@ class TcpProxy:
                     self._loop.call_later(_PAUSE, self._resume, port)
                 return
             client.setblocking(False)
+            _reset_on_close(client, True)
             self._connections.start(_proxy_connection(client, target), f"client of port {port}")
             self._on_accepted()
 
@@ -167,15 +167,22 @@ class _Side(asyncio.Protocol):
         self._state.lost(exc)
 
 
+def _reset_on_close(connection: socket.socket, enabled: bool) -> None:
+    """Choose whether closing the socket sends a reset. Without one, the peers of a proxy that stops or is killed would
+    take a truncated stream for a complete one."""
+    with suppress(OSError):  # it is already closed
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("@ii", enabled, 0))
+
+
 async def _proxy_connection(client: socket.socket, target: Target) -> None:
     """Proxy one connection. If the target refuses it, the client gets a reset."""
     loop = asyncio.get_running_loop()
     server = socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+    _reset_on_close(server, True)
     try:
         await loop.sock_connect(server, target)
     except (OSError, asyncio.CancelledError):
         server.close()
-        client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
         client.close()
         return
     state = _ConnectionState()
@@ -187,6 +194,8 @@ async def _proxy_connection(client: socket.socket, target: Target) -> None:
         downstream.join(upstream.transport)
         upstream.join(downstream.transport)
         await state.closed
+        _reset_on_close(client, False)
+        _reset_on_close(server, False)
     finally:
         for side in (downstream, upstream):
             if side.transport is not None:

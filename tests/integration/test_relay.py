@@ -31,7 +31,7 @@ class Server:
             threading.Thread(target=self._talk, args=(connection,), daemon=True).start()
 
     def _talk(self, connection: socket.socket) -> None:
-        with connection:
+        with connection, suppress(ConnectionError):
             connection.sendall(b"hello ")
             while data := connection.recv(1 << 16):
                 connection.sendall(data)
@@ -93,6 +93,20 @@ async def test_a_port_without_a_server_resets(relay: Relay) -> None:
     await relay.serve({("tcp", port): ("127.0.0.1", nobody)})
     with pytest.raises(ConnectionResetError):
         await ask(port)
+
+
+async def test_a_stopping_relay_resets_both_ends(relay: Relay) -> None:
+    port = free_port()
+    with socket.create_server(("127.0.0.1", 0)) as listening:
+        await relay.serve({("tcp", port): listening.getsockname()})
+        with socket.create_connection(("::1", port)) as client:
+            client.sendall(b"half")
+            with (await asyncio.to_thread(listening.accept))[0] as task:
+                assert await asyncio.to_thread(task.recv, 4) == b"half"
+                await relay.close()
+                for end in (client, task):
+                    with pytest.raises(ConnectionResetError):
+                        await asyncio.to_thread(end.recv, 1)
 
 
 async def test_many_clients_are_proxied_by_a_helper_process(
