@@ -226,10 +226,12 @@ class App:
             try:
                 return await work(client)
             except Unreachable as error:
-                from pyswarm.host import full_disk
+                from pyswarm.host import full_disk, manager_findings
 
-                if self.is_local and (disk := full_disk.problem(self.state_dir)):
-                    raise Unavailable(disk) from None
+                if self.is_local and (
+                    problem := full_disk.problem(self.state_dir) or manager_findings.damage(self.run_dir)
+                ):
+                    raise Unavailable(problem) from None
                 raise _connection_error(error, client.target) from None
 
 
@@ -362,8 +364,8 @@ def _manager_error(config: NodeConfig) -> str:
     try again and check the log."""
     from pyswarm.host import daemons, manager_findings, startup
 
-    if damage := manager_findings.read(config.run, "etcd-data"):
-        return f"{damage.text}. {damage.remedy}"
+    if damage := manager_findings.damage(config.run):
+        return damage
     lines = startup.log_tail(config.state, "manager", systemd=config.service_manager == "systemd", lines=1)
     _, _, text = "".join(lines).partition(" error ")
     log = daemons.log_location(config, "manager")

@@ -11,7 +11,7 @@ from pathlib import Path
 from pyswarm.api import NodeCommand
 from pyswarm.client import Client
 from pyswarm.errors import PyswarmError, Unavailable
-from pyswarm.host import full_disk, nodeconfig, supervisor
+from pyswarm.host import full_disk, manager_findings, nodeconfig, supervisor
 from pyswarm.host.nodeconfig import AGENT_SOCKET, NodeConfig
 from pyswarm.transport.sync_grpc import NotUnderstood
 
@@ -59,8 +59,8 @@ async def manager_answers(config: NodeConfig) -> bool:
 def notice(config: NodeConfig) -> str:
     """Return the warning for a command that the agent answers."""
     cause = "no manager answers" if config.role == "manager" else "this node is a worker"
-    disk = full_disk.problem(config.state)
-    return f"{cause}, so this command covers this node only" + (f"; {disk}" if disk else "")
+    problem = full_disk.problem(config.state) or manager_findings.damage(config.run)
+    return f"{cause}, so this command covers this node only" + (f"; {problem}" if problem else "")
 
 
 @asynccontextmanager

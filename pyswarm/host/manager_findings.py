@@ -44,10 +44,16 @@ def read_all(run: Path) -> tuple[ManagerFinding, ...]:
     return tuple(finding for check in get_args(Check) if (finding := read(run, check)) is not None)
 
 
+def damage(run: Path) -> str:
+    """Return the cause and the fix if the manager's etcd data is damaged, and otherwise ""."""
+    finding = read(run, "etcd-data")
+    return f"{finding.text}. {finding.remedy}" if finding else ""
+
+
 def refuse_damaged(run: Path) -> None:
     """Raise Unavailable, with the cause and the fix, if the manager's etcd data is damaged."""
-    if damage := read(run, "etcd-data"):
-        raise Unavailable(f"{damage.text}. {damage.remedy}")
+    if text := damage(run):
+        raise Unavailable(text)
 
 
 def _path(run: Path, check: Check) -> Path:

@@ -74,10 +74,12 @@ def test_the_only_manager_is_restored_in_place_and_from_a_destination(
     damage_log(swarm.state)
     swarm.first.start()
     until(lambda: "locked" in swarm.run_cli("service", "ls").stderr, "the manager waits for its key")
-    swarm.run_cli("unlock", input=key)
-    advice = until(
-        lambda: re.findall("`pyswarm restore (.*?)`", swarm.run_cli("ps").stderr), "a backup is named"
-    )
+    refusal = swarm.run_cli("unlock", input=key).stderr
+    advice = re.findall("`pyswarm restore (.*?)`", refusal)
+    assert advice, refusal
+    until(lambda: "this node only" in swarm.run_cli("ps").stderr, "the agent answers instead")
+    for command in (["ps"], ["node", "ls"]):
+        assert f"`pyswarm restore {advice[0]}`" in swarm.run_cli(*command).stderr
     assert advice[0] in swarm.cli("backup", "--list").splitlines()[1]
     restored = swarm.run_cli("restore", advice[0], input=key)
     assert restored.returncode == 0, restored.stderr
