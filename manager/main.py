@@ -94,6 +94,8 @@ class Manager:
         self._config = config
         self._clock = SystemClock()
         self._vault = vault
+        self._autolock_version = 0
+        """The version of the newest cluster record that was applied to the vault."""
         self._sealer = sealer
         self._authority = Authority(sealer, self._clock, Cfssl(config.certs))
         self._etcd = etcd or EtcdProcess(etcd_config(config), node_tls(config))
@@ -350,6 +352,9 @@ class Manager:
             self._etcd.set_revoked(revoked, self._clock.now())
 
     def _lock(self, cluster: Cluster) -> None:
+        if cluster.meta.version < self._autolock_version:  # a request has overtaken the watch
+            return
+        self._autolock_version = cluster.meta.version
         key = self._authority.unlock_key(cluster) if cluster.spec.autolock else ""
         if self._vault.follow(self._sealer, key):
             log.info("autolock: this manager's keys on disk are %s encrypted", "now" if key else "no longer")
@@ -425,6 +430,7 @@ class Manager:
             begin_rotation=self._authority.begin_rotation,
             locked=lambda cluster, rotate: self._authority.locked(cluster, rotate=rotate),
             unlock_key=self._authority.unlock_key,
+            apply_autolock=self._lock,
             inner_socket=str(inner_socket(config)),
         )
 

@@ -164,6 +164,9 @@ class ManagerInfo:
     """Returns the unlock key as text, or "" without autolock."""
     inner_socket: str = ""
     """The path of the socket on which this manager's own processes call the control API."""
+    apply_autolock: Callable[[Cluster], None] = lambda cluster: None
+    """Stores this manager's keys as a committed cluster record requires. A request calls it before it returns, so that
+    after a crash the manager does not ask for a key that the user has discarded."""
 
 
 class Control:
@@ -406,7 +409,10 @@ class Control:
         mutation = self._recorded(peer, lambda tx: self._update(tx, request, peer))
         if request.rollback:
             mutation = await self._inventory.guarded(mutation)
-        return box(await self._controller.submit(mutation))
+        updated = await self._controller.submit(mutation)
+        if isinstance(updated, Cluster):
+            self._manager_info.apply_autolock(await self._controller.read(_cluster))
+        return box(updated)
 
     def _update(self, tx: Transaction, request: UpdateRequest, peer: Peer) -> Object:
         access = self._access(tx.view, peer)
@@ -670,9 +676,10 @@ class Control:
 
         if request.rotate:
             await self._controller.submit(self._authorized(peer, rotate))
-        return UnlockKeyResponse(
-            key=self._manager_info.unlock_key(await self._controller.read_latest(_cluster))
-        )
+        cluster = await self._controller.read_latest(_cluster)
+        if request.rotate:
+            self._manager_info.apply_autolock(cluster)
+        return UnlockKeyResponse(key=self._manager_info.unlock_key(cluster))
 
     def _rotate(self, tx: Transaction, request: RotateRequest) -> None:
         if tx.view.cluster is not None:

@@ -23,7 +23,13 @@ AUTHORITY = Authority(Sealer(new_key()), SystemClock())
 
 
 @pytest.fixture
-def swarm(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[CliManager]:
+def applied_keys() -> list[str]:
+    """The unlock keys that the manager was told to store its own keys with."""
+    return []
+
+
+@pytest.fixture
+def swarm(tmp_path: Path, applied_keys: list[str], monkeypatch: pytest.MonkeyPatch) -> Iterator[CliManager]:
     """A cluster whose only node is down, so that a rotation starts and then waits for the node."""
     monkeypatch.setenv("PYSWARM_CONFIG", str(tmp_path / "config"))
     made = cli_manager._facts(NODE)  # pyright: ignore[reportPrivateUsage]
@@ -38,6 +44,7 @@ def swarm(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[CliManage
             begin_rotation=AUTHORITY.begin_rotation,
             locked=locked,
             unlock_key=AUTHORITY.unlock_key,
+            apply_autolock=lambda cluster: applied_keys.append(AUTHORITY.unlock_key(cluster)),
         )
 
     monkeypatch.setattr(cli_manager, "_facts", facts)
@@ -76,6 +83,15 @@ def test_the_root_ca_is_shown_and_rotated(swarm: CliManager, tmp_path: Path) -> 
     output = swarm("info").stdout
     assert "Root Rotation In Progress: true" in output
     assert "PRIVATE" not in output
+
+
+def test_an_autolock_change_is_applied_before_its_command_returns(
+    swarm: CliManager, applied_keys: list[str]
+) -> None:
+    swarm("swarm", "update", "--autolock=true")
+    keys = [swarm("unlock-key", "-q", *flags).stdout.strip() for flags in ([], ["--rotate"])]
+    swarm("swarm", "update", "--autolock=false")
+    assert applied_keys == [*keys, ""]
 
 
 def test_the_unlock_key(swarm: CliManager) -> None:
