@@ -10,8 +10,11 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 PIPE_SIZE = 1 << 20
-_COPY = f"exec 3<&0; until dd bs={PIPE_SIZE} <&3; do sleep 1; done &"
-"""Each read empties the pipe, so the lines of an old and a new HAProxy stay whole. dd fails while the disk is full."""
+_COPY = f"chrt --batch --pid 0 $$; exec 3<&0; until dd bs={PIPE_SIZE} <&3; do sleep 1; done &"
+"""Each read empties the pipe, so the lines of an old and a new HAProxy stay whole. dd fails while the disk is full.
+
+As a batch process, dd does not preempt the HAProxy thread whose write wakes it. That thread holds the log's lock, and
+the other threads drop their lines rather than wait for it."""
 
 
 @contextmanager

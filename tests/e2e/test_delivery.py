@@ -18,6 +18,7 @@ from pathlib import Path
 
 import pytest
 
+from pyswarm.errors import NotFound
 from pyswarm.objects import TaskState
 from tests.e2e.cluster import DEADLINE, busybox_context, until
 from tests.e2e.delivery.clients import SERVERS, Clients, Request, Response, Responses, new_batch, open_clients
@@ -130,11 +131,11 @@ class Site:
         """Assert that each request has one line in the access log, with the client's protocol and status."""
         paths = {request.path for request in responses}
 
-        def logged() -> list[tuple[str, str, int]] | None:
+        def logged() -> list[tuple[str, str, int]]:
             lines = self.swarm.cli("domain", "logs", "-n", "1000", "--format", "json").splitlines()
             entries = [entry for entry in map(json.loads, lines) if entry["path"] in paths]
-            if {entry["path"] for entry in entries} != paths:
-                return None
+            if missing := paths - {entry["path"] for entry in entries}:
+                raise NotFound(f"{len(missing)} of {len(paths)} are missing: {sorted(missing)}")
             return sorted((entry["path"], entry["protocol"], entry["status"]) for entry in entries)
 
         assert until(logged, "all requests are logged") == sorted(

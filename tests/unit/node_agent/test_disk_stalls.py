@@ -6,6 +6,7 @@ import asyncio
 import logging
 import os
 import threading
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -112,6 +113,16 @@ def test_a_stalled_access_log_refuses_lines_instead_of_blocking(tmp_path: Path) 
                 written += os.write(pipe, b"x" * 1000)
         os.set_blocking(log.fileno(), True)
         assert len(log.read()) == written
+
+
+def test_the_access_log_is_copied_by_a_batch_process(tmp_path: Path) -> None:
+    log, policies = tmp_path / "log", set()
+    with log_pipe(log):
+        for process in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError):
+                if (process / "fd/1").readlink() == log:
+                    policies.add(os.sched_getscheduler(int(process.name)))
+    assert policies == {os.SCHED_BATCH}
 
 
 async def test_the_latest_status_reaches_the_disk_beside_a_damaged_record(tmp_path: Path) -> None:
