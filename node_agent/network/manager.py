@@ -14,7 +14,7 @@ import contextlib
 import logging
 import socket
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 from node_agent.interfaces import BindMount, Paths
@@ -22,51 +22,26 @@ from node_agent.network import dns, fabric, host_events, namespaces
 from node_agent.network.attached_tasks import AttachedTask, AttachedTasks
 from node_agent.network.container_files import ContainerFiles
 from node_agent.network.encryption_marker import EncryptionMarker
-from node_agent.network.listening import ListeningPorts
+from node_agent.network.network_planner import NetworkPlanner
 from node_agent.network.path_monitor import PathMonitor
-from node_agent.network.plan import (
-    addresses,
-    interfaces,
-    overlay,
-    published_ports,
-    service_names,
-)
+from node_agent.network.plan import addresses, interfaces, published_ports, service_names
 from node_agent.network.plan.data_path import NO_PEER_TABLE, plan_data_path
-from node_agent.network.plan.managers import ManagerPorts, block_manager_ports
-from node_agent.network.plan.proxy_ports import Endpoint, with_proxy_ports
-from node_agent.network.port_claims import PortClaims, port_in_use_message
+from node_agent.network.plan.managers import ManagerPorts
+from node_agent.network.plan.proxy_ports import Endpoint
+from node_agent.network.port_claims import port_in_use_message
+from node_agent.network.port_planner import PortPlanner
 from node_agent.network.probe import Peer, ProbeResult, probe
-from node_agent.network.proxy_ports import ProxyPorts
 from node_agent.network.relay import Relay
 from pyswarm.concurrency import Background, unbroken, within
 from pyswarm.docker import labels
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
-from pyswarm.objects import IngressPort, NetworkTable, PathReport, PeerTable, Task, single_ports
+from pyswarm.objects import IngressPort, NetworkTable, PathReport, PeerTable, Task
 from pyswarm.specs import PortConfig
 
 _log = logging.getLogger(__name__)
 
 _FLUSH_PAUSE = 0.1
 _REPAIR_PAUSE = 1.0
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class _PortInputs:
-    """Everything that the plan for published ports depends on."""
-
-    ingress: Sequence[IngressPort]
-    host_mode: Sequence[tuple[str, str, Sequence[PortConfig]]]
-    """The id, address and host-mode ports of local tasks."""
-    node: addresses.Node
-    answers: Mapping[str, str]
-    outgoing: Sequence[str]
-    open6: Sequence[published_ports.Server]
-    managers: ManagerPorts
-    proxied: Mapping[Endpoint, int]
-    reachable: Collection[str]
-    """The addresses in `proxied` (the HTTP proxy's backends) whose tasks still exist and are not on a node
-    that is down.
-    """
 
 
 class NetworkManager:
@@ -101,36 +76,22 @@ class NetworkManager:
         self._fabric = fabric.Fabric(
             self._directory, node_id=node_id, addr=data_path_addr, port=data_path_port, prefix=prefix
         )
-        self._zones: dict[str, service_names.Zone] = {}
-        self._dns = dns.DnsServer(self._zones, self._files.host_nameservers)
-        self._tables: dict[str, NetworkTable] = {}
-        self._plans: dict[str, overlay.NetworkPlan] = {}
-        self._gone: dict[str, tuple[str, ...]] = {}
-        """By network: the addresses of recently removed tasks."""
-        self._ingress: tuple[IngressPort, ...] = ()
+        self._networks = NetworkPlanner(lambda: self._fabric.node)
+        self._ports = PortPlanner(paths, self._networks, self._attached)
+        self._dns = dns.DnsServer(self._networks.zones, self._files.host_nameservers)
         self._tasks: Mapping[str, Task] = {}
         self._peers: PeerTable | None = None
         self._data_path = NO_PEER_TABLE
         self._encrypts = EncryptionMarker(paths.state / "encrypted-paths")
         self._mtus_outdated = True
         """Whether running tasks may have another MTU than their networks."""
-        self._claims = PortClaims()
-        self._port_plan: tuple[_PortInputs, published_ports.PortPlan] | None = None
-        self._managers = ManagerPorts()
-        self._proxy_ports = ProxyPorts(self._directory / "proxy-ports.json")
         self._relay = Relay()
-        self._listening = ListeningPorts(paths)
         self._changing = asyncio.Lock()
         self._ready: frozenset[str] = frozenset()
         """The networks that exist in the kernel."""
         self._kernel_failures: Mapping[str, str] = {}
-        self._plan_failures: dict[str, str] = {}
-        self._unreachable: dict[str, Sequence[str]] = {}
-        """The nodes that encrypted networks cannot reach, kept so that the warning is logged once."""
         self.wireguard_key = ""
         """This node's WireGuard public key, which it reports to the managers. "" if WireGuard is not installed."""
-        self._assigned: frozenset[str] = frozenset()
-        """The networks of the last `apply`. Other networks are kept only while a task is still attached to them."""
         self._attaching: dict[str, asyncio.Future[tuple[dns.Sockets, Sequence[BindMount]]]] = {}
         """Attachments in progress in a thread. They continue even if their caller is cancelled."""
         self._adopted = False
@@ -153,7 +114,7 @@ class NetworkManager:
         the leftovers of tasks that no longer exist.
         """
         await asyncio.to_thread(self._open)
-        self._plans[""] = overlay.local_plan(self._fabric.node)
+        self._networks.plan_all()
         if self._repair_interval and self._repairing is None:
             self._repairing = self._jobs.start(self._repair_regularly(), name="repair the network")
             self._watch_host()
@@ -172,7 +133,7 @@ class NetworkManager:
         self.wireguard_key = self._fabric.tunnel.offered_key()
         self._encrypts.load()
         self._attached.load()
-        self._proxy_ports.load()
+        self._ports.proxy_ports.load()
 
     async def renew_wireguard_key(self, now: float, lifetime: float) -> bool:
         """Generate a new WireGuard key if the current one is older than `lifetime` seconds.
@@ -209,8 +170,7 @@ class NetworkManager:
         while self._subscriptions:
             self._subscriptions.pop().close()
         async with self._changing:
-            self._claims.release()
-            self._port_plan = None
+            self._ports.release()
             if remove:
                 for task_id in await self.known():
                     self._attached.forget(task_id)
@@ -223,7 +183,7 @@ class NetworkManager:
         for task_id in self._known():
             namespaces.drop(self._paths.netns(task_id))
         self._attached.remove()
-        self._proxy_ports.assign(())
+        self._ports.proxy_ports.assign(())
         self._fabric.remove()
         self._encrypts.is_set = False
         self._encrypts.save()
@@ -260,7 +220,7 @@ class NetworkManager:
         async with self._changing:
             self._tasks = tasks
             self._apply_peers(peers)
-            self._apply_tables(networks, tuple(ingress))
+            self._networks.update(networks, tuple(ingress), self._attached_networks())
             if not self._adopted:
                 await self._adopt(tasks)
                 self._mtus_outdated = True
@@ -289,130 +249,11 @@ class NetworkManager:
 
     def _plan_again(self) -> None:
         """Plan all networks again, after the node's key or an MTU has changed."""
-        self._plans[""] = overlay.local_plan(self._fabric.node)
-        for network_id, table in list(self._tables.items()):
-            self._apply_table(network_id, table)
+        self._networks.plan_all()
         self._mtus_outdated = True
 
-    def _apply_tables(self, networks: Mapping[str, NetworkTable], ingress: tuple[IngressPort, ...]) -> None:
-        """Recompute the desired kernel state of each network whose data from the managers (tasks, VIPs and DNS names)
-        has changed.
-
-        A network that is missing from `networks` is dropped, unless a task on this node is still attached to it.
-        """
-        ingress_changed = ingress != self._ingress
-        self._ingress = ingress
-        self._assigned = frozenset(networks)
-        self._drop_unused()
-        for network_id, table in sorted(networks.items()):
-            known = self._tables.get(network_id)
-            same = known is table or known == table
-            if same and not (ingress_changed and table.network.spec.ingress):
-                continue
-            self._apply_table(network_id, table)
-
-    def _apply_table(self, network_id: str, table: NetworkTable) -> None:
-        """Compute one network's desired kernel state and DNS zone from `table`, the managers' list of its tasks, VIPs
-        and DNS names.
-
-        A failure is recorded instead of raised, so that other networks are not affected. `attach` raises it later for
-        each task that needs this network.
-        """
-        try:
-            gone = overlay.gone_addresses(self._tables.get(network_id), table, self._gone.get(network_id, ()))
-            self._plans[network_id] = overlay.plan_network(table, self._fabric.node, self._ingress, gone)
-            self._gone[network_id] = gone
-            self._zones[network_id] = service_names.zone(table)
-            self._tables[network_id] = table
-            self._plan_failures.pop(network_id, None)
-            self._warn_unreachable(table)
-        except (PyswarmError, ValueError) as exc:
-            if self._plan_failures.get(network_id) != str(exc):
-                _log.error("network %s cannot be created on this node: %s", network_id, exc)
-            self._plan_failures[network_id] = str(exc)
-
-    def _warn_unreachable(self, table: NetworkTable) -> None:
-        name, nodes = table.network.spec.name, overlay.unreachable_peers(table, self._fabric.node)
-        known = self._unreachable.pop(name, ())
-        if not nodes:
-            return
-        self._unreachable[name] = nodes
-        if nodes != known:
-            _log.warning(
-                "network %s is encrypted, and these nodes have no WireGuard: %s. No traffic is sent to "
-                "their tasks; install wireguard-tools on them, and wireguard-go if their kernel has no "
-                "WireGuard",
-                name,
-                ", ".join(nodes),
-            )
-
-    def _drop_unused(self) -> bool:
-        """Drop the networks that are no longer assigned and have no local task attached. Returns whether there were
-        any."""
-        in_use = {network for client in self._dns.clients() for network in client.networks}
-        unused = [key for key in sorted(self._tables) if key not in self._assigned and key not in in_use]
-        for network_id in unused:
-            for mapping in (self._tables, self._plans, self._zones, self._gone):
-                mapping.pop(network_id, None)
-        return bool(unused)
-
-    async def _plan_ports(self) -> published_ports.PortPlan:
-        """Plan the nftables rules for the ingress (routing mesh) ports and this node's host-mode ports.
-
-        An ingress port that another program uses on this node is skipped, because the rules would divert that
-        program's connections.
-        """
-        tasks = self._tasks.values()
-        host_mode_tasks = [
-            (id, task.address, task.ports) for id, task in sorted(self._attached.tasks.items()) if task.ports
-        ]
-        servers = published_ports.servers6(
-            tasks, self._tables, {id: address for id, address, _ in host_mode_tasks}
-        )
-        mesh = [self._plans[id] for id, table in self._tables.items() if table.network.spec.ingress]
-        inputs = _PortInputs(
-            ingress=self._ingress,
-            host_mode=host_mode_tasks,
-            node=self._fabric.node,
-            answers=published_ports.answer_addresses(tasks, self._tables),
-            outgoing=published_ports.outgoing_addresses(tasks, self._tables),
-            open6=await asyncio.to_thread(self._listening.at_ipv6, servers) if servers else (),
-            managers=self._managers,
-            proxied=self._proxy_ports.ports,
-            reachable={
-                address
-                for plan in mesh
-                for address, _ in self._proxy_ports.ports
-                if address in plan.reachable
-            },
-        )
-        if self._port_plan is None or self._port_plan[0] != inputs or not self._claims.complete:
-            self._port_plan = None
-            self._port_plan = inputs, await unbroken(asyncio.to_thread(self._claim_and_plan, inputs))
-        return self._port_plan[1]
-
-    def _claim_and_plan(self, inputs: _PortInputs) -> published_ports.PortPlan:
-        """Reserve the published ports on this node, and compute their nftables rules.
-
-        This can block for up to a second if there are tens of thousands of ports.
-        """
-        published = [
-            published_ports.Published(task_id=task_id, port=port, address=address)
-            for task_id, address, ports in inputs.host_mode
-            for port in ports
-        ]
-        ingress = inputs.ingress
-        wanted = [
-            port for entry in ingress for port in (entry.port, *entry.more_ports) if port.published_port
-        ]
-        self._claims.hold([*wanted, *(each.port for each in published)])
-        if self._claims.any_taken:
-            ingress = [entry for entry in single_ports(ingress) if not self._claims.taken(entry.port)]
-        ports = published_ports.plan_ports(
-            ingress, published, inputs.node, inputs.answers, inputs.outgoing, inputs.open6
-        )
-        ports = with_proxy_ports(ports, inputs.proxied, inputs.node, inputs.answers, inputs.reachable)
-        return block_manager_ports(ports, inputs.managers)
+    def _attached_networks(self) -> set[str]:
+        return {network_id for client in self._dns.clients() for network_id in client.networks}
 
     async def open_to_proxy(self, endpoints: Collection[Endpoint]) -> Mapping[Endpoint, Endpoint]:
         """Let this node's HTTP proxy reach these task endpoints (address and port on the ingress network), and no
@@ -422,24 +263,26 @@ class NetworkManager:
         as long as later calls still include the endpoint.
         """
         async with self._changing:
-            if endpoints or self._proxy_ports.ports:
-                self._proxy_ports.assign(endpoints)
+            if endpoints or self._ports.proxy_ports.ports:
+                self._ports.proxy_ports.assign(endpoints)
                 await self._change()
             address = self._fabric.node.proxy_address
-            return {endpoint: (address, port) for endpoint, port in self._proxy_ports.ports.items()}
+            return {endpoint: (address, port) for endpoint, port in self._ports.proxy_ports.ports.items()}
 
     async def guard(self, managers: ManagerPorts) -> None:
         """Prevent containers from connecting to the managers' addresses and ports in `managers`. Each call replaces the
         list from the previous call."""
         async with self._changing:
-            self._managers = managers
+            self._ports.managers = managers
             if self._adopted:  # otherwise the rule is applied together with the first network tables
                 await self._change()
 
     async def _change(self) -> None:
         """Apply the current plans to the kernel. The caller holds `_changing`."""
-        ports = await self._plan_ports()
-        plans = {network_id: p for network_id, p in self._plans.items() if network_id and p.lan is None}
+        ports = await self._ports.plan(self._tasks.values(), self._fabric.node)
+        plans = {
+            network_id: p for network_id, p in self._networks.plans.items() if network_id and p.lan is None
+        }
         if self._fabric.matches(plans, ports, self._data_path):
             return  # most updates change only tasks and names, so avoid the cost of a thread
         failed = await asyncio.to_thread(
@@ -466,10 +309,10 @@ class NetworkManager:
         The names are those of the veth ends in the namespace that holds the overlay networks.
         """
         return {
-            addresses.veth_name(client.task_id, position): self._plans[network_id].index
+            addresses.veth_name(client.task_id, position): self._networks.plans[network_id].index
             for client in self._dns.clients()
             for position, network_id in enumerate(client.networks or ("",))
-            if network_id in self._plans and self._plans[network_id].lan is None
+            if network_id in self._networks.plans and self._networks.plans[network_id].lan is None
         }
 
     async def _flush(self) -> None:
@@ -506,7 +349,7 @@ class NetworkManager:
                 _log.warning("task %s: cannot start its DNS resolver yet: %s", task_id, exc)
                 complete = False
                 continue
-            self._serve(task, sockets, forwards=interfaces.reaches_outside(task, self._tables))
+            self._serve(task, sockets, forwards=interfaces.reaches_outside(task, self._networks.tables))
         for task_id in sorted(self._attached.tasks):
             if task_id not in tasks:
                 self._attached.forget(task_id)
@@ -528,7 +371,7 @@ class NetworkManager:
         """Read the kernel's state, correct drift (links, entries, rules), and return what was corrected. This runs
         automatically every `repair_interval` and takes about 10 ms."""
         async with self._changing:
-            if self._assigned and not self._adopted:
+            if self._networks.assigned and not self._adopted:
                 await self._adopt(self._tasks)
             self._broken.clear()
             fixed = await asyncio.to_thread(self._fabric.repair, self._task_veths())
@@ -575,7 +418,7 @@ class NetworkManager:
             await self._set_task_mtus()
 
     async def _set_task_mtus(self) -> Sequence[str]:
-        by_bridge = {plan.index: plan.mtu for plan in self._plans.values() if plan.lan is None}
+        by_bridge = {plan.index: plan.mtu for plan in self._networks.plans.values() if plan.lan is None}
         mtus = {name: by_bridge[bridge] for name, bridge in self._task_veths().items()}
         tasks = [self._paths.netns(client.task_id) for client in self._dns.clients()]
         changed = await asyncio.to_thread(self._fabric.tasks.set_mtus, mtus, tasks)
@@ -585,7 +428,7 @@ class NetworkManager:
     async def _claim_freed(self) -> None:
         """Retry opening the published ports that were in use by other programs on this node, in case they are
         free now."""
-        if self._claims.any_taken:
+        if self._ports.claims.any_taken:
             async with self._changing:
                 await self._change()
 
@@ -602,7 +445,7 @@ class NetworkManager:
             )
             self._attached.save(task.id, record)
         await self._networks_ready(task)
-        wanted = interfaces.plan_task(task, self._tables, self._plans, record.local_address)
+        wanted = interfaces.plan_task(task, self._networks.tables, self._networks.plans, record.local_address)
         planned_for = self._fabric.node
         job = asyncio.get_running_loop().run_in_executor(None, self._attach, task, wanted)
         self._attaching[task.id] = job
@@ -631,9 +474,9 @@ class NetworkManager:
             async with self._changing:
                 pass
         for network_id in missing:
-            reason = self._plan_failures.get(network_id) or self._kernel_failures.get(network_id)
+            reason = self._networks.failures.get(network_id) or self._kernel_failures.get(network_id)
             if reason:
-                table = self._tables.get(network_id)
+                table = self._networks.tables.get(network_id)
                 name = table.network.spec.name if table is not None else network_id
                 raise Unavailable(f"network {name} cannot be created on this node: {reason}")
 
@@ -685,7 +528,7 @@ class NetworkManager:
         await self._networks_ready(task)
         record = self._attached.tasks.get(task.id) or AttachedTask()
         wanted = (
-            interfaces.plan_task(task, self._tables, self._plans)
+            interfaces.plan_task(task, self._networks.tables, self._networks.plans)
             if networks
             else interfaces.TaskPlan(forwards_dns=False)
         )
@@ -699,7 +542,9 @@ class NetworkManager:
         client.cache.clear()
         client.upstream = dns.upstream(task.spec.container.dns_nameservers, forwards=wanted.forwards_dns)
         if record.ports and networks:
-            record.address = published_ports.published_address(task, self._tables, record.local_address)
+            record.address = published_ports.published_address(
+                task, self._networks.tables, record.local_address
+            )
         self._attached.save(task.id, record)
         await asyncio.to_thread(self._write_files, task, wanted)
         async with self._changing:
@@ -714,7 +559,7 @@ class NetworkManager:
         record = self._attached.tasks.get(task_id)
         self._attached.forget(task_id)
         await asyncio.to_thread(self._drop, task_id)
-        if self._drop_unused() or (record is not None and record.ports):
+        if self._networks.drop_unused(self._attached_networks()) or (record is not None and record.ports):
             async with self._changing:
                 await self._change()
 
@@ -740,23 +585,21 @@ class NetworkManager:
         async with self._changing:
             record = self._attached.tasks.get(task.id) or AttachedTask()
             if not record.ports:
-                record.address = published_ports.published_address(task, self._tables, record.local_address)
-                self._port_plan = None  # the next change releases the ports if this is cancelled
-                others = dict(self._attached.tasks), self._ingress, self._tasks
-                record.ports = await unbroken(
-                    asyncio.to_thread(self._claims.reserve, task.id, wanted, *others)
+                record.address = published_ports.published_address(
+                    task, self._networks.tables, record.local_address
                 )
+                record.ports = await self._ports.reserve(task.id, wanted, self._tasks)
                 self._attached.save(task.id, record)
             await self._change()
             return record.ports
 
     async def _refuse_taken(self, ports: Iterable[PortConfig]) -> None:
-        taken = [port for port in ports if self._claims.taken(port)]
+        taken = [port for port in ports if self._ports.claims.taken(port)]
         if not taken:
             return
         await self._claim_freed()
         for port in taken:
-            if self._claims.taken(port):
+            if self._ports.claims.taken(port):
                 raise Conflict(await asyncio.to_thread(port_in_use_message, port))
 
 
