@@ -25,6 +25,7 @@ from node_agent.network.encryption_marker import EncryptionMarker
 from node_agent.network.network_planner import NetworkPlanner
 from node_agent.network.path_monitor import PathMonitor
 from node_agent.network.plan import addresses, interfaces, published_ports, service_names
+from node_agent.network.plan.balancing import UnreachableNodes
 from node_agent.network.plan.data_path import NO_PEER_TABLE, plan_data_path
 from node_agent.network.plan.managers import ManagerPorts
 from node_agent.network.plan.proxy_ports import Endpoint
@@ -101,7 +102,9 @@ class NetworkManager:
         self._jobs = Background()
         self._broken = asyncio.Event()
         """Set when something is known to need repair."""
-        self._monitor = PathMonitor(self._fabric, self._jobs, self._broken.set)
+        self._monitor = PathMonitor(self._fabric, self._jobs, self._broken.set, self._rebalance)
+        self._avoided: UnreachableNodes | None = UnreachableNodes()
+        """The nodes that the kernel's load balancing avoids; None if the last change of them failed."""
         self._links_changed = asyncio.Event()
         self._subscriptions: list[socket.socket] = []
 
@@ -229,6 +232,20 @@ class NetworkManager:
                 await self._set_task_mtus()
             if not self._kernel_failures:
                 self._monitor.publish(self._data_path.serial)
+        await self._rebalance()
+
+    def _unreachable(self) -> UnreachableNodes:
+        return UnreachableNodes.of(self._fabric.tunnel.unreachable, self._data_path.encrypted)
+
+    async def _rebalance(self) -> None:
+        """Make VIPs and published ports follow the state of the tunnel's paths."""
+        if self._unreachable() == self._avoided:
+            return
+        async with self._changing:
+            unreachable, self._avoided = self._unreachable(), None
+            self._networks.avoid(unreachable)
+            await self._change()
+            self._avoided = unreachable
 
     def _apply_peers(self, peers: PeerTable | None) -> None:
         if peers is None and self._encrypts.is_set:

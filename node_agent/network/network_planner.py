@@ -6,6 +6,7 @@ import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from node_agent.network.plan import addresses, overlay, service_names
+from node_agent.network.plan.balancing import UnreachableNodes, prefer_reachable_targets
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import IngressPort, NetworkTable
 
@@ -26,6 +27,7 @@ class NetworkPlanner:
         self.assigned: frozenset[str] = frozenset()
         """The networks of the last `update`. Other networks are kept only while a task is still attached to them."""
         self._node = node
+        self._unreachable = UnreachableNodes()
         self._gone: dict[str, tuple[str, ...]] = {}
         """The addresses of recently removed tasks."""
         self._without_wireguard: dict[str, Sequence[str]] = {}
@@ -56,6 +58,21 @@ class NetworkPlanner:
                 continue
             self._plan(network_id, table)
 
+    def avoid(self, unreachable: UnreachableNodes) -> None:
+        """Balance new connections away from these nodes, and no others."""
+        before, self._unreachable = self._unreachable, unreachable
+        for network_id, table in list(self.tables.items()):
+            changed = before.on(table.network) ^ unreachable.on(table.network)
+            if any(member.node_addr in changed for member in table.members):
+                self._plan(network_id, table)
+
+    def balanced_ingress(self) -> Sequence[IngressPort]:
+        """Return the routing mesh's ports, with only the targets that get new connections."""
+        for table in self.tables.values():
+            if table.network.spec.ingress:
+                return prefer_reachable_targets(self.ingress, self._unreachable.on(table.network))
+        return self.ingress
+
     def _plan(self, network_id: str, table: NetworkTable) -> None:
         """Compute one network's desired kernel state and DNS zone from `table`, the managers' list of its tasks, VIPs
         and DNS names.
@@ -64,7 +81,10 @@ class NetworkPlanner:
         """
         try:
             gone = overlay.gone_addresses(self.tables.get(network_id), table, self._gone.get(network_id, ()))
-            self.plans[network_id] = overlay.plan_network(table, self._node(), self.ingress, gone)
+            unreachable = self._unreachable.on(table.network)
+            self.plans[network_id] = overlay.plan_network(
+                table, self._node(), self.ingress, gone, unreachable
+            )
             self._gone[network_id] = gone
             self.zones[network_id] = service_names.zone(table)
             self.tables[network_id] = table

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 
 from node_agent.network.fabric import Fabric
@@ -18,12 +18,19 @@ _log = logging.getLogger(__name__)
 
 
 class PathMonitor:
-    """Watches the tunnel while it has peers, and calls `broken` when it needs repair."""
+    """Watches the tunnel while it has peers. Calls `broken` when it needs repair, and `probed` after each round."""
 
-    def __init__(self, fabric: Fabric, jobs: Background, broken: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        fabric: Fabric,
+        jobs: Background,
+        broken: Callable[[], None],
+        probed: Callable[[], Awaitable[None]],
+    ) -> None:
         self._fabric = fabric
         self._jobs = jobs
         self._broken = broken
+        self._probed = probed
         self._checking: asyncio.Task[None] | None = None
         self._watching: asyncio.Task[None] | None = None
         self._report = PathReport()
@@ -60,6 +67,7 @@ class PathMonitor:
         while self._fabric.tunnel.active:
             try:
                 await unbroken(asyncio.to_thread(self._fabric.check_paths))
+                await self._probed()
                 failure = ""
             except (PyswarmError, OSError) as exc:
                 if str(exc) != failure:

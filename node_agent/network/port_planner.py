@@ -64,7 +64,7 @@ class PortPlanner:
         servers = published_ports.servers6(tasks, tables, {id: address for id, address, _ in host_mode_tasks})
         mesh = [self._networks.plans[id] for id, table in tables.items() if table.network.spec.ingress]
         inputs = _PortInputs(
-            ingress=self._networks.ingress,
+            ingress=self._networks.balanced_ingress(),
             host_mode=host_mode_tasks,
             node=node,
             answers=published_ports.answer_addresses(tasks, tables),

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import cast
 
 from node_agent.network import namespaces
-from pyswarm.objects import Network
+from pyswarm.objects import Network, Service
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.internet import Namespace, Uplink
 from tests.e2e.lab_cluster import SERVE, containers_of
@@ -60,11 +60,18 @@ class EchoStack:
         tasks = swarm.wait_running(SERVICE, len(self.names))
         self.tasks = dict(zip(swarm.where(tasks), tasks, strict=True))
         self._network = cast(Network, swarm.ask(lambda client: client.get(Network, "echo_default")))
+        service = cast(Service, swarm.ask(lambda client: client.get(Service, SERVICE)))
+        vips = {vip.network_id: vip.addr for vip in service.endpoint.virtual_ips}
+        self._vip = vips[self._network.id].partition("/")[0]
 
     def visit(self, entry: str, url: str, body: str) -> str:
         """Post to a node from its own network. Returns the name of the node that echoed the body, or ""."""
         site = self.swarm.internet.sites[entry]
         return _post(site.router, site.local_address, url, body)
+
+    def call_service(self, source: str) -> str:
+        """Post to the service's VIP from the task on `source`. Returns the name of the node that answered, or ""."""
+        return _post(self._container(source), self._vip, "http://web/cgi-bin/echo", SECRET)
 
     def reaches(self, source: str, target: str, body: str = SECRET, seconds: float = 30) -> bool:
         """Return whether the task on `source` gets an echo from the task on `target`."""

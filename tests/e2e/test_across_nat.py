@@ -84,16 +84,20 @@ def test_a_volume_moves_between_the_homes_and_logs_and_exec_follow(stack: EchoSt
     assert readable == 0
 
 
-def test_blocked_wireguard_does_not_fall_back_to_plain_text(stack: EchoStack) -> None:
+def test_blocked_wireguard_falls_back_to_reachable_tasks_and_not_to_plain_text(stack: EchoStack) -> None:
     internet = stack.swarm.internet
     with internet.capture() as packets, internet.blocking(WIREGUARD_PACKETS):
         until(lambda: set(stack.swarm.path_states().values()) == {"down"}, "all paths are reported down")
         for source, target in stack.pairs:
             stack.send_datagram(source, target)
         assert not stack.reaches("w1", "m1", seconds=1)
+        for _ in range(10):
+            assert stack.visit("w1", PORT_URL, SECRET) == stack.call_service("w1") == "w1"
     readable = packets.count(SECRET.encode())
     assert readable == 0
     stack.wait_for_tasks()
+    stack.wait_for_visits("w1", PORT_URL, SECRET)
+    until(lambda: stack.call_service("w1") == "m1", "the VIP uses other nodes again")
 
 
 def test_traffic_returns_after_a_home_gets_a_new_address(stack: EchoStack) -> None:

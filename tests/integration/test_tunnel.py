@@ -61,6 +61,7 @@ def test_two_homes_stay_connected_through_a_manager(lab: TunnelLab) -> None:
     manager = lab.add("m1", "203.0.113.1", relays=True)
     one, two = lab.add("w1", "203.0.113.2", home=True), lab.add("w2", "203.0.113.3", home=True)
     lab.connect(*lab.sites)
+    assert one.tunnel.unreachable == {manager.node.addr, two.node.addr}, "no path has worked yet"
     wait_for(lab, one, two, "relayed")
     for home in (one, two):
         wait_for(lab, manager, home, "direct")
@@ -74,6 +75,7 @@ def test_two_homes_stay_connected_through_a_manager(lab: TunnelLab) -> None:
     request(one, two)
     lab.connect(*lab.sites)
     assert [(site.tunnel.destinations, site.endpoints()) for site in lab.sites] == before
+    assert not any(site.tunnel.unreachable for site in lab.sites)
 
     # A key is not renewed while a peer's agent could not follow.
     two.node = replace(two.node, down=True)
@@ -88,6 +90,7 @@ def test_two_homes_stay_connected_through_a_manager(lab: TunnelLab) -> None:
     assert one.node.key not in manager.endpoints()
     lab.connect(one, two, manager)
     assert manager.endpoints()[one.node.key] == learned
+    assert not manager.tunnel.unreachable
     request_while_probing(lab, two, one)
 
     lab.assign("w1", "203.0.113.99")
@@ -99,6 +102,11 @@ def test_two_homes_stay_connected_through_a_manager(lab: TunnelLab) -> None:
     until(lambda: manager.tunnel.control is None)
     lab.connect(manager)
     request_while_probing(lab, two, one)
+
+    # A node that joins at another's address does not inherit its path.
+    two.node = replace(two.node, id="rejoined", key=two.tunnel.offered_key(renew_before=4e9))
+    lab.connect(one)
+    assert two.node.addr in one.tunnel.unreachable
 
 
 def test_traffic_moves_between_relays_and_returns_to_the_direct_path(lab: TunnelLab) -> None:
@@ -137,6 +145,10 @@ def test_a_taken_port_a_firewall_and_a_link_that_silently_drops_large_packets(la
         lab.connect(*lab.sites)
         wait_for(lab, manager, home, "down")
     assert str(home.path(manager).reason) == "no WireGuard handshake on UDP port 4790"
+    home.tunnel.close()
+    home.tunnel = Tunnel(home.directory, port=PORT)
+    lab.connect(home)
+    assert home.tunnel.unreachable == {manager.node.addr}, "a new agent remembers the failure"
 
     for site in lab.sites:
         site.container.nft(

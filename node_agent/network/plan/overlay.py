@@ -4,7 +4,7 @@ load balancer rules for each service's virtual IP (VIP)."""
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from node_agent.network.plan.addresses import (
@@ -20,6 +20,7 @@ from node_agent.network.plan.addresses import (
     short_hash,
     task_mac,
 )
+from node_agent.network.plan.balancing import prefer_reachable
 from node_agent.network.plan.data_path import (
     MIN_IPV6_MTU,
     VXLAN6_OVERHEAD,
@@ -149,13 +150,18 @@ def gone_addresses(
 
 
 def plan_network(
-    table: NetworkTable, node: Node, ingress: Sequence[IngressPort] = (), gone: Iterable[str] = ()
+    table: NetworkTable,
+    node: Node,
+    ingress: Sequence[IngressPort] = (),
+    gone: Iterable[str] = (),
+    unreachable: Collection[str] = (),
 ) -> NetworkPlan:
     """Plan a network's bridge and nftables rules on this node, from `table`, the managers' description
     of the network and its tasks.
 
     `ingress` lists the routing mesh's ports, and matters only for the ingress network. `gone` are the addresses of
     recently removed tasks. Connections to them are refused, like connections to tasks on nodes that are down.
+    VIPs avoid the tasks on `unreachable` nodes.
     """
     network = table.network
     if (lan := lan_of(network.spec.driver)) is not None:
@@ -163,7 +169,7 @@ def plan_network(
     name = bridge_name(network)
     index = (1 << 26) + network.vni if network.vni else (1 << 29) + int(short_hash(network.id)[:6], 16)
     members = by_address(table.members)
-    targets = _vip_targets(table, members)
+    targets = _vip_targets(table, members, unreachable)
     closed = network.spec.internal or network.spec.ingress
     egress = {} if closed else {f'"{name}"': ""}
     gateways = () if closed else [p.gateway for p in network.pools if p.gateway and is_v4(p.gateway)]
@@ -260,13 +266,18 @@ def _bridge_addresses(table: NetworkTable) -> frozenset[str]:
     return frozenset(found)
 
 
-def _vip_targets(table: NetworkTable, members: Sequence[Member]) -> dict[str, tuple[str, ...]]:
-    backends: dict[tuple[str, bool], list[str]] = {}
+def _vip_targets(
+    table: NetworkTable, members: Sequence[Member], unreachable: Collection[str]
+) -> dict[str, tuple[str, ...]]:
+    backends: dict[tuple[str, bool], list[Member]] = {}
     for member in members:
         if member.healthy:
-            backends.setdefault((member.service_id, is_v4(member.address)), []).append(member.address)
+            backends.setdefault((member.service_id, is_v4(member.address)), []).append(member)
     return {
-        vip: tuple(backends.get((entry.service_id, is_v4(vip)), ()))
+        vip: tuple(
+            member.address
+            for member in prefer_reachable(backends.get((entry.service_id, is_v4(vip)), []), unreachable)
+        )
         for entry in sorted(table.services, key=lambda entry: entry.service_id)
         if entry.mode == "vip"
         for vip in vips_of(entry)

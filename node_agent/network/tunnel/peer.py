@@ -28,6 +28,8 @@ class Peer:
     """The endpoint from which the peer last answered."""
     has_new_session: bool = False
     """Whether a key has changed in this round, so that direct replies may belong to the old session."""
+    unreachable: bool = False
+    """Whether the path is down, or has never worked. It keeps its value while the path's state is unknown."""
 
     @property
     def needs_current_key(self) -> bool:
@@ -45,6 +47,8 @@ class Peer:
             self.mtu = self.mtu.after(replies.get(self.destination(plan), ()), plan.mtu)
         else:
             self.mtu = PathMtu(limit=self.mtu.limit)
+        if self.choice.state != "unknown":
+            self.unreachable = self.choice.state == "down" or self.mtu.too_small
         if not self.choice.direct.silence:
             self.search = dialing.Search()
 
@@ -85,6 +89,7 @@ class Peer:
     def await_handshake(self, state: settings.PeerState) -> None:
         self.choice, self.search, self.baseline = self.choice.awaiting_handshake(), dialing.Search(), state
         self.has_new_session = True
+        self.unreachable |= self.choice.state == "unknown"
 
     def report(self, plan: TunnelPlan, port: int, *, routable: bool) -> PeerPath:
         """Return the path. `routable` says whether this machine has a route to any of the peer's candidates."""

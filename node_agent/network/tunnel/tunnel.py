@@ -35,6 +35,7 @@ class _SavedPath:
     via: int = DIRECT
     mtu: int = 0
     destination: str = ""
+    unreachable: bool = False
 
 
 class Tunnel:
@@ -49,6 +50,8 @@ class Tunnel:
         self.destinations: Mapping[str, str] = {}
         """Where to send each peer's VXLAN packets, by the peer's `addr`."""
         self.paths: tuple[PeerPath, ...] = ()
+        self.unreachable: frozenset[str] = frozenset()
+        """The `addr` of each peer whose path is down, or has never worked."""
         self._path = directory / "tunnel"
         self._record = directory / "tunnel-paths.json"
         self._port = port
@@ -127,7 +130,11 @@ class Tunnel:
         peers: dict[str, Peer] = {}
         for node in plan.peers:
             saved = self._saved.get(node.addr, _SavedPath())
-            peer = self._peers.get(node.addr) or Peer(node, Choice(via=saved.via), PathMtu(limit=saved.mtu))
+            peer = self._peers.get(node.addr) or Peer(
+                node, Choice(via=saved.via), PathMtu(limit=saved.mtu), unreachable=saved.unreachable
+            )
+            if peer.node.id != node.id and peer.node.key != node.key:  # another node has taken the address
+                peer = Peer(node)
             peer.node, peer.choice = node, peer.choice.among(plan.relays_to(node))
             peers[node.addr] = peer
         self._plan, self._peers, self._failure, self._routable = plan, peers, None, {}
@@ -237,9 +244,11 @@ class Tunnel:
 
     def _chosen_paths(self, plan: TunnelPlan) -> dict[str, _SavedPath]:
         return {
-            addr: _SavedPath(peer.choice.via, min(peer.mtu.limit, plan.mtu), peer.destination(plan))
+            addr: _SavedPath(
+                peer.choice.via, min(peer.mtu.limit, plan.mtu), peer.destination(plan), peer.unreachable
+            )
             for addr, peer in self._peers.items()
-            if peer.choice.via != DIRECT or peer.mtu.limit
+            if peer.choice.via != DIRECT or peer.mtu.limit or peer.unreachable
         }
 
     def _save_paths(self, index: int, plan: TunnelPlan) -> None:
@@ -260,6 +269,11 @@ class Tunnel:
 
     def _publish(self, plan: TunnelPlan) -> None:
         self.destinations = {addr: peer.destination(plan) for addr, peer in self._peers.items()}
+        self.unreachable = frozenset(
+            addr
+            for addr, peer in self._peers.items()
+            if self._failure or peer.unreachable or not peer.node.key
+        )
         self.paths = tuple(
             PeerPath(peer_id=peer.node.id, state="down", reason=self._failure)
             if self._failure
@@ -275,7 +289,7 @@ class Tunnel:
                 if handle is not None:
                     handle.close()
             self._inner = self._echo = self._link = self._plan = None
-            self._peers, self.destinations, self.paths = {}, {}, ()
+            self._peers, self.destinations, self.paths, self.unreachable = {}, {}, (), frozenset()
 
     def remove(self) -> None:
         """Delete the device and its namespace, which also ends wireguard-go. Idempotent."""
