@@ -85,6 +85,7 @@ def test_two_homes_stay_connected_through_a_manager(lab: TunnelLab) -> None:
     lab.connect(one)
 
     # The manager learns of a new key last, so it must start the handshake at the router's random port.
+    lab.run_until(lambda: manager.path(one).state == "direct")
     learned = manager.endpoints()[one.node.key]
     one.node = replace(one.node, key=one.tunnel.offered_key(renew_before=4e9))
     assert one.node.key not in manager.endpoints()
