@@ -138,7 +138,7 @@ class _Side(asyncio.Protocol):
         if self._early:
             other.write(bytes(self._early))
         if self._eof_seen:
-            other.write_eof()
+            _forward_eof(other)
 
     def data_received(self, data: bytes) -> None:
         if self._other is None:
@@ -150,8 +150,7 @@ class _Side(asyncio.Protocol):
         """Forward the EOF, and keep the connection open for the response."""
         self._eof_seen = True
         if self._other is not None:
-            with suppress(OSError):  # it has just disconnected
-                self._other.write_eof()
+            _forward_eof(self._other)
         self._state.note_eof()
         return True
 
@@ -165,6 +164,13 @@ class _Side(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._state.lost(exc)
+
+
+def _forward_eof(transport: asyncio.Transport) -> None:
+    if not transport.get_write_buffer_size():  # the kernel has the whole stream, which a reset would discard
+        _reset_on_close(transport.get_extra_info("socket"), False)
+    with suppress(OSError):  # it has just disconnected
+        transport.write_eof()
 
 
 def _reset_on_close(connection: socket.socket, enabled: bool) -> None:
@@ -194,8 +200,9 @@ async def _proxy_connection(client: socket.socket, target: Target) -> None:
         downstream.join(upstream.transport)
         upstream.join(downstream.transport)
         await state.closed
-        _reset_on_close(client, False)
-        _reset_on_close(server, False)
+        if not state.broken:
+            _reset_on_close(client, False)
+            _reset_on_close(server, False)
     finally:
         for side in (downstream, upstream):
             if side.transport is not None:

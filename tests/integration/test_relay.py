@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import struct
 import threading
 from collections.abc import AsyncIterator, Iterator
 from contextlib import suppress
@@ -95,7 +96,9 @@ async def test_a_port_without_a_server_resets(relay: Relay) -> None:
         await ask(port)
 
 
-async def test_a_stopping_relay_resets_both_ends(relay: Relay) -> None:
+@pytest.fixture
+async def ends(relay: Relay) -> AsyncIterator[tuple[socket.socket, socket.socket]]:
+    """The client's and the task's end of a proxied connection."""
     port = free_port()
     with socket.create_server(("127.0.0.1", 0)) as listening:
         await relay.serve({("tcp", port): listening.getsockname()})
@@ -103,10 +106,32 @@ async def test_a_stopping_relay_resets_both_ends(relay: Relay) -> None:
             client.sendall(b"half")
             with (await asyncio.to_thread(listening.accept))[0] as task:
                 assert await asyncio.to_thread(task.recv, 4) == b"half"
-                await relay.close()
-                for end in (client, task):
-                    with pytest.raises(ConnectionResetError):
-                        await asyncio.to_thread(end.recv, 1)
+                yield client, task
+
+
+async def test_a_stopping_relay_resets_both_ends(relay: Relay, ends) -> None:
+    await relay.close()
+    for end in ends:
+        with pytest.raises(ConnectionResetError):
+            await asyncio.to_thread(end.recv, 1)
+
+
+async def test_a_stopping_relay_does_not_reset_a_complete_response(relay: Relay, ends) -> None:
+    client, task = ends
+    task.shutdown(socket.SHUT_WR)
+    assert await asyncio.to_thread(client.recv, 1) == b""
+    await relay.close()
+    with pytest.raises(ConnectionResetError):
+        await asyncio.to_thread(task.recv, 1)
+    assert client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) == 0
+
+
+async def test_a_reset_by_the_task_reaches_the_client(ends) -> None:
+    client, task = ends
+    task.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("@ii", 1, 0))
+    task.close()
+    with pytest.raises(ConnectionResetError):
+        await asyncio.to_thread(client.recv, 1)
 
 
 async def test_many_clients_are_proxied_by_a_helper_process(
