@@ -19,6 +19,12 @@ def voters(nodes: Iterable[Node]) -> list[Node]:
     return [node for node in nodes if node.manager_status is not None and node.manager_status.raft_id]
 
 
+def may_move(manager: Node, etcd_host: str) -> bool:
+    """Return whether the only manager's etcd has a choice of addresses, or uses an external one that was removed."""
+    local = manager.addresses.local
+    return bool(nat_addresses(manager) or (local and etcd_host not in (manager.status.addr, *local)))
+
+
 def peer_host(manager: Node, joiner_host: str) -> str:
     """Return the address of the only manager's etcd that suits a second manager at `joiner_host`."""
     local = manager.data_path_addr if advertises_nat_address(manager) else manager.status.addr

@@ -10,7 +10,7 @@ import logging
 from collections.abc import Awaitable, Callable, Sequence
 from urllib.parse import urlsplit
 
-from manager.raft.addresses import peer_host
+from manager.raft.addresses import may_move, peer_host
 from manager.raft.membership import Membership, MemberState, plan, url_with_host
 from manager.raft.roles import (
     Add,
@@ -30,7 +30,6 @@ from pyswarm.api import JoinRaftRequest, JoinRaftResponse, RaftMember
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
-from pyswarm.node_addresses import nat_addresses
 from pyswarm.objects import Node
 from pyswarm.transport.rpc import Peer
 
@@ -218,7 +217,7 @@ class RoleManager:
     async def _move_towards(self, member: MemberState, joiner: Joiner) -> None:
         """If the only member is behind NAT, give it the address that the second one can reach."""
         for node in await self._nodes():
-            if node.id == member.name and nat_addresses(node):
+            if node.id == member.name and may_move(node, urlsplit(member.peer_url).hostname or ""):
                 url = url_with_host(
                     member.peer_url, peer_host(node, urlsplit(joiner.peer_url).hostname or "")
                 )

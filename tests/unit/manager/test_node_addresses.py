@@ -165,6 +165,13 @@ def test_the_address_that_other_managers_use_is_not_removed(tmp_path: Path) -> N
         pyswarm("node", "update", "--external-addr=203.0.113.5", "--external-addr=203.0.113.1", FIRST.id)
 
 
+def test_etcd_leaves_an_external_address_that_was_removed() -> None:
+    cleared = replace(FIRST, external_addrs=())
+    assert addresses.may_move(cleared, "203.0.113.1")
+    assert not addresses.may_move(cleared, "10.0.0.4")
+    assert addresses.may_move(FIRST, "10.0.0.4")
+
+
 def test_inspect_shows_the_addresses_that_differ_from_the_advertised_one() -> None:
     assert "Address: 192.168.1.10 Observed Address: 203.0.113.3 Platform" in " ".join(
         pretty.node(HOME).split()
