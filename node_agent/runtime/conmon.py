@@ -7,6 +7,7 @@ conmon(8), and parent_pipe_fd.c in its source for the pipe's protocol."""
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import json
 import os
 import re
@@ -23,6 +24,8 @@ from pyswarm.host.deadline import IdleDeadline, any_busy
 
 CREATE_TIMEOUT = 120.0
 """Creating a container times out after conmon and the OCI runtime have been idle for this many seconds."""
+PID_FILE = "conmon.pid"
+_ERRORS = "conmon.err"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,11 +56,11 @@ class Start:
 
     @property
     def monitor_pidfile(self) -> Path:
-        return self.bundle / "conmon.pid"
+        return self.bundle / PID_FILE
 
     @property
     def errors(self) -> Path:
-        return self.bundle / "conmon.err"
+        return self.bundle / _ERRORS
 
     def argv(self) -> list[str]:
         argv = [self.program, "--cid", self.task_id, "--cuuid", self.task_id, "--name", self.name]
@@ -113,6 +116,7 @@ def _spawn(request: Start, environment: dict[str, str], writer: int) -> subproce
     """Start conmon with the bundle as its working directory, where it writes the `oom` file."""
     errors = os.open(request.errors, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
     try:
+        fcntl.flock(errors, fcntl.LOCK_SH)  # for `is_starting`
         return subprocess.Popen(
             request.argv(),
             cwd=request.bundle,
@@ -126,6 +130,16 @@ def _spawn(request: Start, environment: dict[str, str], writer: int) -> subproce
         raise Fatal(f"cannot start {request.program}: {error.strerror}: {error.filename}") from None
     finally:
         os.close(errors)
+
+
+def is_starting(bundle: Path) -> bool:
+    """Return whether conmon runs, but has not written its pid file yet. It inherits a lock with its standard error."""
+    try:
+        with suppress(FileNotFoundError), (bundle / _ERRORS).open("rb") as errors:
+            fcntl.flock(errors, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return not read_text(bundle / PID_FILE)
+    return False
 
 
 async def _read_first_line(reader: int, request: Start) -> bytes:

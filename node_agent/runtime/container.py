@@ -95,7 +95,7 @@ class Container:
     def watch(self) -> None:
         """Read (or reread) the container's files and start watching for its exit."""
         self.close()
-        monitor = read_pid(read_text(self.bundle / "conmon.pid"))
+        monitor = read_pid(read_text(self.bundle / conmon.PID_FILE))
         self._monitor = _open_monitor(monitor, self.task_id)
         self._read_pids()
         self._check_exit_file()
@@ -137,6 +137,12 @@ class Container:
     async def wait_for_creation(self) -> None:
         """Wait for a conmon that a previous agent started and that is still creating the container."""
         deadline = self._clock.monotonic() + conmon.CREATE_TIMEOUT
+        while not (self.pid or self._monitor is not None or self.ended.done()):
+            is_starting = conmon.is_starting(self.bundle)
+            self.watch()
+            if not is_starting or self._clock.monotonic() >= deadline:
+                break
+            await asyncio.sleep(0.005)
         while not self.pid and self._monitor is not None and self._clock.monotonic() < deadline:
             if not alive(self._monitor):
                 return

@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import os
 import random
+import shutil
 import signal
 import sys
 from collections.abc import Sequence
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -97,6 +99,22 @@ async def test_killed_at_any_moment(runtime: Conmon, paths: Paths, rootfs: Path,
     files = {p.name for name in ("runc", "exits", "attach") for p in (paths.run / name).iterdir()}
     assert files <= {".cache"}  # crun's compiled seccomp filters
     assert left_behind(str(paths.run)) == []
+
+
+async def test_a_monitor_that_has_no_pid_file_yet_is_adopted(
+    runtime: Conmon, paths: Paths, rootfs: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    slow, started = tmp_path / "conmon", tmp_path / "started"
+    os.mkfifo(started)
+    slow.write_text(f'#!/bin/sh\necho > {started}; sleep 0.5; exec {shutil.which("conmon")} "$@"\n')
+    slow.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    launch = launches(paths, rootfs)[1]
+    with closing(Conmon(paths, prefer_crun=runtime.uses_crun)) as previous:
+        creation = asyncio.create_task(previous.create(launch))
+        await asyncio.to_thread(started.read_text)
+        slow.unlink()
+        assert await runtime.create(launch) == await creation
 
 
 def left_behind(mark: str) -> list[str]:
