@@ -113,7 +113,7 @@ test-machines-short: deps-machines .venv/installed-dev
 test-wireguard: deps-machines .venv/installed-dev
 	$(GUEST_TESTS) -s tests/machines/test_kernel_wireguard.py $(ARGS)
 
-# Test several managers behind NAT and with IPv6 only (as root)
+# Test managers behind NAT, with IPv6 only and with both IP versions (as root)
 test-routed-managers: deps-dev .venv/installed-dev
 	$(BIN)/python -m pytest tests/e2e/routed_managers.py $(ARGS)
 

@@ -37,6 +37,8 @@ class Uplink(enum.StrEnum):
     """A router gives each outgoing flow a random port, and lets only replies in. All homes use the same addresses."""
     IPV6 = "ipv6"
     """The machine has only a public IPv6 address."""
+    DUAL_STACK = "dual-stack"
+    """Like PUBLIC, with a public IPv6 address as well."""
 
 
 @dataclass(frozen=True)
@@ -74,6 +76,8 @@ class Site:
     """The router at the other end of the machine's cable."""
     local_address: str
     public_address: str
+    ipv6_address: str = ""
+    """The second public address of a dual-stack machine."""
 
 
 class Internet:
@@ -89,7 +93,8 @@ class Internet:
         }
 
     def _connect(self, machine: Machine, uplink: Uplink, number: int) -> Site:
-        public = f"2001:db8:{number}::10" if uplink == Uplink.IPV6 else f"203.0.113.{number}"
+        ipv6 = f"2001:db8:{number}::10"
+        public = ipv6 if uplink == Uplink.IPV6 else f"203.0.113.{number}"
         translated = uplink in (Uplink.CLOUD, Uplink.HOME)
         router = _create_router(machine.directory / "router") if translated else self.router
         subprocess.run(["ip", "link", "set", machine.link, "netns", router.path], check=True)
@@ -97,7 +102,10 @@ class Internet:
         host.ip("address flush dev eth0 scope global")
         if not translated:
             self._assign(host, "eth0", machine.link, public)
-            return Site(machine, router, public, public)
+            if uplink != Uplink.DUAL_STACK:
+                return Site(machine, router, public, public)
+            self._assign(host, "eth0", machine.link, ipv6)
+            return Site(machine, router, public, public, ipv6)
         subnet = "192.168.1" if uplink == Uplink.HOME else f"172.31.{number}"
         local, gateway = f"{subnet}.10", f"{subnet}.1"
         router.ip(

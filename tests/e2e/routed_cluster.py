@@ -31,7 +31,9 @@ class RoutedCluster(LabCluster):
 
     def _join(self, machine: Machine) -> None:
         token = self.cli("join-token", "-q", machine.role).strip()
-        manager = url_host(self.internet.sites[self.first.name].public_address)
+        site, first = self.internet.sites[machine.name], self.internet.sites[self.first.name]
+        over_ipv6 = ":" in site.public_address and first.ipv6_address
+        manager = url_host(first.ipv6_address if over_ipv6 else first.public_address)
         machine.pyswarm("join", "--token", token, *isolation_flags(machine), f"{manager}:2377")
 
     def get(self, name: str, url: str, seconds: float = 30) -> str:

@@ -1,4 +1,4 @@
-"""Several managers behind NAT, and with IPv6 only. Run by `make test-routed-managers`."""
+"""Managers behind NAT, with IPv6 only, and with both IP versions. Run by `make test-routed-managers`."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import pytest
 
 from pyswarm.errors import PyswarmError
 from tests.e2e.cluster import until
+from tests.e2e.echo_stack import DOMAIN_URL, LARGE_BODY, PORT_URL, echo_cluster
 from tests.e2e.internet import Namespace, Uplink
 from tests.e2e.routed_cluster import RoutedCluster, isolation_flags
 from tests.e2e.ssh_site import Site
@@ -71,6 +72,15 @@ def test_managers_with_only_ipv6_serve_the_web_ui() -> None:
         until(lambda: "<html" in cluster.get("m2", "https://ui.internal/"), "the web UI is served", 90)
 
 
+def test_a_dual_stack_manager_relays_between_ipv4_and_ipv6() -> None:
+    with echo_cluster(Uplink.DUAL_STACK, Uplink.IPV6, Uplink.HOME) as stack:
+        stack.wait_for_paths("w1", "w2")
+        stack.check_no_payload_is_readable()
+        for entry in stack.names:
+            stack.wait_for_visits(entry, DOMAIN_URL, LARGE_BODY)
+            stack.wait_for_visits(entry, PORT_URL, LARGE_BODY)
+
+
 _CLOUDS = """table ip clouds {
     map inside { type ipv4_addr : ipv4_addr; elements = { 203.0.113.1 : 172.31.1.10, 203.0.113.2 : 172.31.2.10 }; }
     map outside { type ipv4_addr : ipv4_addr; elements = { 172.31.1.10 : 203.0.113.1, 172.31.2.10 : 203.0.113.2 }; }
@@ -102,3 +112,33 @@ def test_servers_behind_nat_are_set_up_over_ssh_without_flags() -> None:
         assert "203.0.113.1:2377" in site.pyswarm("join-token worker")
         site.pyswarm("node add --role manager ssh://root@203.0.113.2")
         until(lambda: "Reachable" in site.pyswarm("node ls"), "both servers are managers")
+
+
+_IPV6_SERVER = """
+set -e
+ip address add "2001:db8::$1/64" dev eth0 nodad
+ip route add default via 2001:db8::ffff
+for match in '-i lo' '-p icmpv6' '-m state --state ESTABLISHED,RELATED' '-p tcp --dport 22'; do
+    ip6tables -A INPUT $match -j ACCEPT
+done
+ip6tables -A INPUT -j REJECT
+"""
+
+
+@pytest.mark.parametrize("dual_stack", [False, True], ids=["IPv6-only manager", "dual-stack manager"])
+def test_a_worker_with_only_ipv6_is_added_over_ssh_through_firewalls(dual_stack: bool) -> None:
+    with contextlib.closing(Site()) as site:
+        site.start(2)
+        Namespace(site.network).ip("address add 2001:db8::ffff/64 dev lan nodad")
+        known_hosts = site.home / "known_hosts"
+        keys = known_hosts.read_text()
+        known_hosts.write_text(keys + keys.replace("198.19.0.", "2001:db8::"))
+        for number, server in enumerate(site.servers, 1):
+            server.run("sh", "-c", _IPV6_SERVER, "sh", str(number))
+        for server in site.servers[1:] if dual_stack else site.servers:
+            server.run("ip", "-4", "address", "flush", "dev", "eth0")
+        manager = "server1" if dual_stack else "[2001:db8::1]"
+        site.pyswarm(f"init ssh://root@{manager} --open-firewall 2001:db8::/64")
+        added = site.pyswarm("node add ssh://root@[2001:db8::2] --open-firewall 2001:db8::/64")
+        assert "Path to server1: direct, encrypted" in added
+        assert site.pyswarm("node ls").count("Ready") == 2
