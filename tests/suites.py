@@ -1,4 +1,6 @@
-"""Lists the modules with real containers that `make test` runs, and the order in which modules start."""
+"""Assigns tests to `make test` and `make test-extended`, and lists the order in which modules start."""
+
+import pytest
 
 CORE = (
     "e2e/test_journey.py",
@@ -35,3 +37,9 @@ LONGEST_FIRST = (
     *CORE,
 )
 """These start first, so that no worker begins a long module while the others are finishing. The rest follow by path."""
+
+
+def parameters(values, *, extended):
+    """Return the values as test parameters. Those in `extended` run in `make test-extended` instead of CI."""
+    assert set(extended) <= set(values)
+    return [pytest.param(value, marks=pytest.mark.extended if value in extended else ()) for value in values]

@@ -10,6 +10,7 @@ import pytest
 
 from tests.clients.play import LONG, SESSIONS, Engine, expected, play
 from tests.e2e.cluster import Cluster
+from tests.suites import parameters
 
 pytestmark = pytest.mark.e2e
 
@@ -23,7 +24,13 @@ def engine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
     cluster.leave()
 
 
-@pytest.mark.parametrize("session", [session for session in SESSIONS if session not in LONG])
+@pytest.mark.parametrize(
+    "session",
+    parameters(
+        [session for session in SESSIONS if session not in LONG],
+        extended=("dockerode", "testcontainers_node"),
+    ),
+)
 def test_session(session: str, engine: Engine, tmp_path: Path) -> None:
     found, wanted = play(session, engine, tmp_path / "day"), expected(session).read_text()
     assert found == wanted, "\n".join(

@@ -15,7 +15,10 @@ from tests.e2e.protected_stack import ProtectedStack
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 
-@pytest.fixture(params=[versions.CODE_0_2, versions.PREVIOUS_CODE], ids=lambda code: code.name)
+@pytest.fixture(
+    params=[pytest.param(versions.CODE_0_2, marks=pytest.mark.extended), versions.PREVIOUS_CODE],
+    ids=lambda code: code.name,
+)
 def swarm(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[LabCluster]:
     cluster = LabCluster("s", 1, 2)
     try:
