@@ -35,6 +35,12 @@ MAX_PARALLEL = 8
 """The maximum number of workers that are installed concurrently."""
 _ALL_ADDRESSES = ("", "0.0.0.0", "::")
 _STEP = "pyswarm-step "
+_NO_ROUTE = (
+    "Network is unreachable",
+    "Cannot assign requested address",
+    "Address family not supported by protocol",
+)
+"""The errors of a server that lacks a route or an IP version. "No route to host" can come from a firewall."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -242,7 +248,7 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
         server, facts = _examine(address, request, targets, progress)
         found = [*checks.problems(facts, __version__, request.manager_ports if role == "manager" else ())]
         if facts.member is None:
-            found += _path_problems(cluster, facts)
+            found += _path_problems(cluster.managers, facts)
             remote = [_best_pair(manager, facts)[0] for manager in cluster.managers[:1]]
             join = ["join", "--token", "-", *_external(server, request), *request.flags, *remote]
             jobs.append(_Job(server, facts, f"Joining as a {role}", join, token))
@@ -276,26 +282,36 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
 
 
 def _best_pair(manager: Sequence[tuple[str, str]], facts: Facts) -> tuple[str, str]:
-    """Return the first join and API addresses of a manager that the server reaches, or else its public ones."""
+    """Return the first join and API addresses of a manager that the server reaches.
+
+    If it reaches none, return the public ones, in an IP version for which it has a route."""
     reached = (pair for pair in manager if facts.unreachable.keys().isdisjoint(pair))
-    ipv4 = [pair for pair in manager if not pair[0].startswith("[")]
-    return next(reached, (ipv4 or manager)[-1])
+    routed = [pair for pair in manager if facts.unreachable.get(pair[0]) not in _NO_ROUTE] or manager
+    ipv4 = [pair for pair in routed if not pair[0].startswith("[")]
+    return next(reached, (ipv4 or routed)[-1])
 
 
-def _path_problems(cluster: _Cluster, facts: Facts) -> list[str]:
+def _path_problems(managers: Sequence[Sequence[tuple[str, str]]], facts: Facts) -> list[str]:
     """Return the reasons why a server cannot connect to the managers."""
     problems: list[str] = []
-    for address in (address for manager in cluster.managers for address in _best_pair(manager, facts)):
+    for address in (address for manager in managers for address in _best_pair(manager, facts)):
         if address.startswith("127."):
             return [
                 f"the manager advertises {address}, which no other machine can reach (see `init --advertise-addr`)"
             ]
-        if address in facts.unreachable:
+        error = facts.unreachable.get(address)
+        if error in _NO_ROUTE:
+            version = "IPv6" if address.startswith("[") else "IPv4"
             problems.append(
-                f"cannot reach the manager at {address} ({facts.unreachable[address]}): open the port in that "
+                f"it has no {version} route to the manager at {hostport.host_of(address)}: add one, or give that "
+                "manager an address that this server can reach"
+            )
+        elif error is not None:
+            problems.append(
+                f"cannot reach the manager at {address} ({error}): open the port in that "
                 "manager's firewall, for example with `pyswarm node add ssh://MANAGER --open-firewall NETWORK`"
             )
-    return problems
+    return [*dict.fromkeys(problems)]
 
 
 async def _check_paths(client: Client, new: set[str]) -> None:

@@ -202,6 +202,28 @@ def test_a_new_manager_advertises_an_address_at_which_it_listens(flag: str, adde
     assert provisioning._advertised(reached, request(flag)) == added
 
 
+@pytest.mark.parametrize(
+    ("errors", "expected"),
+    [
+        (
+            {"203.0.113.1": "Network is unreachable", "[2001:db8::1]": "Connection refused"},
+            "[2001:db8::1]:2377 (Connection refused): open the port",
+        ),
+        (
+            {"203.0.113.1": "no answer", "[2001:db8::1]": "no answer"},
+            "203.0.113.1:2377 (no answer): open the port",
+        ),
+        ({"203.0.113.1": "No route to host"}, "open the port"),
+        ({"203.0.113.1": "Network is unreachable"}, "no IPv4 route"),
+        ({"[2001:db8::1]": "Cannot assign requested address"}, "no IPv6 route"),
+    ],
+)
+def test_a_missing_route_to_a_manager_is_not_blamed_on_its_firewall(errors, expected) -> None:
+    manager = [(f"{host}:2377", f"{host}:2378") for host in errors]
+    unreachable = {f"{host}:{port}": error for host, error in errors.items() for port in (2377, 2378)}
+    assert expected in provisioning._path_problems([manager], checks.Facts(unreachable=unreachable))[0]
+
+
 def test_several_servers_cannot_get_the_same_address() -> None:
     with pytest.raises(Invalid, match="cannot be the address of several servers"):
         servers = [Address("a.invalid"), Address("b.invalid")]
