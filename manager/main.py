@@ -55,7 +55,7 @@ from pyswarm.api import RotateRequest
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_isolated, within
 from pyswarm.errors import Fatal, Unavailable
-from pyswarm.host import clones, full_disk, manager_findings, nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.host import clones, full_disk, heap, manager_findings, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import keep_threads_at_fork, raise_file_limit, restart_after_thread_exhaustion
 from pyswarm.host.nodeconfig import DAMAGED_RECORDS, SOCKET_GROUP, NodeConfig
 from pyswarm.host.spans import watch_stalls, write_on_signal
@@ -204,6 +204,7 @@ class Manager:
                 group.create_task(self._backups.keep_saving())
                 group.create_task(self._backups.keep_sending())
                 group.create_task(gc_tuning.keep_collecting())
+                group.create_task(heap.keep_trimming())
                 if self._config.service_manager == "supervisor":
                     group.create_task(supervisor.keep(self._config.state, self._config.run))
         finally:

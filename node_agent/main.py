@@ -71,7 +71,7 @@ from pyswarm.clock import SystemClock, in_step
 from pyswarm.concurrency import run_isolated
 from pyswarm.docker import human
 from pyswarm.errors import Cloned, Contested, Fatal, NotAdmitted, PyswarmError, Removed
-from pyswarm.host import addresses, clones, daemons, nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.host import addresses, clones, daemons, heap, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import (
     keep_threads_at_fork,
     lacking,
@@ -504,6 +504,7 @@ class Agent:
             self._identity.run,
             self._docker_relay.run,
             restart_after_thread_exhaustion,
+            heap.keep_trimming,
             self._housekeeping.rotate_logs,
             self._follow_port,
             self._follow_managers,

@@ -1,0 +1,25 @@
+"""Returns a daemon's freed memory to the kernel.
+
+glibc's malloc shrinks a heap only at its end. One live block there keeps the freed buffers of an upload resident."""
+
+from __future__ import annotations
+
+import asyncio
+import ctypes
+
+from pyswarm.clock import in_step
+
+TRIM_PERIOD = 10.0
+_libc = ctypes.CDLL(None)
+
+
+def trim() -> None:
+    """Release the unused pages inside all heaps. Does nothing with other C libraries."""
+    if hasattr(_libc, "malloc_trim"):
+        _libc.malloc_trim(ctypes.c_size_t(0))
+
+
+async def keep_trimming() -> None:
+    while True:
+        await asyncio.sleep(in_step(TRIM_PERIOD))
+        trim()
