@@ -120,7 +120,9 @@ async def test_a_build_that_needs_too_much_memory_is_killed(lab: Lab, images: Im
 
 async def test_a_build_cannot_start_too_many_processes(lab: Lab, images: Images) -> None:
     script = "for each in $(/busybox seq 400); do /busybox sleep 100 & done"
-    assert "can't fork" in await failure_of(lab, images, script, Limits(memory=MEMORY, processes=300))
+    output = await failure_of(lab, images, script, Limits(memory=MEMORY, processes=300))
+    # buildah and the runtime share the limit with the shell, and any of them may get EAGAIN first.
+    assert "resource temporarily unavailable" in output.lower()
 
 
 async def test_a_slow_build_is_stopped_and_its_cache_deleted(lab: Lab, images: Images) -> None:
