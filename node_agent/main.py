@@ -22,6 +22,7 @@ from typing import Any
 from node_agent import address_change, shutdown
 from node_agent.archive.container_rootfs import ContainerFiles
 from node_agent.archive.files import Files
+from node_agent.commands.after_cleanup import after_cleanup
 from node_agent.commands.containers import ContainerCommands
 from node_agent.commands.dockerd import DockerCommands
 from node_agent.commands.images import ImageCommands
@@ -276,7 +277,8 @@ class Agent:
                 self._worker.set_stop_options,
             ).handlers(),
         )
-        commands = Commands(*map(self._reserve.lend_to, handlers))
+        with_reserve = map(self._reserve.lend_to, handlers)
+        commands = Commands(*(after_cleanup(each, self._worker.wait_for_cleanup) for each in with_reserve))
         streams = StreamHandlers(self._runtime, self._logs, commands, self._worker.added_groups)
         self._local_control = LocalControl(
             config=self._config,

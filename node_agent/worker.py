@@ -57,7 +57,8 @@ CONNECT_TIMEOUT = 10.0
 """Seconds allowed for connecting a running container to another network."""
 REMOVAL_TIMEOUT = 10.0
 """Seconds to wait for the cleanup of a task that the managers removed. Its exit was reported earlier."""
-
+CLEANUP_TIMEOUT = 60.0
+"""Seconds after a task's end during which its cleanup may hold up commands. A dead NFS server can block it forever."""
 SWEEP_TIMEOUT = 5.0
 """Seconds that further assignments wait for the removal of unassigned tasks, which a stalled disk holds up."""
 
@@ -611,6 +612,13 @@ class Worker:
                     for id, supervisor in self._supervisors.items()
                 ):
                     await self._task_removed.wait()
+
+    async def wait_for_cleanup(self) -> None:
+        """Wait until the tasks whose end was reported have released their volumes and images; see CLEANUP_TIMEOUT."""
+        for supervisor in list(self._supervisors.values()):
+            if supervisor.reported and supervisor.runner is not None and not supervisor.runner.done():
+                age = max(0.0, self._context.clock.now() - supervisor.status.timestamp)
+                await until_first(supervisor.runner, timeout=max(0.0, CLEANUP_TIMEOUT - age))
 
     async def _forget(self, supervisor: Supervisor) -> None:
         await self._records.on_disk.forget(supervisor.id)

@@ -19,7 +19,7 @@ from node_agent.task.lifecycle import StopOverrides
 from node_agent.task.offline_restart import ManagerLink
 from node_agent.task.preparation import generic_resources
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
-from node_agent.worker import Worker
+from node_agent.worker import CLEANUP_TIMEOUT, Worker
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import (
@@ -439,6 +439,35 @@ async def test_waiting_for_a_removed_task_returns_when_it_is_cleaned_up(bench: B
         await worker.apply(delta(removed_tasks=("t1",)))
         await waiting
         assert bench.machine.layers == {"t2"} == set(bench.machine.containers) == set(worker.tasks())
+
+
+async def test_a_slow_cleanup_delays_commands_but_not_the_report(bench, monkeypatch):
+    released = asyncio.Event()
+    monkeypatch.setattr(FakeStorage, "release", lambda *_, **__: released.wait())
+    async with bench.agent() as worker:
+        await worker.apply(full(task(image="job"), task("t2")))
+        await bench.reaches("t1", S.COMPLETE)
+        await bench.reaches("t2", S.RUNNING)
+        waiting = asyncio.create_task(worker.wait_for_cleanup())
+        await asyncio.sleep(0.05)
+        assert not waiting.done()
+        released.set()
+        await asyncio.wait_for(waiting, DEADLINE)
+        assert sum(worker.tasks_per_image().values()) == 1
+
+
+async def test_a_hung_cleanup_stops_delaying_commands(bench, monkeypatch):
+    released = asyncio.Event()
+    monkeypatch.setattr(FakeStorage, "release", lambda *_, **__: released.wait())
+    async with bench.agent() as worker:
+        await worker.apply(full(task(image="job")))
+        await bench.reaches("t1", S.COMPLETE)
+        later = SystemClock().now() + CLEANUP_TIMEOUT
+        monkeypatch.setattr(SystemClock, "now", lambda _: later)
+        await asyncio.wait_for(worker.wait_for_cleanup(), DEADLINE)
+        assert worker.tasks_per_image()
+        released.set()
+        await bench.until(lambda: not worker.tasks_per_image())
 
 
 async def test_unknown_containers_are_removed(bench: Bench) -> None:
