@@ -1,5 +1,5 @@
 """What programs and scripts can use of pyswarm: commands with their flags, routes of the Engine API, gRPC methods, and
-the functions and classes of the packages `compose` and `pyswarm`.
+the Python names that `pyswarm/public.py` declares. The records up to 0.3.0 hold every name of `compose` and `pyswarm`.
 
 `python -m tests.surface FILE` records this once for each release, and tests/unit/test_released.py checks later versions
 against it. Modules are imported by their original names, which work in every release.
@@ -20,7 +20,9 @@ from typing import Any
 
 import click
 
-PACKAGES = ("compose", "pyswarm")
+from pyswarm import public
+
+PACKAGES = ("compose", "deployer", "pyswarm")
 INNER = ("pyswarm.v1", "pyswarm.cli")
 """Packages that are not public: code generated from proto/, and the command line's internals."""
 FACADES = ("pyswarm.objects", "pyswarm.api.node_commands")
@@ -110,8 +112,18 @@ def parameters(value: Any) -> Sequence[str] | None:
     ]
 
 
+def is_public(path: str) -> bool:
+    module, _, name = path.partition(":")
+    owner, _, member = name.partition(".")
+    if (module, owner) == ("pyswarm.client", "Client") and member:
+        return member in public.CLIENT_METHODS
+    in_data_module = any(f"{module}.".startswith(f"{data}.") for data in public.DATA_MODULES)
+    return in_data_module or any(f"{listed}.".startswith(f"{module}.{owner}.") for listed in public.NAMES)
+
+
 def everything() -> Mapping[str, Any]:
-    return {"commands": commands(), "routes": routes(), "methods": methods(), "functions": functions()}
+    promised = {path: signature for path, signature in functions().items() if is_public(path)}
+    return {"commands": commands(), "routes": routes(), "methods": methods(), "functions": promised}
 
 
 if __name__ == "__main__":
