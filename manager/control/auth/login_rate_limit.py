@@ -5,19 +5,24 @@ Failures are counted per account, per client address, and per combination of the
 short, because many users can share one address behind a proxy or NAT.
 
 An attacker must not be able to lock a user out by failing on purpose. If the user has signed in from an address before,
-attempts from there are therefore limited only by the counter for that combination of account and address."""
+attempts from there are therefore limited only by the counter for that combination of account and address.
+
+An attempt counts as a failure from the moment it is admitted, so that simultaneous attempts cannot skip the wait."""
 
 from __future__ import annotations
 
 import ipaddress
 import math
-from collections import OrderedDict
+from collections import Counter, OrderedDict
+from collections.abc import Generator
+from contextlib import contextmanager
 from dataclasses import dataclass
 
-from pyswarm.errors import PermissionDenied
+from pyswarm.clock import Clock
+from pyswarm.errors import PermissionDenied, Unavailable
 
 MAX_ENTRIES = 10_000
-"""The maximum number of failure counters, and of remembered sign-in addresses. The oldest are dropped first."""
+"""The maximum number of failure counters, and of remembered sign-in addresses."""
 RESET_AFTER = 3600.0
 """Seconds without a failure after which a counter is reset."""
 
@@ -48,9 +53,32 @@ class _Failures:
 
 class LoginRateLimiter:
     def __init__(self) -> None:
-        self._failures: OrderedDict[_Key, _Failures] = OrderedDict()
+        self._failures: dict[_Key, _Failures] = {}
+        self._pending: Counter[_Key] = Counter()
+        """The attempts that were admitted and have no result yet."""
         self._known: OrderedDict[_Key, None] = OrderedDict()
         """The accounts and addresses of successful sign-ins."""
+
+    @contextmanager
+    def attempt(self, name: str, source: str, clock: Clock) -> Generator[None]:
+        """Admit a sign-in attempt for the `with` block that checks its password, or raise PermissionDenied.
+
+        The attempt is refunded if the block succeeds, or raises Unavailable because it could not check the password.
+        Any other end is a failure, including cancellation."""
+        self.check(name, source, clock.now())
+        counted = Counter(_keys(name, source))
+        self._pending += counted
+        try:
+            yield
+        except Unavailable:
+            raise
+        except BaseException:
+            self.failed(name, source, clock.now())
+            raise
+        else:
+            self.succeeded(name, source)
+        finally:
+            self._pending -= counted
 
     def check(self, name: str, source: str, now: float) -> None:
         """Raise PermissionDenied if this sign-in attempt is rate limited because of earlier failures."""
@@ -62,19 +90,26 @@ class LoginRateLimiter:
             raise PermissionDenied(f"too many wrong passwords: try again in {math.ceil(wait)} s")
 
     def _wait(self, key: _Key, now: float) -> float:
-        failures, rule = self._failures.get(key), key[0]
-        if failures is None or failures.count < rule.free_attempts or now - failures.last > RESET_AFTER:
+        rule, pending = key[0], self._pending[key]
+        count = self._count(key, now) + pending
+        if count < rule.free_attempts:
             return 0.0
-        doubled = 2.0 ** min(failures.count - rule.free_attempts, 20)
-        return failures.last + min(doubled, rule.max_wait) - now
+        doubled = 2.0 ** min(count - rule.free_attempts, 20)
+        elapsed = 0.0 if pending else now - self._failures[key].last
+        return min(doubled, rule.max_wait) - elapsed
+
+    def _count(self, key: _Key, now: float) -> int:
+        failures = self._failures.get(key)
+        return failures.count if failures is not None and now - failures.last <= RESET_AFTER else 0
 
     def failed(self, name: str, source: str, now: float) -> None:
         for key in _keys(name, source):
-            previous = self._failures.pop(key, None)
-            count = previous.count if previous is not None and now - previous.last <= RESET_AFTER else 0
-            self._failures[key] = _Failures(count + 1, now)
-        while len(self._failures) > MAX_ENTRIES:
-            self._failures.popitem(last=False)
+            self._failures[key] = _Failures(self._count(key, now) + 1, now)
+        if len(self._failures) > MAX_ENTRIES:
+            # The lowest counters go first, so that a flood of other names does not end an account's wait.
+            ranked = sorted(self._failures, key=lambda key: (self._count(key, now), self._failures[key].last))
+            for key in ranked[: MAX_ENTRIES // 10]:
+                del self._failures[key]
 
     def succeeded(self, name: str, source: str) -> None:
         """Reset the failures of this account from this address. Failures from other addresses still count."""
@@ -91,10 +126,19 @@ def _keys(name: str, source: str) -> tuple[_Key, _Key, _Key]:
     return (ACCOUNT_FROM_ADDRESS, name, network), (ACCOUNT, name, ""), (ADDRESS, "", network)
 
 
+def unmapped(source: str) -> str:
+    """Return `a.b.c.d` for `::ffff:a.b.c.d`, which is how a dual-stack socket reports an IPv4 client. Any other text is
+    returned unchanged."""
+    try:
+        return str(ipaddress.IPv6Address(source).ipv4_mapped or source)
+    except ValueError:
+        return source
+
+
 def _network(source: str) -> str:
     """Return the address, or its /64 for IPv6: one client usually has the whole prefix."""
     try:
-        address = ipaddress.ip_address(source)
+        address = ipaddress.ip_address(unmapped(source))
     except ValueError:
         return source
     return str(address) if address.version == 4 else str(ipaddress.ip_network((address, 64), strict=False))

@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import TypeVar
 
 from manager.control.auth import passwords
-from manager.control.auth.login_rate_limit import LoginRateLimiter
+from manager.control.auth.login_rate_limit import LoginRateLimiter, unmapped
 from manager.control.auth.rbac import RANK, access_of, session_digest
 from manager.controller import Controller
 from manager.planner import Transaction
@@ -48,8 +48,11 @@ IDLE_TIMEOUT = 1800.0
 """Seconds without activity after which a session ends."""
 MAX_QUEUED_CHECKS = 20
 """The maximum number of queued password checks. They run one at a time, because each takes 32 MiB."""
+MAX_NAME = 63
+MAX_SOURCE = 100
+"""The maximum length of a sign-in's client address. An IPv6 address with a zone has up to 61 characters."""
 BAD_CREDENTIALS = "incorrect user name or password"
-_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.@+-]{0,62}")
+_NAME = re.compile(rf"[A-Za-z0-9][A-Za-z0-9_.@+-]{{0,{MAX_NAME - 1}}}")
 _STACK = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
 
 
@@ -130,7 +133,9 @@ class UserService:
 
     async def sign_in(self, request: SignInRequest, peer: Peer) -> SignInResponse:
         del peer
-        known = await self._authenticate(request.name, request.password, request.source)
+        _check_lengths(request)
+        source = unmapped(request.source)
+        known = await self._authenticate(request.name, request.password, source)
         token, now = secrets.token_urlsafe(32), self._clock.now()
 
         def write(tx: Transaction) -> None:
@@ -145,7 +150,7 @@ class UserService:
             _write(tx, _with_user(users, replace(user, sessions=(*unexpired, session))))
 
         await self._controller.submit(write)
-        log.info("%s signed in from %s", known.name, request.source or "this machine")
+        log.info("%s signed in from %s", known.name, source or "this machine")
         return SignInResponse(session=token, ends=now + IDLE_TIMEOUT)
 
     async def renew_session(self, request: Empty, peer: Peer) -> Empty:
@@ -185,17 +190,15 @@ class UserService:
     async def _authenticate(self, name: str, password: str, source: str) -> User:
         """Return the user with this name and password. Raises PermissionDenied; an unknown name gives the same message
         after the same delay."""
-        self._attempts.check(name, source, self._clock.now())
-        users = await self._controller.read_latest(users_of)
-        user = next((each for each in users if each.name == name), None)
-        stored = self._unseal(user.password) if user is not None and user.password else b""
-        fits = await self._run_hash(lambda: passwords.matches(password, stored))
-        if user is None or not fits:
-            self._attempts.failed(name, source, self._clock.now())
-            log.warning("failed sign-in for %r from %s", name[:100], source or "this machine")
-            raise PermissionDenied(BAD_CREDENTIALS)
-        self._attempts.succeeded(name, source)
-        return user
+        with self._attempts.attempt(name, source, self._clock):
+            users = await self._controller.read_latest(users_of)
+            user = next((each for each in users if each.name == name), None)
+            stored = self._unseal(user.password) if user is not None and user.password else b""
+            fits = await self._run_hash(lambda: passwords.matches(password, stored))
+            if user is None or not fits:
+                log.warning("failed sign-in for %r from %s", name, source or "this machine")
+                raise PermissionDenied(BAD_CREDENTIALS)
+            return user
 
     async def _digest(self, password: str) -> bytes:
         return self._seal(await self._run_hash(lambda: passwords.digest(password)))
@@ -205,8 +208,11 @@ class UserService:
             raise Unavailable("too many concurrent sign-ins: try again in a moment")
         self._waiting += 1
         try:
-            async with self._hash_lock:
-                return await asyncio.to_thread(work)
+            await self._hash_lock.acquire()
+            # Cancelling the caller does not stop the thread, so the thread's end releases the lock.
+            hashing = asyncio.get_running_loop().run_in_executor(None, work)
+            hashing.add_done_callback(lambda _: self._hash_lock.release())
+            return await asyncio.shield(hashing)
         finally:
             self._waiting -= 1
 
@@ -261,11 +267,23 @@ def _new(tx: Transaction, request: SaveUserRequest, users: Sequence[User]) -> Us
     return User(id=tx.view.new_id(), name=request.name, grants=request.grants, created_at=tx.now)
 
 
+def _check_lengths(request: SignInRequest) -> None:
+    """Raise PermissionDenied if a field is too long. Anyone can send a sign-in, and its fields are queued, logged and
+    kept by the rate limit."""
+    for field, value, limit in (
+        ("user name", request.name, MAX_NAME),
+        ("password", request.password, passwords.MAX_LENGTH),
+        ("client address", request.source, MAX_SOURCE),
+    ):
+        if len(value) > limit:
+            raise PermissionDenied(f"the {field} is longer than {limit} characters")
+
+
 def _check(request: SaveUserRequest) -> None:
     """Raise Invalid if the request is invalid."""
     if not _NAME.fullmatch(request.name):
         raise Invalid(
-            f"invalid user name {request.name[:100]!r}: use up to 63 letters, digits and _ . @ + -, "
+            f"invalid user name {request.name[:100]!r}: use up to {MAX_NAME} letters, digits and _ . @ + -, "
             "starting with a letter or a digit"
         )
     if request.name == "root":

@@ -42,7 +42,7 @@ from pyswarm.api import (
     node_commands,
 )
 from pyswarm.clock import SystemClock
-from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, PyswarmError
+from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.objects import ContainerStats, Grant, ManagerStatus, TaskState, TaskStatus
 from pyswarm.specs import (
     STACK_LABEL,
@@ -591,6 +591,73 @@ async def test_password_guessing_is_rate_limited(monkeypatch):
         with pytest.raises(PermissionDenied, match="too many wrong passwords"):
             await c.sign_in("ann", "right")
         await c.sign_in("ann", "right", "192.0.2.2")
+
+
+async def test_simultaneous_guesses_do_not_skip_the_wait():
+    async with cluster() as c:
+        await c.user("ann", SHOP, password="correct horse battery")
+        errors = await asyncio.gather(*(c.sign_in("ann", "guess") for _ in range(20)), return_exceptions=True)
+        assert [str(error) for error in errors].count(users.BAD_CREDENTIALS) == 5
+
+
+async def test_cancelled_guesses_count_and_are_hashed_one_at_a_time(monkeypatch):
+    hashes = []
+
+    def start_hash(executor, work):
+        hashes.append(asyncio.Future())
+        return hashes[-1]
+
+    async with cluster() as c:
+        with monkeypatch.context() as patch:
+            patch.setattr(asyncio.get_running_loop(), "run_in_executor", start_hash)
+            for _ in range(5):
+                guess = asyncio.create_task(c.sign_in("ann", "guess"))
+                for _ in range(50):
+                    await asyncio.sleep(0)
+                guess.cancel()
+                await asyncio.wait([guess])
+        assert len(hashes) == 1
+        hashes[0].set_result(False)
+        with pytest.raises(PermissionDenied, match="too many wrong passwords"):
+            await c.sign_in("ann", "guess")
+
+
+async def test_successful_and_unchecked_sign_ins_are_refunded(monkeypatch):
+    async with cluster() as c:
+        await c.user("ann", SHOP, password="correct horse battery")
+        with monkeypatch.context() as patch:
+            patch.setattr(users, "MAX_QUEUED_CHECKS", 0)
+            for _ in range(6):
+                with pytest.raises(Unavailable):
+                    await c.sign_in("ann", "correct horse battery")
+        for number in range(25):
+            await c.sign_in("ann", "correct horse battery", f"192.0.2.{number}")
+
+
+@pytest.mark.parametrize("field", ["name", "password", "source"])
+async def test_an_oversized_sign_in_field_is_refused_before_use(field):
+    async with cluster() as c:
+        with pytest.raises(PermissionDenied, match="is longer than"):
+            await c.sign_in(**{"name": "ann", "password": "guess", field: "x" * 2000})
+
+
+def test_ipv4_clients_of_a_dual_stack_socket_are_told_apart():
+    attempts = LoginRateLimiter()
+    for _ in range(5):
+        attempts.failed("ann", "::ffff:192.0.2.1", 0.0)
+    attempts.check("ann", "::ffff:192.0.2.2", 0.0)
+    with pytest.raises(PermissionDenied):
+        attempts.check("ann", "192.0.2.1", 0.0)
+
+
+def test_a_flood_of_other_names_does_not_end_a_wait():
+    attempts = LoginRateLimiter()
+    for _ in range(5):
+        attempts.failed("ann", "192.0.2.1", 0.0)
+    for number in range(6000):
+        attempts.failed(f"user{number}", "192.0.2.2", 0.0)
+    with pytest.raises(PermissionDenied):
+        attempts.check("ann", "192.0.2.1", 0.0)
 
 
 def test_a_password_is_verified_by_its_salted_hash(monkeypatch):
