@@ -7,13 +7,17 @@ quotes support the shell's escapes. Variables are interpolated in unquoted and d
 from __future__ import annotations
 
 import re
+from collections import ChainMap
 from collections.abc import Callable, Mapping
+from typing import cast
 
+from compose.budget import Budget, byte_size
 from compose.errors import ComposeErrors, Position, Source, refusal
 from compose.interpolate import Substitution, TemplateError
 
 Lookup = Callable[[str], "str | None"]
 _SPACES = "\t\v\f\r \x85\xa0"
+_BLANK = re.compile(r"(?:\s+|#[^\n]*)*")
 _EXPORT = re.compile(r"export[\t\v\f\r \x85\xa0]+")
 _ESCAPE = re.compile(r"""\\(?:([abcfnrtv$"\\])|(0\d{0,3}))""")
 _PLAIN = re.compile(r"[\w.,:/@%+=-]*")
@@ -49,14 +53,15 @@ def parse(
     lookup: Lookup = nothing,
     above: Mapping[str, str] | None = None,
     blank: set[str] | None = None,
+    budget: Budget | None = None,
 ) -> dict[str, str]:
     """Parse an environment file, and return its variables. Raises ComposeErrors with the line number.
 
     A `${NAME}` in a value is looked up in the surrounding environment (`lookup`) first. `above` holds the variables of
     the env files that were read before this one, which values may also refer to. The names of unset variables
-    that values refer to are added to `blank`.
+    that values refer to are added to `blank`. `budget` is that of the load; without it, the file gets its own.
     """
-    return _Parser(source, lookup, above or {}, set() if blank is None else blank).parse()
+    return _Parser(source, lookup, above or {}, set() if blank is None else blank, budget or Budget()).parse()
 
 
 def render(values: Mapping[str, str]) -> str:
@@ -67,11 +72,14 @@ def render(values: Mapping[str, str]) -> str:
     )
 
 
-def parse_raw(source: Source, lookup: Lookup = nothing) -> dict[str, str]:
+def parse_raw(source: Source, lookup: Lookup = nothing, budget: Budget | None = None) -> dict[str, str]:
     """Parse a file with `format: raw`: each line is a literal NAME=value, without quoting, trailing comments or
     interpolation."""
     found: dict[str, str] = {}
+    budget = budget or Budget()
     for number, line in enumerate(source.text.split("\n"), 1):
+        position = Position(source, number, 1)
+        budget.spend(position, values=1)
         line = line.rstrip("\r").lstrip()
         if not line or line.startswith("#"):
             continue
@@ -83,6 +91,7 @@ def parse_raw(source: Source, lookup: Lookup = nothing) -> dict[str, str]:
                 raise _not_utf8(source, number, name)
             found[name] = value
         elif (inherited := lookup(name)) is not None:
+            budget.spend(position, size=byte_size(inherited))
             found[name] = inherited
     return found
 
@@ -100,50 +109,51 @@ def _error(source: Source, line: int, message: str) -> ComposeErrors:
 
 
 class _Parser:
-    def __init__(self, source: Source, lookup: Lookup, above: Mapping[str, str], blank: set[str]) -> None:
+    def __init__(
+        self, source: Source, lookup: Lookup, above: Mapping[str, str], blank: set[str], budget: Budget
+    ) -> None:
+        self._budget = budget
         self._blank = blank
         self._source = source
         self._text = source.text
         self._lookup = lookup
         self._earlier = above
         self._at = 0
+        self._position = Position(source, 1, 1)
+        """The line on which the current statement starts."""
 
     def parse(self) -> dict[str, str]:
         found: dict[str, str] = {}
-        known = dict(self._earlier)
+        environment = _Environment(
+            self._lookup, ChainMap(found, cast("dict[str, str]", self._earlier))
+        )  # only read
+        start = 0
         while self._to_statement():
-            start = self._at
+            line = self._position.line + self._text.count("\n", start, self._at)
+            start, self._position = self._at, Position(self._source, line, 1)
+            self._budget.spend(self._position, values=1)
             name, inherited = self._name()
             if inherited:
                 value = self._lookup(name)
                 if value is None:
                     continue
+                self._budget.spend(self._position, size=byte_size(value))
             else:
-                value = self._value(_Environment(self._lookup, known))
+                value = self._value(environment)
                 if _INVALID_BYTES.search(name + value):
-                    raise _not_utf8(self._source, self._line(start), name)
+                    raise _not_utf8(self._source, line, name)
             if not name[:1].isdigit():
-                found[name] = known[name] = value
+                found[name] = value
         return found
-
-    def _line(self, at: int) -> int:
-        return self._text.count("\n", 0, at) + 1
 
     def _to_statement(self) -> bool:
         """Advance to the next statement, skipping blank lines and comments.
 
         Returns False at the end of the file.
         """
-        text = self._text
-        while self._at < len(text):
-            if text[self._at].isspace():
-                self._at += 1
-            elif text[self._at] == "#":
-                end = text.find("\n", self._at)
-                self._at = len(text) if end < 0 else end
-            else:
-                return True
-        return False
+        if blank := _BLANK.match(self._text, self._at):
+            self._at = blank.end()
+        return self._at < len(self._text)
 
     def _name(self) -> tuple[str, bool]:
         """Parse a variable's name. Returns the name, and whether it stands alone without `=value`."""
@@ -158,7 +168,7 @@ class _Parser:
                 rest = text[start:].split("\n", 1)[0]
                 raise _error(
                     self._source,
-                    self._line(self._at),
+                    self._position.line,
                     f'unexpected character "{char}" in variable name "{rest}": write NAME=value',
                 )
             end += 1
@@ -166,7 +176,7 @@ class _Parser:
         if " " in name:
             raise _error(
                 self._source,
-                self._line(self._at),
+                self._position.line,
                 f'variable name "{name}" contains a space: write NAME=value',
             )
         bare = end >= len(text) or text[end] == "\n"
@@ -179,15 +189,13 @@ class _Parser:
         quote = self._text[self._at : self._at + 1]
         if quote in ("'", '"'):
             return self._quoted(quote, environment)
-        start = self._at
         end = self._text.find("\n", self._at)
         end = len(self._text) if end < 0 else end
         value = self._text[self._at : end].split(" #", 1)[0].rstrip()
         self._at = min(end + 1, len(self._text))
-        return self._expand(value, environment, start)
+        return self._expand(value, environment)
 
     def _quoted(self, quote: str, environment: Mapping[str, str]) -> str:
-        start = self._at
         chars: list[str] = []
         escaped = False
         for index in range(self._at + 1, len(self._text)):
@@ -196,7 +204,7 @@ class _Parser:
                 if not escaped:
                     self._at = index + 1
                     value = "".join(chars)
-                    return value if quote == "'" else self._expand(_unescape(value), environment, start)
+                    return value if quote == "'" else self._expand(_unescape(value), environment)
                 escaped = False
                 chars.append(char)
             elif char == "\\" and not escaped:
@@ -207,16 +215,16 @@ class _Parser:
                     escaped = False
                 chars.append(char)
         shown = self._text[self._at :].split("\n", 1)[0]
-        raise _error(self._source, self._line(start), f"quoted value {shown} has no closing {quote}")
+        raise _error(self._source, self._position.line, f"quoted value {shown} has no closing {quote}")
 
-    def _expand(self, value: str, environment: Mapping[str, str], start: int) -> str:
+    def _expand(self, value: str, environment: Mapping[str, str]) -> str:
         if "$" not in value:
             return value
-        substitution = Substitution(environment)
+        substitution = Substitution(environment, self._budget, self._position)
         try:
             filled = substitution.fill(value)
         except TemplateError as error:
-            raise _error(self._source, self._line(start), str(error)) from None
+            raise _error(self._source, self._position.line, str(error)) from None
         self._blank |= substitution.blank
         return filled
 

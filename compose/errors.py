@@ -18,10 +18,13 @@ class Source:
     text: str = field(default="", repr=False)
     directory: str = ""
     """Absolute directory of the file; "" for standard input."""
+    _lines: list[str] = field(default_factory=list[str], init=False, repr=False)
 
     def line(self, number: int) -> str:
         """Return line `number` (counting from 1) without its line ending, or "" if there is no such line."""
-        lines = self.text.splitlines()
+        lines = self._lines
+        if not lines:
+            lines.extend(self.text.splitlines())
         return lines[number - 1] if 0 < number <= len(lines) else ""
 
 
@@ -39,6 +42,8 @@ class Position(NamedTuple):
 
 
 NOWHERE = Position(Source("<none>"))
+MAX_EXCERPT = 400
+"""Maximum number of characters that an excerpt shows of a line."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +70,9 @@ class Problem:
         line = position.source.line(position.line)
         if not line:
             return ""
-        indent = "".join("\t" if char == "\t" else " " for char in line[: position.column - 1])
+        start = max(0, min(position.column - MAX_EXCERPT // 2, len(line) - MAX_EXCERPT))
+        line = line[start : start + MAX_EXCERPT]
+        indent = "".join("\t" if char == "\t" else " " for char in line[: position.column - 1 - start])
         number = f"{position.line:>5} | "
         return f"{number}{line}\n{' ' * (len(number) - 2)}| {indent}^"
 

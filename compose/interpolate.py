@@ -12,7 +12,8 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from compose.errors import Report
+from compose.budget import Budget, byte_size
+from compose.errors import NOWHERE, Position, Report
 from compose.tree import Node, child_path
 
 MAX_NESTING = 50
@@ -36,24 +37,33 @@ class Variable:
 
 
 class Substitution:
-    """Interpolates templates from an environment, and records which variables were unset."""
+    """Interpolates templates from an environment, and records which variables were unset.
 
-    def __init__(self, environment: Mapping[str, str]) -> None:
+    It spends from `budget`, by default one of its own, in the name of the template at `position`."""
+
+    def __init__(
+        self, environment: Mapping[str, str], budget: Budget | None = None, position: Position = NOWHERE
+    ) -> None:
         self.environment = environment
+        self._budget = budget or Budget()
+        self._position = position
         self.unset: list[str] = []
         self.blank: set[str] = set()
         """The `unset` variables, and the unset ones whose default is empty."""
         self.used: list[str] = []
 
     def fill(self, template: str, depth: int = 0) -> str:
-        """Return `template` with its variables replaced. Raises TemplateError."""
+        """Return `template` with its variables replaced. Raises TemplateError or OverBudget."""
         if depth > MAX_NESTING:
             raise TemplateError(f"variables are nested more than {MAX_NESTING} deep")
+        if depth:  # each level of nesting holds its own copy of the operand
+            self._budget.spend(self._position, size=byte_size(template))
         parts: list[str] = []
         start = 0
         while (dollar := template.find("$", start)) >= 0:
             parts.append(template[start:dollar])
             text, start = self._one(template, dollar, depth)
+            self._budget.spend(self._position, values=1, size=byte_size(text))
             parts.append(text)
         parts.append(template[start:])
         return "".join(parts)
@@ -137,15 +147,18 @@ def split_braced(body: str) -> tuple[str, str, str]:
     return "", "", ""
 
 
-def interpolate(node: Node, environment: Mapping[str, str], report: Report, path: str = "") -> Node:
+def interpolate(
+    node: Node, environment: Mapping[str, str], report: Report, path: str = "", budget: Budget | None = None
+) -> Node:
     """Return the tree with variables interpolated in every string value. Keys are not interpolated.
 
-    Errors go to `report`, as does one warning for each unset variable."""
-    return _Interpolation(environment, report).walk(node, path)
+    Errors go to `report`, as does one warning for each unset variable. Raises OverBudget."""
+    return _Interpolation(environment, report, budget or Budget()).walk(node, path)
 
 
 class _Interpolation:
-    def __init__(self, environment: Mapping[str, str], report: Report) -> None:
+    def __init__(self, environment: Mapping[str, str], report: Report, budget: Budget) -> None:
+        self._budget = budget
         self._environment = environment
         self._report = report
         self._warned: set[str] = set()
@@ -169,7 +182,7 @@ class _Interpolation:
         return node
 
     def _text(self, node: Node, template: str, path: str) -> Node:
-        substitution = Substitution(self._environment)
+        substitution = Substitution(self._environment, self._budget, node.pos)
         try:
             filled = substitution.fill(template)
         except TemplateError as error:
@@ -184,8 +197,9 @@ class _Interpolation:
         return Node(filled, node.pos, None, node.tag, via)
 
 
-def variables(node: Node) -> list[Variable]:
-    """Return every variable that the tree's values use, in order of first use."""
+def variables(node: Node, budget: Budget | None = None) -> list[Variable]:
+    """Return every variable that the tree's values use, in order of first use. Raises OverBudget."""
+    budget = budget or Budget()
     found: dict[str, Variable] = {}
     pending = [node]
     while pending:
@@ -196,13 +210,16 @@ def variables(node: Node) -> list[Variable]:
         elif isinstance(value, list):
             pending.extend(reversed(value))
         elif isinstance(value, str) and "$" in value:
-            _collect(value, found, 0)
+            _collect(value, found, 0, budget, current.pos)
     return list(found.values())
 
 
-def _collect(template: str, found: dict[str, Variable], depth: int) -> None:
+def _collect(
+    template: str, found: dict[str, Variable], depth: int, budget: Budget, position: Position
+) -> None:
     start = 0
     while depth <= MAX_NESTING and (dollar := template.find("$", start)) >= 0:
+        budget.spend(position, values=1)
         start = dollar + 2
         if template.startswith("${", dollar):
             end = closing_brace(template, dollar)
@@ -214,7 +231,8 @@ def _collect(template: str, found: dict[str, Variable], depth: int) -> None:
                 kind = operator[-1:]
                 default, alternate = rest if kind == "-" else "", rest if kind == "+" else ""
                 found.setdefault(name, Variable(name, kind == "?", default, alternate))
-                _collect(rest, found, depth + 1)
+                budget.spend(position, size=byte_size(rest))
+                _collect(rest, found, depth + 1, budget, position)
         elif not template.startswith("$$", dollar):
             match = _NAME.match(template, dollar + 1)
             if match is not None:

@@ -17,15 +17,17 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from compose import dotenv, model
+from compose.budget import Budget, OverBudget, byte_size
 from compose.check import check
-from compose.errors import ComposeErrors, Position, Report, Source, refusal
+from compose.errors import NOWHERE, ComposeErrors, Position, Report, Source, refusal
 from compose.interpolate import Variable, interpolate, variables
 from compose.merge import drop_repeats, merge_definition, merge_files, merge_service, settle
 from compose.normalize import default_contexts, named_only, normalize, project_name
 from compose.paths import Resolver, absolute, is_remote
 from compose.project import Content, Project, canonical_form
-from compose.read import Budget, decode, documents
+from compose.read import decode, documents
 from compose.schema import canonical
+from compose.short_syntax import count_ports
 from compose.start import DISK, Files, begin, shown_path
 from compose.start import find_files as find_files
 from compose.start import load_environment as load_environment
@@ -34,9 +36,17 @@ from compose.start import read_env_file as read_env_file
 from compose.start import read_file as read_file
 from compose.tree import Node, below, child_path, mapping, plain, sequence
 from compose.typed import Typed
+from pyswarm.docker.ports import parse_port_range
 
 MAX_FILES = 200
 """Maximum number of files in one project, counting included and extended ones."""
+MAX_DOCUMENTS = 500
+"""Maximum number of YAML documents in one project. Each is merged over all that came before it."""
+MAX_NAME = 255
+"""Maximum length of a project's name, which is repeated in the name of each of its objects."""
+MAX_DIRECTORY = 4096
+"""Maximum length of an included project's directory. Linux accepts no longer path."""
+_VALUES_PER_PORT = 4
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -164,6 +174,11 @@ def _bad_name(name: str) -> str:
     return f'project name "{name}" must consist of a-z, 0-9, "-" and "_" and start with a letter or digit'
 
 
+def _check_name_length(name: str, position: Position) -> None:
+    if len(name) > MAX_NAME:
+        raise refusal(f"the project name is longer than {MAX_NAME} characters", position)
+
+
 def _with_fallbacks(service: Node, key: str, entries: Mapping[str, Node]) -> Node:
     """Return the service with `entries` added to its mapping `key`, such as `environment`.
 
@@ -173,15 +188,15 @@ def _with_fallbacks(service: Node, key: str, entries: Mapping[str, Node]) -> Nod
     return service.having({key: Node({**entries, **mapping(declared)}, declared.pos, declared.keys)})
 
 
-def _passed_through(root: Node) -> set[str]:
+def _passed_through(services: Iterable[Node]) -> list[tuple[str, Node]]:
     """Return the variables that the services and their builds list without a value."""
-    return {
-        name
-        for service in mapping(root.get("services")).values()
+    return [
+        (name, node)
+        for service in services
         for listed in (service.get("environment"), below(service, "build", "args"))
         for name, node in mapping(listed).items()
         if node.value is None
-    }
+    ]
 
 
 class _Layer:
@@ -218,10 +233,11 @@ class _Loader:
         self._budget = Budget()
         self._stdin = stdin
         self._read: list[str] = []
+        self._document_count = 0
         self._variables: dict[str, Variable] = {}
         self._extended: dict[tuple[str, int], Node] = {}
         self._flat: dict[int, tuple[Node, dict[str, Node | None]]] = {}
-        start = begin(files, project_directory, env_files, environ, disk)
+        start = begin(files, project_directory, env_files, environ, disk, self._budget)
         self._files = start.files
         self._directory = start.directory
         self._environment = dict(start.environment)
@@ -238,7 +254,10 @@ class _Loader:
         root, disabled = self._profiles(root, profiles)
         if self._passes.env_files:
             root = self._environment_files(root)
-        self._report.blank_variables |= _passed_through(root) - self._environment.keys()
+        passed = _passed_through(mapping(root.get("services")).values())
+        self._report.blank_variables |= {variable for variable, _ in passed} - self._environment.keys()
+        for service in (*mapping(root.get("services")).values(), *disabled.values()):
+            self._spend_later_expansions(service)
         root = self._normalize(root, name, self._environment)
         disabled_node = mapping(
             self._normalize(Node({"services": Node(disabled)}), name, self._environment).get("services")
@@ -256,6 +275,15 @@ class _Loader:
         if strict and self._report.warnings:
             raise ComposeErrors(self._report.warnings)
         return self._project(root, disabled_node, name)
+
+    def _spend_later_expansions(self, service: Node) -> None:
+        """Count the variables that `normalize` will fill in, and the published ranges that the conversion will list."""
+        for variable, node in _passed_through([service]):
+            self._budget.spend(node.pos, size=byte_size(self._environment.get(variable, "")))
+        for port in sequence(service.get("ports")):
+            published = port.get("published") or port
+            first, last = parse_port_range(published.text()) or (0, 0)
+            self._budget.spend(published.pos, values=_VALUES_PER_PORT * max(last - first, 0))
 
     def template(self, name: str | None, profiles: Sequence[str]) -> dict[str, object]:
         self._report.templates = True
@@ -278,6 +306,8 @@ class _Loader:
         source = self._source(path)
         try:
             return documents(source, self._budget)
+        except OverBudget:
+            raise
         except ComposeErrors:
             line = re.search(r"^name:.*", source.text, re.MULTILINE)
             return documents(replace(source, text=line[0]), self._budget) if line else []
@@ -320,13 +350,16 @@ class _Loader:
             source = decode(text.encode(errors="surrogateescape"), "<stdin>", self._directory)
         else:
             path = str(Path(path).absolute())
-            source = read_file(path, None, self._disk)
+            source = read_file(path, None, self._disk, self._budget)
         self._read.append(path)
         return source
 
     def _collect(self, found: list[Node]) -> list[Node]:
         for document in found:
-            for variable in variables(document):
+            self._document_count += 1
+            if self._document_count > MAX_DOCUMENTS:
+                raise refusal(f"the project has more than {MAX_DOCUMENTS} YAML documents", document.pos)
+            for variable in variables(document, self._budget):
                 self._variables.setdefault(variable.name, variable)
         return found
 
@@ -335,13 +368,15 @@ class _Loader:
         directory's name."""
         given = given or self._environment.get("COMPOSE_PROJECT_NAME")
         if given:
+            _check_name_length(given, NOWHERE)
             if not _NAME.match(given):
                 raise refusal(_bad_name(given))
             return given
         named = [node for document in found if (node := document.get("name")) is not None]
         if named:
-            node = interpolate(named[-1], self._environment, Report(), "name")
+            node = interpolate(named[-1], self._environment, Report(), "name", self._budget)
             if isinstance(node.value, str):
+                _check_name_length(node.value, node.pos)
                 name = project_name(node.value)
                 if not name:
                     self._report.error(_bad_name(node.value), "name", node.pos)
@@ -367,13 +402,20 @@ class _Loader:
 
     def _expand(self, document: Node, layer: _Layer) -> Node:
         filled = (
-            document if self._report.templates else interpolate(document, layer.environment, self._report)
+            document
+            if self._report.templates
+            else interpolate(document, layer.environment, self._report, budget=self._budget)
         )
+        for service in mapping(filled.get("services")).values():
+            for entry in sequence(service.get("ports")):
+                self._budget.spend(entry.pos, values=_VALUES_PER_PORT * count_ports(entry.text()))
         return self._resolver(layer).resolve(canonical(filled, self._report))
 
     def _resolver(self, layer: _Layer) -> Resolver:
         project = None if self._passes.paths else self._directory
-        return Resolver(layer.directory, self._home, project, layer.is_main_file, self._note_bind)
+        return Resolver(
+            layer.directory, self._home, project, layer.is_main_file, self._note_bind, self._budget
+        )
 
     def _note_bind(self, written: str, resolved: str) -> None:
         """Remember a bind's source if it depends on where the project is loaded. By now, $PWD and $HOME have been
@@ -453,6 +495,7 @@ class _Loader:
         base = self._extended_service(siblings, target.text(), inner, [*trail, step])
         if base is None:
             return None
+        self._budget.spend_copy(extends.pos, base)
         return merge_service(base, service, child_path("services", name), self._report).without("extends")
 
     def _extended_file(self, path: str, layer: _Layer, reference: Node, key_path: str) -> Node | None:
@@ -483,7 +526,9 @@ class _Loader:
             )
             return None
         try:
-            found = documents(read_file(path, reference.pos, self._disk), self._budget)
+            found = documents(read_file(path, reference.pos, self._disk, self._budget), self._budget)
+        except OverBudget:
+            raise
         except ComposeErrors as error:
             for problem in error.problems:
                 self._report.error(
@@ -516,12 +561,15 @@ class _Loader:
                 message = f'"{item.text()}" is remote: download it and include the local copy'
                 self._report.error(message, path, item.pos)
                 return None
-        files = [absolute(item.text(), layer.directory, self._home) for item in paths]
+        files = [self._absolute(item, layer) for item in paths]
         given = entry.get("project_directory")
         if given is not None and given.text():
-            directory = absolute(given.text(), layer.directory, self._home)
+            directory = self._absolute(given, layer)
         else:
             directory = str(Path(files[0]).parent)
+        if len(directory) > MAX_DIRECTORY:
+            self._report.error(f"the directory is longer than {MAX_DIRECTORY} characters", path, entry.pos)
+            return None
         environment = self._included_environment(entry, directory, layer)
         if environment is None:
             return None
@@ -537,14 +585,19 @@ class _Loader:
                 root = tree if root is None else merge_files(root, tree, self._report)
         return root if root is None else default_contexts(root, self._resolver(inner).place("."))
 
+    def _absolute(self, written: Node, layer: _Layer) -> str:
+        path = absolute(written.text(), layer.directory, self._home)
+        self._budget.spend(written.pos, size=byte_size(path))
+        return path
+
     def _included_environment(self, entry: Node, directory: str, layer: _Layer) -> Mapping[str, str] | None:
         """Return the variables for interpolating the files of one `include` entry, or None after reporting an error.
 
         They are read from the entry's `env_file`, by default `.env` in `directory`. The variables of the including
         project take precedence over them.
         """
-        given = [item.text() for item in sequence(entry.get("env_file"))]
-        files = [absolute(file, layer.directory, self._home) for file in given if file != "/dev/null"]
+        given = sequence(entry.get("env_file"))
+        files = [self._absolute(item, layer) for item in given if item.text() != "/dev/null"]
         if not given:
             default = Path(directory) / ".env"
             files = [str(default)] if self._disk.is_file(str(default)) else []
@@ -553,13 +606,15 @@ class _Loader:
         found: dict[str, str] = {}
         try:
             for file in files:
-                found.update(
-                    dotenv.parse(read_env_file(file, entry.pos, self._disk), layer.environment.get, found)
-                )
+                source = read_env_file(file, entry.pos, self._disk, self._budget)
+                found |= dotenv.parse(source, layer.environment.get, found, budget=self._budget)
+        except OverBudget:
+            raise
         except ComposeErrors as error:
             for problem in error.problems:
                 self._report.error(problem.message, problem.path, problem.position, problem.related)
             return None
+        self._budget.spend(entry.pos, values=len(layer.environment))
         return {**found, **layer.environment}
 
     def _import(self, root: Node, included: Node) -> Node:
@@ -609,7 +664,7 @@ class _Loader:
             declared = below(service, "environment", name)
             return declared.value if declared is not None and isinstance(declared.value, str) else None
 
-        found: dict[str, Node] = {}
+        position = service.pos
         values: dict[str, str] = {}
         for index, entry in enumerate(sequence(service.get("env_file"))):
             file, required, form = entry.get("path"), entry.get("required"), entry.get("format")
@@ -622,23 +677,26 @@ class _Loader:
             optional = overrides or (required is not None and required.value is False)
             if not optional or self._disk.has(name):
                 with self._reported(f"{path}.env_file[{index}]", file):
-                    source = read_env_file(name, None, self._disk)
+                    source = read_env_file(name, file.pos, self._disk, self._budget)
                     raw = form is not None and form.value == "raw"
                     values |= (
-                        dotenv.parse_raw(source, lookup)
+                        dotenv.parse_raw(source, lookup, self._budget)
                         if raw
-                        else dotenv.parse(source, lookup, values, self._report.blank_variables)
+                        else dotenv.parse(source, lookup, values, self._report.blank_variables, self._budget)
                     )
+            size = sum(byte_size(key + value) for key, value in overrides.items())
+            self._budget.spend(file.pos, values=len(overrides), size=size)
             values.update(overrides)
-            found = {name: Node(value, file.pos) for name, value in values.items()}
-        return found
+            position = file.pos
+        return {name: Node(value, position) for name, value in values.items()}
 
     def _label_files(self, service: Node, path: str) -> dict[str, Node]:
         found: dict[str, Node] = {}
         known: dict[str, str] = {}
         for index, file in enumerate(sequence(service.get("label_file"))):
             with self._reported(f"{path}.label_file[{index}]", file):
-                values = dotenv.parse(read_env_file(self._locate(file.text()), None, self._disk), known.get)
+                source = read_env_file(self._locate(file.text()), file.pos, self._disk, self._budget)
+                values = dotenv.parse(source, known.get, budget=self._budget)
                 known |= values
                 found |= {name: Node(value, file.pos) for name, value in values.items()}
         return found
@@ -653,6 +711,8 @@ class _Loader:
         """
         try:
             yield
+        except OverBudget:
+            raise
         except ComposeErrors as error:
             for problem in error.problems:
                 self._report.error(
@@ -717,10 +777,15 @@ class _Loader:
             value = self._environment.get(variable.text())
             if value is None:
                 return Content(missing=f"variable {variable.text()} is not set")
+            self._budget.spend(variable.pos, size=byte_size(value))
             return Content(value.encode(errors="surrogateescape"))
         if file is not None:
             try:
-                return Content(read_bytes(self._locate(file.text()), file.pos, disk=self._disk))
+                return Content(
+                    read_bytes(self._locate(file.text()), file.pos, disk=self._disk, budget=self._budget)
+                )
+            except OverBudget:
+                raise
             except ComposeErrors as error:
                 return Content(missing=error.problems[0].message)
         return Content()

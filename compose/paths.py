@@ -7,6 +7,7 @@ import posixpath
 import re
 from collections.abc import Callable
 
+from compose.budget import Budget, byte_size
 from compose.tree import Node, below, changed
 
 _REMOTE = re.compile(r"^([a-z][a-z0-9+.-]*://|git@|github\.com/|oci:)", re.IGNORECASE)
@@ -36,7 +37,8 @@ class Resolver:
     - With it, paths in an included or extended file become relative to `project`.
     - With it, paths in one of the project's main files (`own=True`) are left unchanged.
 
-    `on_bind` is called with each bind mount's source, before and after it is resolved.
+    `on_bind` is called with each bind mount's source, before and after it is resolved. The resolved paths count against
+    `budget`, because each repeats its base.
     """
 
     def __init__(
@@ -46,7 +48,9 @@ class Resolver:
         project: str | None = None,
         own: bool = False,
         on_bind: Callable[[str, str], None] | None = None,
+        budget: Budget | None = None,
     ) -> None:
+        self._budget = budget or Budget()
         self._base = base
         self._home = home
         self._project = project
@@ -90,7 +94,11 @@ class Resolver:
         return node
 
     def _path(self, node: Node) -> Node:
-        return node.replaced(self.place(node.text())) if node.text() else node
+        if not node.text():
+            return node
+        path = self.place(node.text())
+        self._budget.spend(node.pos, size=byte_size(path))
+        return node.replaced(path)
 
     def _unless_remote(self, node: Node) -> Node:
         return node if is_remote(node.text()) else self._path(node)

@@ -14,6 +14,9 @@ from typing import Any, cast
 
 import yaml
 
+from compose.budget import MAX_PROJECT_NODES as MAX_PROJECT_NODES
+from compose.budget import Budget as Budget
+from compose.budget import byte_size
 from compose.errors import ComposeErrors, Position, Problem, Source, refusal
 from compose.tree import Node, Scalar
 
@@ -23,7 +26,9 @@ MAX_NODES = 150_000
 """Maximum number of values in one file after expanding aliases. For comparison, a file with a thousand large services
 reaches about a quarter of this limit.
 """
-MAX_PROJECT_NODES = 400_000
+MAX_KEY = 1024
+"""Maximum length of a key, which is repeated in the path of every value below it. YAML sets the same limit for keys
+that are written without `?`."""
 
 _BOMS = ((codecs.BOM_UTF8, "utf-8"), (codecs.BOM_UTF16_LE, "utf-16-le"), (codecs.BOM_UTF16_BE, "utf-16-be"))
 _NULLS = frozenset(("", "~", "null", "Null", "NULL"))
@@ -68,17 +73,6 @@ def decode(data: bytes, name: str, directory: str = "", errors: str = "strict") 
         message = f"not valid {encoding.upper()}: byte 0x{data[error.start]:02x}; save the file as UTF-8"
         raise refusal(message, Position(source, line, column)) from None
     return Source(name, text, directory)
-
-
-class Budget:
-    """Counts down how many more YAML values a project's files may contain in total, as a limit against
-    hostile input.
-    """
-
-    __slots__ = ("left",)
-
-    def __init__(self, nodes: int = MAX_PROJECT_NODES) -> None:
-        self.left = nodes
 
 
 def documents(source: Source, budget: Budget | None = None) -> list[Node]:
@@ -187,6 +181,7 @@ class _Open:
 
     __slots__ = (
         "anchor",
+        "bytes_before",
         "entries",
         "items",
         "key",
@@ -199,8 +194,11 @@ class _Open:
         "tag",
     )
 
-    def __init__(self, pos: Position, anchor: str | None, tag: str, is_mapping: bool) -> None:
+    def __init__(
+        self, pos: Position, anchor: str | None, tag: str, is_mapping: bool, bytes_before: int
+    ) -> None:
         self.pos = pos
+        self.bytes_before = bytes_before
         self.anchor = anchor
         self.tag = tag
         self.entries: dict[str, Node] | None = {} if is_mapping else None
@@ -220,8 +218,11 @@ class _Reader:
     def __init__(self, source: Source, budget: Budget) -> None:
         self._source = source
         self._budget = budget
-        self._anchors: dict[str, tuple[Node, int]] = {}
+        self._anchors: dict[str, tuple[Node, int, int]] = {}
+        """Each anchor's node, with its number of values and its size in bytes."""
         self._nodes = 0
+        self._bytes = 0
+        """The size of all scalars so far, including those that aliases repeat."""
         self._recursive: set[str] = set()
 
     def documents(self) -> Iterator[Node]:
@@ -249,20 +250,19 @@ class _Reader:
 
     def _count(self, amount: int, position: Position) -> None:
         self._nodes += amount
-        self._budget.left -= amount
-        if self._budget.left < 0:
-            message = f"the project's files contain more than {MAX_PROJECT_NODES} values in total"
-            raise refusal(message, position)
         if self._nodes > MAX_NODES:
             raise refusal(
                 f"the file contains more than {MAX_NODES} values after expanding its aliases", position
             )
+        self._budget.spend(position, values=amount)
 
     def _scalar(self, event: yaml.ScalarEvent, stack: list[_Open]) -> Node | None:
         position = self._position(event)
         self._count(1, position)
         top = stack[-1] if stack else None
         text: str = event.value
+        before = self._bytes
+        self._bytes += byte_size(text)
         if top is not None and top.entries is not None and top.key is None and not event.anchor:
             tag = event.tag
             if text == "<<" and (event.implicit[0] or tag == _CORE + "merge"):
@@ -273,7 +273,9 @@ class _Reader:
             self._set_key(top, text, position)
             return None
         node = self._scalar_node(event, text, position)
-        return self._add(node, 1, event.anchor, stack)
+        if event.anchor:
+            self._anchors[event.anchor] = (node, 1, self._bytes - before)
+        return self._add(node, 1, stack)
 
     def _scalar_node(self, event: yaml.ScalarEvent, text: str, position: Position) -> Node:
         tag: str = event.tag or ""
@@ -317,7 +319,7 @@ class _Reader:
         if event.anchor:
             self._recursive.add(event.anchor)
             self._anchors.pop(event.anchor, None)
-        stack.append(_Open(position, event.anchor, tag, is_mapping))
+        stack.append(_Open(position, event.anchor, tag, is_mapping, self._bytes))
 
     def _close(self, stack: list[_Open]) -> Node | None:
         done = stack.pop()
@@ -330,7 +332,8 @@ class _Reader:
             node = Node(entries, done.pos, keys, done.tag)
         if done.anchor:
             self._recursive.discard(done.anchor)
-        return self._add(node, done.size, done.anchor, stack)
+            self._anchors[done.anchor] = (node, done.size, self._bytes - done.bytes_before)
+        return self._add(node, done.size, stack)
 
     def _merge(self, entries: dict[str, Node], keys: dict[str, Position], merged: Node) -> None:
         """Apply YAML's merge key `<<` by adding the entries of `merged` to `entries`.
@@ -354,14 +357,16 @@ class _Reader:
         known = self._anchors.get(name)
         if known is None:
             raise refusal(f"alias *{name} has no anchor &{name} before it", position)
-        node, size = known
+        node, size, repeated_bytes = known
         self._count(size, position)
+        self._bytes += repeated_bytes
+        self._budget.spend(position, size=repeated_bytes)
         top = stack[-1] if stack else None
         if top is not None and top.entries is not None and top.key is None:
             self._check_key(node.value, str(node.value), position)
             self._set_key(top, str(node.value), position)
             return None
-        return self._add(node, size, None, stack)
+        return self._add(node, size, stack)
 
     def _check_key(self, value: object, text: str, position: Position) -> None:
         if isinstance(value, (dict, list)):
@@ -370,6 +375,8 @@ class _Reader:
             raise refusal(f'key {text or "null"} is not a string: write "{text}" in quotes', position)
 
     def _set_key(self, top: _Open, key: str, position: Position) -> None:
+        if len(key) > MAX_KEY:
+            raise refusal(f"a key cannot be longer than {MAX_KEY} characters", position)
         if key in top.keys:
             raise self._duplicate_key(key, position, top.keys[key])
         top.keys[key] = position
@@ -387,10 +394,8 @@ class _Reader:
         message = f'key "{key}" is set twice in one mapping'
         return ComposeErrors([Problem(message, "", position, (("first", first),))])
 
-    def _add(self, node: Node, size: int, anchor: str | None, stack: list[_Open]) -> Node | None:
+    def _add(self, node: Node, size: int, stack: list[_Open]) -> Node | None:
         """Add a finished node to its parent. Returns the node if it is a document's root."""
-        if anchor:
-            self._anchors[anchor] = (node, size)
         if not stack:
             return node
         top = stack[-1]

@@ -41,6 +41,12 @@ def port_range(text: str) -> tuple[int, int]:
     return first, last
 
 
+def count_ports(text: str) -> int:
+    """Return how many ports `parse_port` makes of `text` at most, without making them."""
+    first, last = parse_port_range(split_port_mapping(text).target) or (1, 0)
+    return min(max(last - first + 1, 0), MAX_PORTS)
+
+
 def parse_port(text: str) -> list[dict[str, str | int]]:
     """Expand `[[ip:]published:]target[/protocol]` into ports. Raises ShortSyntaxError."""
     host_ip, published, target, protocol = split_port_mapping(text)

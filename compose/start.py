@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Protocol
 
 from compose import dotenv
+from compose.budget import Budget
 from compose.errors import NOWHERE, Position, Source, refusal
 from compose.read import MAX_BYTES, decode
 
@@ -122,6 +123,7 @@ def begin(
     env_files: Sequence[Path | str],
     environ: Mapping[str, str],
     disk: Files = DISK,
+    budget: Budget | None = None,
 ) -> Start:
     """Determine a project's Compose files, directory and variables. If `files` is empty, search for the Compose files.
 
@@ -129,13 +131,13 @@ def begin(
     """
     given = [Path(path).absolute() for path in env_files]
     first = _directory(files, project_directory)
-    environment = load_environment(first, given, environ, disk)
+    environment = load_environment(first, given, environ, disk, budget)
     if not files:
         named = environment.get("COMPOSE_FILE")
         files = find_files(Path.cwd() if named else first, environment)
     directory = _directory(files, project_directory)
     if directory != first and not given and not environ.get("COMPOSE_ENV_FILES"):
-        environment = load_environment(directory, (), environment, disk)
+        environment = load_environment(directory, (), environment, disk, budget)
     return Start(tuple(str(file) for file in files), directory, environment)
 
 
@@ -171,7 +173,11 @@ def find_files(directory: Path | str, environ: Mapping[str, str]) -> tuple[Path,
 
 
 def load_environment(
-    directory: Path | str, env_files: Sequence[Path | str], environ: Mapping[str, str], disk: Files = DISK
+    directory: Path | str,
+    env_files: Sequence[Path | str],
+    environ: Mapping[str, str],
+    disk: Files = DISK,
+    budget: Budget | None = None,
 ) -> dict[str, str]:
     """Return the variables for interpolation: those from the env files, overridden by `PWD` and `environ`.
 
@@ -185,34 +191,51 @@ def load_environment(
     if not paths and environ.get("COMPOSE_DISABLE_ENV_FILE", "").lower() not in ("1", "t", "true"):
         default = Path(directory) / ".env"
         paths = [str(default)] if disk.is_file(str(default)) else []
-    return {**read_variables(paths, environ, disk), "PWD": str(Path.cwd()), **environ}
+    return {**read_variables(paths, environ, disk, budget), "PWD": str(Path.cwd()), **environ}
 
 
-def read_variables(paths: Sequence[Path | str], environ: Mapping[str, str], disk: Files) -> dict[str, str]:
+def read_variables(
+    paths: Sequence[Path | str], environ: Mapping[str, str], disk: Files, budget: Budget | None = None
+) -> dict[str, str]:
     """Return the variables that env files set. Their values can refer to `environ` and to earlier files."""
     variables: dict[str, str] = {}
+    budget = budget or Budget()
     for path in map(str, paths):
         if path != "/dev/null":
-            variables |= dotenv.parse(read_env_file(path, None, disk), environ.get, variables)
+            variables |= dotenv.parse(
+                read_env_file(path, None, disk, budget), environ.get, variables, budget=budget
+            )
     return variables
 
 
-def read_file(path: str, asked_at: Position | None, disk: Files = DISK) -> Source:
+def read_file(
+    path: str, asked_at: Position | None, disk: Files = DISK, budget: Budget | None = None
+) -> Source:
     """Read a file's text. Raises ComposeErrors that point to where the file was referenced."""
-    return decode(read_bytes(path, asked_at, disk=disk), shown_path(path), str(Path(path).parent))
+    return decode(
+        read_bytes(path, asked_at, disk=disk, budget=budget), shown_path(path), str(Path(path).parent)
+    )
 
 
-def read_env_file(path: str, asked_at: Position | None, disk: Files = DISK) -> Source:
+def read_env_file(
+    path: str, asked_at: Position | None, disk: Files = DISK, budget: Budget | None = None
+) -> Source:
     """Read an env file's text, with a lower size limit than for Compose files.
 
     Raises ComposeErrors that point to where the file was referenced.
     """
-    data = read_bytes(path, asked_at, MAX_ENV_BYTES, disk)
+    data = read_bytes(path, asked_at, MAX_ENV_BYTES, disk, budget)
     return decode(data, shown_path(path), str(Path(path).parent), errors="surrogateescape")
 
 
-def read_bytes(path: str, asked_at: Position | None, limit: int = MAX_BYTES, disk: Files = DISK) -> bytes:
-    """Read a whole file. Raises ComposeErrors if it cannot be read or is larger than `limit` bytes."""
+def read_bytes(
+    path: str,
+    asked_at: Position | None,
+    limit: int = MAX_BYTES,
+    disk: Files = DISK,
+    budget: Budget | None = None,
+) -> bytes:
+    """Read a whole file. Raises ComposeErrors if it cannot be read, or is larger than `limit` bytes or `budget`."""
     try:
         data = disk.read(path, limit + 1)
     except OSError as error:
@@ -220,6 +243,8 @@ def read_bytes(path: str, asked_at: Position | None, limit: int = MAX_BYTES, dis
         raise refusal(message, asked_at or NOWHERE) from None
     except ValueError:
         raise refusal(f"{path!r} is not a valid file path", asked_at or Position(Source("-"))) from None
+    if budget is not None:
+        budget.spend(asked_at or Position(Source(path)), size=len(data))
     if len(data) > limit:
         message = f"{path} is larger than {limit} bytes"
         raise refusal(message, asked_at or Position(Source(path)))
