@@ -55,10 +55,10 @@ async def refusal(client: Client, stack: Stack) -> str:
     if revision is None:
         return ""
     sources = (await client.revision(stack.name, revision.number)).content.sources or StackSources()
-    values = _values_in(sources)
+    values = await asyncio.to_thread(_values_in, sources)
     blank = set(stack.project.blank_variables)
     if stack.project.lacks_dotenv and stack.sources is not None:
-        dotenv_values = _values_in(replace(sources, env_files=(), variables={}))
+        dotenv_values = await asyncio.to_thread(_values_in, replace(sources, env_files=(), variables={}))
         blank |= dotenv_values.keys() - set(stack.sources.stored_variables)
         values = dotenv_values | values
     lost = sorted(name for name in blank if values.get(name))

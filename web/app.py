@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping
-from typing import Any, cast
+from collections.abc import Awaitable, Callable
+from typing import Any
 
 from aiohttp import web
 
@@ -39,12 +39,11 @@ from web import (
     volumes,
 )
 from web.auth import Authenticator
-from web.request import Call, Route, error_response, json_response, read_object
+from web.forms import Form
+from web.request import Call, Route, error_response, json_response, read_body, read_object
 
 log = logging.getLogger(__name__)
 
-MAX_JSON = 16 * 1024 * 1024
-"""The maximum size of a request body, in bytes."""
 MAX_SIGN_IN = 16 * 1024
 """The maximum size of a sign-in request, in bytes."""
 GRACE = 1.0
@@ -97,7 +96,8 @@ def application(auth: Authenticator, clock: Clock, hosts: csrf.Hosts = csrf.loop
             log.exception("%s %s failed", request.method, request.path)
             return error_response(500, f"{type(error).__name__}: {error}")
 
-    app = web.Application(middlewares=[guarded], client_max_size=MAX_JSON)
+    # A route that accepts more than the smallest limit passes its own to `read_body`.
+    app = web.Application(middlewares=[guarded], client_max_size=MAX_SIGN_IN)
     app.on_response_prepare.append(_add_headers)
     app.cleanup_ctx.append(state.watching(auth, clock))
     _add_sessions(app, auth, clock)
@@ -140,12 +140,11 @@ def _add_sessions(app: web.Application, auth: Authenticator, clock: Clock) -> No
     """Add the routes to sign in, read and renew the session, and sign out."""
 
     async def sign_in(request: web.Request) -> web.StreamResponse:
-        if not 0 < (request.content_length or 0) <= MAX_SIGN_IN:
-            raise PermissionDenied(f"the sign-in request is empty or larger than {MAX_SIGN_IN} bytes")
-        given = read_object(await request.read())
+        given = read_object(await read_body(request, MAX_SIGN_IN))
         if not all(isinstance(value, str) for value in given.values()):
             raise PermissionDenied("the name and password must be strings")
-        session = await auth.sign_in(cast("Mapping[str, str]", given), request.remote or "")
+        form = Form(given)
+        session = await auth.sign_in({name: form.text(name) for name in given}, request.remote or "")
         response = json_response({})
         response.set_cookie(
             cookie(request), session, httponly=True, samesite="Strict", secure=request.secure, path="/"

@@ -60,7 +60,7 @@ async def _source_of(call: Call) -> GitSource | None:
 async def _save(call: Call, previous: GitSettings) -> None:
     stack, form = call.part("name"), Form(await call.body())
     settings = _read_settings(form, previous)
-    inputs = _read_inputs(form.text("variables"), settings)
+    inputs = await _read_inputs(form.text("variables"), settings)
     if credentials := form.text("credentials").strip():
         # A new name each time, so that a mistyped token does not replace one that works.
         settings = replace(settings, secret=f"{stack}_git-{secrets.token_hex(3)}")
@@ -76,9 +76,9 @@ async def _save(call: Call, previous: GitSettings) -> None:
         raise
 
 
-def _read_inputs(text: str, settings: GitSettings) -> GitInputs:
+async def _read_inputs(text: str, settings: GitSettings) -> GitInputs:
     """Treat the pasted variables like `--env-file .env`, so that they also stand in for an uncommitted `.env`."""
-    variables = parse_variables(text)
+    variables = await parse_variables(text)
     if not variables:
         return GitInputs()
     file = SourceFile(name=posixpath.normpath(posixpath.join(settings.path, ".env")), data=text.encode())

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
-
 from aiohttp import web
 
 from pyswarm.api import GitWebhookRequest
 from pyswarm.client import Client
-from web.request import BODY_TIMEOUT, json_response
+from web.request import json_response, read_body
 
 MAX_BODY = 2 * 1024 * 1024
 
@@ -20,11 +18,7 @@ def add_route(app: web.Application, client: Client) -> None:
         def header(name: str) -> str:
             return request.headers.get(name, "").encode(errors="replace").decode()
 
-        try:
-            async with asyncio.timeout(BODY_TIMEOUT):
-                body = await request.clone(client_max_size=MAX_BODY).read()
-        except TimeoutError:
-            raise web.HTTPRequestTimeout from None
+        body = await read_body(request, MAX_BODY)
         await client.git_webhook(
             GitWebhookRequest(
                 stack=request.match_info["stack"],

@@ -23,8 +23,10 @@ log = logging.getLogger(__name__)
 
 ObjectT = TypeVar("ObjectT", bound=Object)
 
+MAX_JSON = 16 * 1024 * 1024
+"""The maximum size of a signed-in user's request body, in bytes."""
 BODY_TIMEOUT = 30.0
-"""Seconds that a browser has to send a JSON body."""
+"""Seconds that a client has to send a body."""
 HEARTBEAT = 20.0
 """Seconds between WebSocket pings, which detect a browser that disappeared without closing."""
 MAX_MESSAGE_SIZE = 4 * 1024 * 1024
@@ -63,18 +65,29 @@ class Call:
 
     async def body(self) -> dict[str, Any]:
         """Return the JSON object in the body; {} if the body is empty."""
-        try:
-            async with asyncio.timeout(BODY_TIMEOUT):
-                data = await self.request.read()
-        except TimeoutError:
-            raise web.HTTPRequestTimeout from None
-        if not data.strip():
-            return {}
-        return read_object(data)
+        data = await read_body(self.request, MAX_JSON)
+        return read_object(data) if data.strip() else {}
 
     def socket(self) -> Socket:
         """The request as a WebSocket: `async with call.socket() as socket`, then `return socket.response`."""
         return Socket(self.request)
+
+
+async def read_body(request: web.Request, limit: int) -> bytes:
+    """Read a request's body, once. Every route reads its body through this function.
+
+    `limit` counts the bytes after decompression, about which `Content-Length` says nothing. Raises an HTTP error if
+    the body is too large or too slow, and Invalid if it cannot be decoded."""
+    try:
+        async with asyncio.timeout(BODY_TIMEOUT):
+            return await request.clone(client_max_size=limit).read()
+    except TimeoutError:
+        raise web.HTTPRequestTimeout from None
+    except web.HTTPRequestEntityTooLarge:
+        reason = f"the request body is larger than {limit >> 10} KiB"
+        raise web.HTTPRequestEntityTooLarge(limit, reason=reason) from None
+    except web.RequestPayloadError:
+        raise Invalid("the request body does not match its Content-Encoding or Transfer-Encoding") from None
 
 
 def read_object(data: bytes | str) -> dict[str, Any]:

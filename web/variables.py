@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+
 from aiohttp import web
 
 from pyswarm.errors import Invalid, NoSuchObject
@@ -9,12 +11,17 @@ from web.forms import Form
 from web.request import Call, Route, json_response
 
 
-def parse_variables(text: str) -> dict[str, str]:
+async def parse_variables(text: str) -> dict[str, str]:
     """Parse text in the format of `.env`, without this process's environment. Raises Invalid with the line number."""
     from compose import dotenv
     from compose.errors import Source
+    from compose.start import MAX_ENV_BYTES
 
-    return dotenv.parse(Source("Variables", text.removeprefix("\ufeff")))
+    if len(text.encode()) > MAX_ENV_BYTES:
+        raise Invalid(
+            f"the variables are larger than {MAX_ENV_BYTES >> 10} KiB: use secrets for large values"
+        )
+    return await asyncio.to_thread(dotenv.parse, Source("Variables", text.removeprefix("\ufeff")))
 
 
 async def list_names(call: Call) -> web.StreamResponse:
@@ -22,7 +29,7 @@ async def list_names(call: Call) -> web.StreamResponse:
 
 
 async def add(call: Call) -> web.StreamResponse:
-    variables = parse_variables(Form(await call.body()).text("variables"))
+    variables = await parse_variables(Form(await call.body()).text("variables"))
     if not variables:
         raise Invalid("no variable was given: write NAME=value on each line")
     await call.client.change_variables(call.part("name"), variables)

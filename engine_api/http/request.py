@@ -140,6 +140,10 @@ class Call:
                 data = await self.request.read()
         except TimeoutError:
             raise web.HTTPRequestTimeout from None
+        except web.RequestPayloadError:
+            raise Invalid(
+                "the request body does not match its Content-Encoding or Transfer-Encoding"
+            ) from None
         if not data.strip():
             return None
         kind = self.request.content_type

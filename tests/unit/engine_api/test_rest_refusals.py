@@ -6,12 +6,13 @@ those of dockerd 28.5, except where it returns 500 for a client's mistake.
 
 from __future__ import annotations
 
+import gzip
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from engine_api.app import ROUTES
+from engine_api.app import MAX_JSON, ROUTES
 from pyswarm.objects import Cluster
 from tests.unit.docker_engine import world
 from tests.unit.rest_client import Rest, rest_over
@@ -156,3 +157,11 @@ async def test_every_route_refuses_as_docker_does(tmp_path: Path) -> None:
             await rest("POST", f"/containers/create?name={name}", C1, 201)
         found += [await _wrong(rest, *request) for request in requests]
     assert not any(found), "\n".join(filter(None, found))
+
+
+async def test_a_json_body_is_limited_after_decompression(tmp_path):
+    headers = {"Content-Encoding": "gzip", "Content-Type": "application/json"}
+    async with rest_over(tmp_path) as rest:
+        for data, status in ((gzip.compress(b" " * (MAX_JSON + 1), 1), 413), (b"not compressed", 400)):
+            async with rest.http.post("/services/create", data=data, headers=headers) as response:
+                assert response.status == status
