@@ -101,8 +101,8 @@ explanation.
 """
 _SUGGESTIONS = {
     "deploy": "stack deploy",
-    "up": "compose up",
-    "down": "compose down",
+    "up": "stack deploy",
+    "down": "stack rm",
     "scale": "service scale",
     **{
         f"{noun}s": f"{noun} ls"

@@ -19,7 +19,7 @@ from pyswarm.objects import Task
 @click.option("--index", type=int, default=0, help="Index of the container if service has multiple replicas.")
 @click.argument("source", metavar="[SERVICE:]SRC_PATH|-")
 @click.argument("target", metavar="[SERVICE:]DEST_PATH|-")
-@in_project()
+@in_project(guarded=False)
 async def cp(
     scope: Scope, everything: bool, archive: bool, follow_link: bool, index: int, source: str, target: str
 ) -> None:

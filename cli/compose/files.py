@@ -137,6 +137,7 @@ class Settings:
     ansi: str = "auto"
     progress: str = "auto"
     dry_run: bool = False
+    allow_stack: bool = False
 
 
 def store_settings(ctx: click.Context, settings: Settings) -> None:

@@ -181,7 +181,7 @@ _UNSUPPORTED = "Not supported, because pyswarm builds with buildah."
 @click.option("--provenance", default="", help=_UNSUPPORTED)
 @click.option("--sbom", default="", help=_UNSUPPORTED)
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
-@in_project(needed=True)
+@in_project(needed=True, guarded=False)
 async def build(
     scope: Scope,
     build_args: tuple[str, ...],
@@ -226,7 +226,7 @@ async def build(
 @click.option("--policy", type=click.Choice(("missing", "always")), default="always", help="Pull policy.")
 @click.option("-q", "--quiet", is_flag=True, help="Pull without printing progress information.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
-@in_project(needed=True)
+@in_project(needed=True, guarded=False)
 async def pull(
     scope: Scope,
     ignore_buildable: bool,
@@ -265,7 +265,7 @@ def _is_default(specs: StackSpecs, image: str) -> bool:
 @click.option("--include-deps", is_flag=True, help="Also push images of services declared as dependencies.")
 @click.option("-q", "--quiet", is_flag=True, help="Push without printing progress information.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
-@in_project(needed=True)
+@in_project(needed=True, guarded=False)
 async def push(
     scope: Scope, ignore_push_failures: bool, include_deps: bool, quiet: bool, names: tuple[str, ...]
 ) -> None:
@@ -299,7 +299,7 @@ async def _push(scope: Scope, image: str) -> None:
 @click.option("--format", type=click.Choice(("table", "json")), default="table", help="Format the output.")
 @click.option("-q", "--quiet", is_flag=True, help="Only display IDs.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
-@in_project()
+@in_project(guarded=False)
 async def images(scope: Scope, format: str, quiet: bool, names: tuple[str, ...]) -> None:
     """List images used by the created containers."""
     shown: list[Any] = []

@@ -118,7 +118,7 @@ class LogFollower:
 @click.option("-t", "--timestamps", is_flag=True, help="Show timestamps.")
 @click.option("--until", default="", help="Show logs before a timestamp or a relative time (42m).")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
-@in_project()
+@in_project(guarded=False)
 async def logs(
     scope: Scope,
     follow: bool,

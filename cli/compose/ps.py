@@ -15,6 +15,7 @@ from cli.commands import logs as plain
 from cli.commands import task
 from cli.compose.local import FILES_LABEL, PROJECT_LABEL
 from cli.compose.session import ComposeCommand, Scope, in_project
+from cli.compose.stack_guard import allow_stack_option
 from cli.compose.state import Container, container_of, containers, exit_code, short_name
 from cli.output.table import Layout, formatted, row
 from pyswarm.clock import rfc3339, rfc3339_nanos
@@ -91,7 +92,7 @@ def container_row(container: Container, now: float, full: bool) -> Struct:
 @click.option("--services", "only_services", is_flag=True, help="Display services.")
 @click.option("--status", "statuses", multiple=True, help="Filter services by status.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
-@in_project()
+@in_project(guarded=False)
 async def ps(
     scope: Scope,
     everything: bool,
@@ -177,7 +178,7 @@ async def list_projects(
 
 @click.command(cls=ComposeCommand)
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
-@in_project()
+@in_project(guarded=False)
 async def top(scope: Scope, names: tuple[str, ...]) -> None:
     """Display the running processes."""
     from cli.commands.container import processes
@@ -192,7 +193,7 @@ async def top(scope: Scope, names: tuple[str, ...]) -> None:
 @click.option("--protocol", type=click.Choice(("tcp", "udp", "sctp")), default="tcp", help="tcp or udp.")
 @click.argument("name", metavar="SERVICE")
 @click.argument("private", type=int, metavar="PRIVATE_PORT")
-@in_project()
+@in_project(guarded=False)
 async def port(scope: Scope, index: int, protocol: str, name: str, private: int) -> None:
     """Print the public port for a port binding."""
     found = scope.running(name, index)
@@ -231,7 +232,7 @@ def event_action(before: Task | None, now: Task) -> str:
 )
 @click.option("--until", default="", help="Stream events until this timestamp.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
-@in_project()
+@in_project(guarded=False)
 async def events(scope: Scope, as_json: bool, since: str, until: str, names: tuple[str, ...]) -> None:
     """Receive real time events from containers."""
     from pyswarm.client import ending
@@ -287,7 +288,7 @@ def _show_event(container: Container, action: str, timestamp: float, as_json: bo
 @format_option
 @quiet_option("Only display volume names.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
-@in_project()
+@in_project(guarded=False)
 async def volumes(scope: Scope, format: str, quiet: bool, names: tuple[str, ...]) -> None:
     """List volumes."""
     used = {
@@ -309,9 +310,12 @@ async def volumes(scope: Scope, format: str, quiet: bool, names: tuple[str, ...]
     "--down-project", is_flag=True, help="Run `down` on the project when the first container stops."
 )
 @click.argument("names", nargs=-1, required=True, metavar="SERVICE...")
-@in_project()
+@allow_stack_option
+@in_project(guarded=False)
 async def wait(scope: Scope, down_project: bool, names: tuple[str, ...]) -> int:
     """Block until the services' containers stop, and exit with the code of the last one."""
+    if down_project:
+        scope.refuse_stack()
     services = scope.chosen(names)
     reported: dict[str, int] = {}
     while True:

@@ -25,6 +25,7 @@ from cli.compose.provider import providers, with_provider_variables
 from cli.compose.provider import run as provide
 from cli.compose.services import UpOptions, bring_up, request
 from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step, specs_of
+from cli.compose.stack_guard import allow_stack_option
 from cli.compose.state import containers, exit_code, stage
 from cli.compose.wait import NotStarted, blocked
 from cli.parsing import values
@@ -70,7 +71,7 @@ def terminals() -> bool:
 @click.option("-w", "--workdir", default="", help="Path to workdir directory for this command.")
 @click.argument("name", metavar="SERVICE")
 @click.argument("argv", nargs=-1, required=True, type=click.UNPROCESSED, metavar="COMMAND [ARGS]...")
-@in_project()
+@in_project(guarded=False)
 async def exec_command(
     scope: Scope,
     detach: bool,
@@ -143,14 +144,17 @@ async def exec_command(
 @click.option("-w", "--workdir", default="", help="Working directory inside the container.")
 @click.argument("service", metavar="SERVICE")
 @click.argument("argv", nargs=-1, type=click.UNPROCESSED, metavar="[COMMAND] [ARGS]...")
-@in_project(needed=True)
+@allow_stack_option
+@in_project(needed=True, guarded=False)
 async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any) -> int:
     """Run a one-off command on a service."""
     project = scope.loaded()
     local.checked(project, service)
     specs = specs_of(project)
-    base = await _base(scope, specs, service, options)
     needed = local.closure(project, [service]) - {service}
+    if needed and not options["no_deps"]:
+        scope.refuse_stack()
+    base = await _base(scope, specs, service, options)
     if not options["no_deps"] and (found := providers(project, [service])):
         all_specs = with_provider_variables(
             replace(specs, services=(base,)), project, await provide(project, found, "up")
@@ -464,7 +468,7 @@ class _DetachedError(Exception):
 @click.option("--no-stdin", is_flag=True, help="Do not attach STDIN.")
 @click.option("--sig-proxy/--no-sig-proxy", default=True, help="Proxy all received signals to the process.")
 @click.argument("name", metavar="SERVICE")
-@in_project()
+@in_project(guarded=False)
 async def attach_command(
     scope: Scope, detach_keys: str, index: int, no_stdin: bool, sig_proxy: bool, name: str
 ) -> int:

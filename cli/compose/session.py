@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
 import click
 
 from cli.app import App, current_app, warn
+from cli.compose import stack_guard
 from cli.compose.files import Sources, explained, settings, show_warnings, warnings_of
 from cli.lazy import GoCommand
 from pyswarm.errors import Invalid, NoSuchObject, NotFound
@@ -99,6 +100,10 @@ class Scope:
         self.services, self.tasks = await asyncio.gather(
             self.client.services(self.label), self.client.tasks(self.label)
         )
+
+    def refuse_stack(self) -> None:
+        """Raise Conflict if the project is deployed as a stack, unless the user has allowed changing it."""
+        stack_guard.check(self.name, self.services, self.tasks)
 
     async def node(self) -> str:
         """Return the id of the node that runs the project, which is the connected manager's node."""
@@ -209,12 +214,13 @@ def specs_of(project: Project) -> StackSpecs:
 
 
 def in_project(
-    *, needed: bool = False
+    *, needed: bool = False, guarded: bool = True
 ) -> Callable[[Callable[Concatenate[Scope, P], Awaitable[int | None]]], Callable[P, None]]:
     """Return a decorator that turns an async `compose` subcommand into a click callback.
 
     The subcommand's first argument is a `Scope`, which holds the project's current services and tasks. Its return value
-    becomes the exit code. With `needed`, a missing Compose file is an error.
+    becomes the exit code. With `needed`, a missing Compose file is an error. The subcommand is refused for a deployed
+    stack, unless `guarded` is false: it then changes no service, or calls `Scope.refuse_stack` before it does.
     """
 
     def wrap(command: Callable[Concatenate[Scope, P], Awaitable[int | None]]) -> Callable[P, None]:
@@ -229,13 +235,15 @@ def in_project(
                 await check_cluster(client, project)
                 scope = Scope(client, app, name, project)
                 await scope.refresh()
+                if guarded:
+                    scope.refuse_stack()
                 return await command(scope, *args, **kwargs)
 
             code = app.run(work)
             if code:
                 click.get_current_context().exit(code)
 
-        return callback
+        return stack_guard.allow_stack_option(callback) if guarded else callback
 
     return wrap
 

@@ -87,7 +87,7 @@ def stats_row(
 @click.option("--no-stream", is_flag=True, help="Disable streaming stats and only pull the first result.")
 @click.option("--no-trunc", is_flag=True, help="Do not truncate output.")
 @click.argument("names", nargs=-1, metavar="[SERVICE]")
-@in_project()
+@in_project(guarded=False)
 async def stats(
     scope: Scope, everything: bool, format: str, no_stream: bool, no_trunc: bool, names: tuple[str, ...]
 ) -> None:

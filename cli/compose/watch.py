@@ -302,6 +302,7 @@ class Watcher:
             click.echo(f"DRY-RUN MODE - {work}", err=True)
             return
         await self._scope.refresh()
+        self._scope.refuse_stack()  # it may have been deployed as one since the watch began
         if work.rebuild:
             await self._rebuild(work.service)
             return

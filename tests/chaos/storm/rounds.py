@@ -152,7 +152,17 @@ class Storm:
     def _down(self, service: str) -> None:
         file = self._swarm.directory / "external.yml"
         file.write_text(stack.external_file())
-        self._swarm.cli("compose", "-p", "storm", "-f", str(file), "down", "--volumes", "--remove-orphans")
+        self._swarm.cli(
+            "compose",
+            "-p",
+            "storm",
+            "-f",
+            str(file),
+            "down",
+            "--allow-stack",
+            "--volumes",
+            "--remove-orphans",
+        )
         self._deploy()
 
     def _drain_two(self, service: str) -> None:

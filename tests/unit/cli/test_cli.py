@@ -855,7 +855,7 @@ def test_logs_of_several_services_and_with_grep(swarm: CliManager) -> None:
     ("words", "answer"),
     [
         (["deploy", "-c", "x.yml", "shop"], "Did you mean 'stack deploy'?"),
-        (["up"], "Did you mean 'compose up'?"),
+        (["up"], "Did you mean 'stack deploy'?"),
         (["sevice", "ls"], "Did you mean 'service'?"),
     ],
 )

@@ -23,7 +23,8 @@ FILES = {
 }
 MISTAKES = [
     ("deploy -c tabs.yml shop", "No such command 'deploy'", "'stack deploy'"),
-    ("up", "No such command 'up'", "'compose up'"),
+    ("up", "No such command 'up'", "'stack deploy'"),
+    ("down", "No such command 'down'", "'stack rm'"),
     ("services", "No such command 'services'", "'service ls'"),
     ("docker service ls", "No such command 'docker'", "'service ls'"),
     ("status", "No such command 'status'", "'why'"),

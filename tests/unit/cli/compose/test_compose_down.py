@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
+from pyswarm.docker.labels import ANONYMOUS, KEPT_OF, PROJECT_LABEL
 from pyswarm.objects import SLOT_OF_LABEL, Cluster, Node, Service, Task, TaskStatus, Volume
 from pyswarm.specs import STACK_LABEL, ContainerSpec, Mount, ServiceMode, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.status.data_loss import anonymous_paths
@@ -43,7 +43,7 @@ MOUNTS = (
 def cluster(run_dir: Path, *, replicas: int = 1, per_slot: bool = False) -> Iterator[CliManager]:
     spec = ServiceSpec(
         name="shop_db",
-        labels=OWN,
+        labels={**OWN, PROJECT_LABEL: "shop"},
         mode=ServiceMode(replicas=replicas),
         task=TaskSpec(container=ContainerSpec(image="busybox", mounts=MOUNTS)),
         volumes_per_slot=per_slot,
