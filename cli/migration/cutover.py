@@ -296,6 +296,10 @@ class Cutover:
                 raise Conflict(
                     f"Docker no longer has {', '.join(removed)}, so there is nothing to go back to"
                 )
+            if missing := await asyncio.to_thread(self._docker.missing_bind_sources):
+                raise Conflict(
+                    f"Docker's containers mount {', '.join(missing)}, which no longer exists: restore it first"
+                )
             await self._report_new_volumes()
             if not copy_back:
                 return ()

@@ -11,6 +11,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
+from cli.migration import container_files
 from cli.migration.inventory import RUNNING, SERVICE_ID_LABEL
 from cli.migration.journal import Record
 from cli.migration.plan import MIGRATED_LABEL, Stack, SwarmService
@@ -119,6 +120,16 @@ class DockerSide:
             except NotFound:
                 removed.append(container["Name"][1:])
         return removed, running
+
+    def missing_bind_sources(self) -> list[str]:
+        """Return the bind sources that the projects' containers need in order to start, and this machine lacks."""
+        sources = {
+            source
+            for stack in self._projects
+            for container in filter(is_running, stack.containers)
+            for source, _ in container_files.binds(container, {v["Name"]: v for v in stack.docker_volumes})
+        }
+        return sorted(filter(container_files.is_missing, sources))
 
     async def resume(self) -> None:
         """Start the Docker services and containers that the migration stopped. Any that the user has replaced in the

@@ -9,6 +9,7 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
+from cli.migration import container_files
 from pyswarm.api.node_commands import CallDocker
 from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
@@ -60,6 +61,8 @@ class Machine:
     """The containers as `GET /containers/json` lists them, including stopped ones."""
     volumes: Mapping[str, Json] = field(default_factory=dict[str, Json])
     """The volumes, by name."""
+    bind_blockers: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
+    """The bind mounts whose sources are gone or were replaced, as blockers, by the id of the running container."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,6 +74,8 @@ class Inventory:
     networks: Sequence[Json] = ()
     details: Mapping[str, Json] = field(default_factory=dict[str, Json])
     """The Compose containers on this machine and their images, as `docker inspect` shows them, by id."""
+    copied_secrets: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
+    """The paths of the secrets that are not mounts, by the id of the running Compose container."""
     nodes: Sequence[Json] = ()
     services: Sequence[Json] = ()
     tasks: Sequence[Json] = ()
@@ -142,17 +147,23 @@ async def read(client: Client | None, sockets: Mapping[str, str]) -> Inventory:
         raise Invalid(f"two machines with Docker are named {twice[0]}: {cause}")
     machines = await asyncio.gather(*(_machine(client, engine, engine_info) for engine, engine_info in found))
     details: dict[str, Json] = {}
+    secrets: dict[str, Sequence[str]] = {}
     for container in machines[0].containers:
         if PROJECT_LABEL in container["Labels"] and TASK_LABEL not in container["Labels"]:
             with suppress(NotFound):
                 details[container["Id"]] = await local.call(
                     None, "GET", f"/containers/{container['Id']}/json"
                 )
+                secrets[container["Id"]] = await container_files.copied_secrets(
+                    local.socket, details[container["Id"]]
+                )
                 if (image := container["ImageID"]) not in details:
                     details[image] = await local.call(None, "GET", f"/images/{image}/json")
     kinds = ("nodes", "services", "tasks", "secrets", "configs") if is_manager(info) else ()
     lists = {kind: await local.call(None, "GET", f"/{kind}") or () for kind in ("networks", *kinds)}
-    return Inventory(machines=machines, details=details, unreachable=unreachable, **lists)
+    return Inventory(
+        machines=machines, details=details, copied_secrets=secrets, unreachable=unreachable, **lists
+    )
 
 
 def is_manager(info: Json) -> bool:
@@ -197,17 +208,20 @@ async def _engines(
 
 
 async def _machine(client: Client | None, engine: Engine, info: Json) -> Machine:
-    containers = await engine.call(client, "GET", "/containers/json?all=1")
-    volumes = (await engine.call(client, "GET", "/volumes"))["Volumes"] or ()
-    return Machine(
-        engine=engine,
-        info=info,
-        containers=[
-            {**container, "Labels": container.get("Labels") or {}, "Mounts": container.get("Mounts") or []}
-            for container in containers
-        ],
-        volumes={volume["Name"]: volume for volume in volumes},
-    )
+    containers: list[Json] = [
+        {**container, "Labels": container.get("Labels") or {}, "Mounts": container.get("Mounts") or []}
+        for container in await engine.call(client, "GET", "/containers/json?all=1")
+    ]
+    listed = (await engine.call(client, "GET", "/volumes"))["Volumes"] or ()
+    volumes = {volume["Name"]: volume for volume in listed}
+    blockers = {
+        container["Id"]: await container_files.bind_blockers(
+            client, engine, container, container_files.binds(container, volumes)
+        )
+        for container in containers
+        if container["State"] in RUNNING and container["Labels"].keys() & {PROJECT_LABEL, TASK_LABEL}
+    }
+    return Machine(engine=engine, info=info, containers=containers, volumes=volumes, bind_blockers=blockers)
 
 
 async def volume_sizes(client: Client | None, inventory: Inventory) -> dict[tuple[str, str], int]:

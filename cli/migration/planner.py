@@ -106,6 +106,13 @@ def _with_checks(stack: Stack, group: Group, inventory: Inventory, target: Targe
                 f"Docker's volumes {one.docker_name} on {one.node} and {other.docker_name} on {other.node} would both "
                 f"become {one.name}: give one of them another name"
             )
+    blockers += [
+        blocker
+        for machine in inventory.machines
+        for container in machine.containers
+        if _is_member(container, (stack,))
+        for blocker in machine.bind_blockers.get(container["Id"], ())
+    ]
     for name, container in _other_containers(group, inventory):
         title = f"container {container['Names'][0].lstrip('/')} on {name}"
         used = {mount.get("Name") for mount in container["Mounts"] if mount["RW"]}
@@ -160,15 +167,19 @@ def _with_checks(stack: Stack, group: Group, inventory: Inventory, target: Targe
 
 def _other_containers(group: Group, inventory: Inventory) -> Iterator[tuple[str, Json]]:
     """Yield the running containers that are not part of the group, each with the name of its machine."""
-    group_ids = {service.id for stack in group for service in stack.services}
-    group_ids |= {container["Id"] for stack in group for container in stack.containers}
     for machine in inventory.machines:
         for container in machine.containers:
-            if container["State"] in RUNNING and not group_ids & {
-                container["Id"],
-                container["Labels"].get(SERVICE_ID_LABEL),
-            }:
+            if container["State"] in RUNNING and not _is_member(container, group):
                 yield machine.engine.name, container
+
+
+def _is_member(container: Json, group: Group) -> bool:
+    """Return whether a container belongs to one of the group's projects or Swarm services."""
+    return any(
+        any(service.id == container["Labels"].get(SERVICE_ID_LABEL) for service in stack.services)
+        or any(member["Id"] == container["Id"] for member in stack.containers)
+        for stack in group
+    )
 
 
 def _conflicts(stack: Stack, target: Target) -> Iterator[str]:

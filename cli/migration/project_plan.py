@@ -14,7 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from cli.compose import local
-from cli.migration import project_file
+from cli.migration import container_files, project_file
 from cli.migration.inventory import RUNNING, Inventory
 from cli.migration.plan import (
     SLOT,
@@ -124,14 +124,27 @@ def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) ->
         for key, c in services.items()
         if not is_running(c[0])
     ]
-    bound = (m for m in mounts if m["Type"] == "bind" and not m["Destination"].startswith("/run/secrets/"))
+    reason = _why_not_own_files(stack, inventory.details)
+    # The project's own files put a secret's value into the cluster; a generated file binds the secret's file.
+    bound = (
+        mount
+        for mount in mounts
+        if mount["Type"] == "bind"
+        and (reason or not mount["Destination"].startswith(f"{container_files.SECRETS}/"))
+    )
     if binds := sorted({each["Source"] for each in bound} - set(docker_socket.PATHS)):
         notes.append(f"the project keeps using {', '.join(binds)} in place")
     if any(mount.get("Source") in docker_socket.PATHS for mount in mounts):
         notes.append("the project gets pyswarm's Engine API instead of Docker's socket")
-    if reason := _why_not_own_files(stack, inventory.details):
+    if reason:
         text = project_file.generate(name, services, inventory.details, networks, volumes)
-        stack = replace(stack, compose_file=text)
+        lost = (
+            f"only container {container['Name'][1:]} has the secret {path}, which a generated file would lack: "
+            "restore the project's Compose files and variables, so that they match its containers"
+            for container in running
+            for path in inventory.copied_secrets.get(container["Id"], ())
+        )
+        stack = replace(stack, compose_file=text, blockers=(*stack.blockers, *lost))
         notes.append(f"its Compose file is generated from its containers, because {reason}")
         for key, (first, *_) in services.items():
             if missing := project_file.not_converted(first, networks):

@@ -213,7 +213,9 @@ def mount(spec: Json, source: str) -> str | Entry:
         volume=present(nocopy=volume.get("NoCopy"), subpath=volume.get("Subpath")),
         tmpfs=present(size=_size(tmpfs.get("SizeBytes")), mode=tmpfs.get("Mode")),
     )
-    if options or kind not in ("bind", "volume") or not source or ":" in source + target:
+    if kind == "bind":  # an empty directory in place of a missing source would hide the loss
+        options["bind"] = {**options.get("bind", {}), "create_host_path": False}
+    if options or kind != "volume" or not source or ":" in source + target:
         return present(type=kind, source=source, target=target, read_only=spec.get("ReadOnly"), **options)
     return f"{source}:{target}" + (":ro" if spec.get("ReadOnly") else "")
 

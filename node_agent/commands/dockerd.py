@@ -6,6 +6,7 @@ Only administrators may send them.
 from __future__ import annotations
 
 import asyncio
+import filecmp
 import json
 import os
 import stat
@@ -38,6 +39,7 @@ class DockerCommands:
             **on(ask.CallDocker, self._call),
             **on(ask.ImportDockerImage, self._import_image),
             **on(ask.ReadDockerSecret, self._read_secret),
+            **on(ask.CompareDockerBinds, self._compare_binds),
             **on(ask.ImportDockerVolume, lambda request, _: self._volumes.copy_in(request)),
             **on(ask.CompareDockerVolume, lambda request, _: self._volumes.is_same(request)),
             **on(ask.ExportDockerVolume, lambda request, _: self._volumes.copy_out(request)),
@@ -71,15 +73,55 @@ class DockerCommands:
         return {}
 
     async def _read_secret(self, request: ask.ReadDockerSecret, exchange: Exchange) -> ask.Nothing:
-        found = await dockerd.call(
-            request.socket, "GET", f"/containers/{quote(request.container, safe='')}/json"
-        )
-        if not found["State"]["Running"]:
+        state = await _container_state(request.socket, request.container)
+        if not state["Running"]:
             raise Conflict(
                 f"Docker container {request.container[:12]} is no longer running, so its secrets cannot be read"
             )
-        await exchange.send(await asyncio.to_thread(read_secret, found["State"]["Pid"], request.path))
+        await exchange.send(await asyncio.to_thread(read_secret, state["Pid"], request.path))
         return {}
+
+    async def _compare_binds(self, request: ask.CompareDockerBinds, exchange: Exchange) -> ask.BindStates:
+        if len(request.sources) != len(request.targets):
+            raise Invalid("each bind source needs one target")
+        pid = (await _container_state(request.socket, request.container))["Pid"]
+        states: list[ask.BindState] = [
+            await asyncio.to_thread(compare_bind, pid, source, target)
+            for source, target in zip(request.sources, request.targets, strict=True)
+        ]
+        return {"pid": pid, "states": states}
+
+
+async def _container_state(socket: str, container: str) -> dockerd.Json:
+    return (await dockerd.call(socket, "GET", f"/containers/{quote(container, safe='')}/json"))["State"]
+
+
+def compare_bind(pid: int, source: str, target: str) -> ask.BindState:
+    """Compare a bind mount's `source` with what the container of the process `pid` has at `target`.
+
+    A replaced source counts as the same if the container has nothing that it lacks: an equal or empty file, an empty
+    directory, a socket or a device. Raises Invalid if either cannot be read.
+    """
+    try:
+        if not Path(source).exists():
+            return "missing"
+        if not pid or not target:
+            return "same"
+        with mounts.path_in_root(Path(f"/proc/{pid}/root"), target) as mounted:
+            if mounted.samefile(source):
+                return "same"
+            if mounted.is_dir():
+                return "same" if Path(source).is_dir() and not any(mounted.iterdir()) else "other-directory"
+            if Path(source).is_dir():
+                return "other-file"
+            if not mounted.is_file() or not mounted.stat().st_size:
+                return "same"
+            filecmp.clear_cache()  # it is keyed by path, and descriptor numbers are reused
+            return "same" if filecmp.cmp(mounted, source, shallow=False) else "other-file"
+    except FileNotFoundError:  # the container has exited, or no longer has the mount
+        return "same"
+    except OSError as error:
+        raise Invalid(f"cannot compare {source} with {target}: {os.strerror(error.errno or 0)}") from None
 
 
 def read_secret(pid: int, path: str) -> bytes:

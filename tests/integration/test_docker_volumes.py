@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from node_agent.commands.dockerd import read_secret
+from node_agent.commands.dockerd import compare_bind, read_secret
 from node_agent.volumes.docker_volumes import DockerVolumes
 from node_agent.volumes.moves import VolumeMoves
 from pyswarm.api import node_commands as ask
@@ -138,3 +138,30 @@ def test_a_secret_is_read_exactly_and_only_inside_the_container(tmp_path: Path) 
         for path in ("/leak", "/../outside", "/pipe"):
             with pytest.raises(Invalid, match=path):
                 read_secret(process.pid, path)
+
+
+@pytest.mark.parametrize(
+    ("change", "target", "state"),
+    [
+        ("true", "file", "same"),
+        ("rm file", "file", "missing"),
+        ("rm file; echo new > file", "file", "other-file"),
+        ("rm file; echo old > file", "file", "same"),
+        ("rm file; mkdir file", "file", "other-file"),
+        ("touch data/new", "data", "same"),
+        ("rm -r data", "data", "missing"),
+        ("rm -r data; mkdir data", "data", "same"),
+        ("mv data moved; mkdir data", "data", "other-directory"),
+    ],
+)
+def test_a_bind_source_is_compared_with_what_the_container_has(tmp_path, change, target, state):
+    script = """
+        mkdir data in-data; echo old | tee file in-file data/row > /dev/null
+        mount --bind file in-file; mount --bind data in-data; echo; read _ || true
+    """
+    pipe = subprocess.PIPE
+    command = ["unshare", "--mount", "sh", "-ec", script]
+    with subprocess.Popen(command, cwd=tmp_path, stdin=pipe, stdout=pipe) as process:
+        assert process.stdout and process.stdout.readline()
+        subprocess.run(["sh", "-ec", change], cwd=tmp_path, check=True)
+        assert compare_bind(process.pid, f"{tmp_path}/{target}", f"{tmp_path}/in-{target}") == state

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Literal, TypedDict
+
 from pyswarm.api.node_commands.request import Answer, NodeRequest, Nothing
 from pyswarm.transport.message import dataclass
 
@@ -37,6 +39,28 @@ class ReadDockerSecret(NodeRequest[Nothing]):
     socket: str
     container: str
     path: str
+
+
+BindState = Literal["same", "missing", "other-file", "other-directory"]
+"""What a bind mount's source is now, compared with what the container has mounted."""
+
+
+class BindStates(TypedDict):
+    pid: int
+    """The container's main process; 0 if it has none."""
+    states: list[BindState]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CompareDockerBinds(NodeRequest[BindStates]):
+    """Compare each of `sources` on the node's machine with the corresponding one of `targets` in a Docker container.
+    For an empty target, only the source's existence is checked."""
+
+    verb = "docker.bind-compare"
+    socket: str
+    container: str
+    sources: tuple[str, ...]
+    targets: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

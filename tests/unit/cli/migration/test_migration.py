@@ -592,6 +592,50 @@ def test_the_plan_only_reads_and_needs_no_cluster(migrate: Manager, tmp_path: Pa
     assert stat.S_IMODE((tmp_path / "out/shop/compose.yml").stat().st_mode) == 0o600
 
 
+def test_a_missing_bind_source_blocks_only_its_project(migrate: Manager, tmp_path: Path) -> None:
+    source = tmp_path / "blog/site.conf"
+    assert "Blocked" not in migrate("blog").stdout
+    source.unlink()
+    output = migrate("blog").stdout
+    assert f"Blocked     {source} no longer exists on m1, and container blog-web-1 still has it at" in output
+    assert str(source) not in migrate("shop").stdout
+    assert not source.exists()
+
+
+def test_a_missing_bind_source_blocks_a_swarm_stack(migrate: Manager, tmp_path: Path) -> None:
+    for container in migrate.responses["/containers/json?all=1"]:
+        if container["Labels"].get(STACK_LABEL) == "shop":
+            container["Mounts"].append(
+                {"Type": "bind", "Source": f"{tmp_path}/gone", "Destination": "/a", "RW": True}
+            )
+    assert f"{tmp_path}/gone no longer exists on m1" in migrate("shop").stdout
+
+
+def test_a_generated_file_never_creates_a_bind_source(docker: Inventory, tmp_path: Path) -> None:
+    (tmp_path / "blog/compose.yml").unlink()
+    mounts = deployed(planned(docker, "blog"))["web"].task.container.mounts
+    assert {(m.read_only, m.bind_create_host_path) for m in mounts if m.type == "bind"} == {(True, False)}
+
+
+def test_a_secret_that_a_generated_file_would_lack_blocks_the_project(
+    docker: Inventory, tmp_path: Path
+) -> None:
+    docker = replace(docker, copied_secrets={inspected(docker, "blog-web-1")["Id"]: ["/run/secrets/key"]})
+    assert planned(docker, "blog").blockers == ()
+    (tmp_path / "blog/compose.yml").unlink()
+    assert "only container blog-web-1 has the secret /run/secrets/key" in planned(docker, "blog").blockers[0]
+
+
+def test_going_back_needs_the_bind_sources(docker: Inventory, tmp_path: Path) -> None:
+    record = Record(
+        group=(planned(docker, "blog"),), engines=(docker.machines[0].engine,), phase=Phase.MIGRATED
+    )
+    side = docker_side.DockerSide(None, record)
+    assert side.missing_bind_sources() == []
+    (tmp_path / "blog/site.conf").unlink()
+    assert side.missing_bind_sources() == [f"{tmp_path}/blog/site.conf"]
+
+
 def test_an_edited_file_is_not_overwritten(migrate: Manager, tmp_path: Path) -> None:
     migrate("shop")
     migrate("shop")
