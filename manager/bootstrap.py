@@ -15,6 +15,7 @@ from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer
 from manager.store import Put, Records
 from manager.store.backup import Backup
+from manager.volumes.series import as_copy
 from pyswarm.clock import Clock, IdSource
 from pyswarm.errors import Invalid
 from pyswarm.host import nodeconfig
@@ -76,7 +77,8 @@ def prepare_restored(config: NodeConfig, backup: Backup, node_spec: NodeSpec, cl
     node = _first_node(config, node_spec, now)
     pair = Authority(sealer, clock).issue_node(cluster, node)
     node = trust.issued(node, pki.identity(pair.cert), now)
-    _write_initial_files(config, cluster, pair, _restored_records(backup, cluster, node, now), sealer)
+    records = [as_copy(obj, config.node_id) for obj in _restored_records(backup, cluster, node, now)]
+    _write_initial_files(config, cluster, pair, records, sealer)
 
 
 def records_in_place(config: NodeConfig, backup: Backup, unlock_key: str, now: float) -> list[Object]:

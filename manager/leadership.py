@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -39,7 +39,7 @@ from manager.raft.membership import Membership
 from manager.raft.role_manager import Resign, RoleManager
 from manager.scheduler.scheduler import Scheduler
 from manager.state import Changed, State, View
-from manager.store import Change, Deposed, Fence, Leadership, Listing, Put, StaleWrite, Store
+from manager.store import Change, Deposed, Fence, Leadership, Listing, Put, Records, StaleWrite, Store
 from manager.volumes.backups import BackupScheduler
 from manager.volumes.copy import Locks
 from manager.volumes.mover import VolumeMover
@@ -84,11 +84,13 @@ class LeaderContext:
     """Whether this manager hands leadership to another manager when it is itself being demoted or removed."""
     publish: Callable[[int], None] = lambda revision: None
     """Receives the store revision up to which reads can be answered from memory (see `Controller`)."""
+    writers: Sequence[Callable[[Records], Coroutine[None, None, None]]] = ()
+    """Tasks of the manager process that write to the store. They run while it leads."""
 
 
 class ControllerStore:
-    """Gives the certificate authority access to the store. All operations go through the leader's controller, because
-    only the controller may write to the store."""
+    """Gives the certificate authority and `LeaderContext.writers` access to the store. All operations go through the
+    leader's controller, because only the controller may write to the store."""
 
     def __init__(self, controller: Controller) -> None:
         self._controller = controller
@@ -186,6 +188,8 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
                 group.create_task(
                     part(controller, broker, context.clock, context.ids, locks, context.sealer.open).run()
                 )
+            for writer in context.writers:
+                group.create_task(writer(ControllerStore(controller)))
             group.create_task(certificates.run())
             group.create_task(control.supervisor.run())
             group.create_task(control.follower.run())

@@ -343,7 +343,7 @@ class Manager:
                 self._revoke(frozenset(r.serial for r in cluster.root_ca.revoked))
                 if self._ui_socket is not None:
                     self._ui_socket.follow(cluster)
-                self._backups.follow(cluster.spec.backup)
+                self._backups.follow(cluster)
                 self._lock(cluster)
                 log_settings.save(self._etcd.config.directory, cluster.spec.raft)
 
@@ -410,6 +410,7 @@ class Manager:
             docker_socket=self._config.docker_socket,
             may_resign=not self._resigned,
             publish=self._revision.set,
+            writers=(self._backups.keep_recording,),
         )
 
     def _info(self) -> ManagerInfo:

@@ -423,10 +423,23 @@ class Client:
                     raise
                 obj = newer
 
-    async def back_up(self, volume: Volume) -> Volume:
+    async def back_up(
+        self, volume: Volume, *, take_over: bool = False, new_repository: bool = False
+    ) -> Volume:
         """Request a backup of the volume. `Volume.backups` reports the result."""
-        request = UpdateRequest(kind="volume", id=volume.id, back_up=True)
+        request = UpdateRequest(
+            kind="volume", id=volume.id, back_up=True, take_over=take_over, new_repository=new_repository
+        )
         return cast("Volume", unbox(await self._stub.unary("Control.Update", request)))
+
+    async def back_up_state(
+        self, cluster_id: str, *, take_over: bool = False, new_repository: bool = False
+    ) -> None:
+        """Take over the backups of the cluster that this one was restored from, or allow a new repository for them."""
+        request = UpdateRequest(
+            kind="cluster", id=cluster_id, take_over=take_over, new_repository=new_repository
+        )
+        await self._stub.unary("Control.Update", request)
 
     async def restore(self, volume: Volume, snapshot: str, node: str = "", *, only: bool = False) -> Volume:
         """Start restoring a volume from a backup, on `node` or else on the volume's home node. The other volumes of its

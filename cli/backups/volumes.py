@@ -7,16 +7,17 @@ file.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from typing import TYPE_CHECKING
 
 from cli.app import warn
 from cli.backups.images import chunks
-from pyswarm.api.node_commands import LoadVolume, SaveVolume
+from pyswarm.api.node_commands import ListBackups, LoadVolume, SaveVolume
 from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import arrived
+from pyswarm.status.backups import LATEST, choose_backup
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure
 from pyswarm.validation.volume_groups import group_of, users_by_volume
@@ -26,9 +27,11 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 
-async def backed_up(client: Client, volume: Volume) -> Volume:
+async def backed_up(
+    client: Client, volume: Volume, *, take_over: bool = False, new_repository: bool = False
+) -> Volume:
     """Back up a volume to its repository and wait for the result. Raises Conflict with the reason if it fails."""
-    found = await client.back_up(volume)
+    found = await client.back_up(volume, take_over=take_over, new_repository=new_repository)
     requested = found.backups.asked
     while found.backups.tried < requested:
         await client.wait_for_change(("type", "volume"))
@@ -148,7 +151,8 @@ async def fetch(client: Client, loaded: Sequence[str]) -> tuple[Sequence[str], S
         lost += [each.spec.name for each in missing if each.spec.backup is None]
         try:
             if restorable:
-                await arrived(client, await client.restore(restorable[0], "latest", local_node.id))
+                await arrived(client, await client.restore(restorable[0], LATEST, local_node.id))
+                await _warn_of_newer_backup(client, restorable[0])
             received += [each.spec.name for each in restorable]
         except PyswarmError as error:
             warn(str(error))
@@ -156,3 +160,16 @@ async def fetch(client: Client, loaded: Sequence[str]) -> tuple[Sequence[str], S
     if left_out := await _per_node_volumes(client):
         warn(f"These per-node volumes were not in the backup, so they start empty: {left_out}")
     return received, lost
+
+
+async def _warn_of_newer_backup(client: Client, volume: Volume) -> None:
+    """Name a newer backup than the restored one, which an earlier recovery that did not take over may have made."""
+    name = volume.spec.name
+    with suppress(PyswarmError):  # the volume is restored anyway
+        backups = await node_client.ask(client, ListBackups(name=name))
+        restored = choose_backup(backups, LATEST, volume.backups.series)
+        if newer := [b for b in backups if b["time"] > restored["time"] and not b["provisional"]]:
+            warn(
+                f"volume {name} has the data of its latest backup, but another volume of this name made a newer one: "
+                f"`pyswarm volume restore --snapshot {newer[-1]['id'][:8]} {name}` restores that instead"
+            )

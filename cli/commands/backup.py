@@ -34,9 +34,15 @@ PASSPHRASE = click.option(
 @click.option("--images", is_flag=True, help="Also save the images that were built in the cluster.")
 @click.option("--volumes", is_flag=True, help="Also save the data of volumes.")
 @click.option("--list", "show_list", is_flag=True, help="List this manager's automatic backups instead.")
+@click.option("--take-over", is_flag=True, help="Succeed the lost cluster that this one was restored from.")
+@click.option(
+    "--new-repository", is_flag=True, help="Create the repository of --backup-to again if it has vanished."
+)
 def backup(
     file: Path | None,
     show_list: bool,
+    take_over: bool,
+    new_repository: bool,
     encrypt: bool,
     passphrase_file: Path | None,
     images: bool,
@@ -48,8 +54,11 @@ def backup(
 
     --images adds the images that services need and that are not in any registry. --volumes adds a point-in-time copy of
     each volume; a volume with its own backup repository is backed up there instead."""
-    if show_list == (file is not None):
-        raise click.UsageError("specify either FILE or --list")
+    if [file is not None, show_list, take_over or new_repository].count(True) != 1:
+        raise click.UsageError("specify either FILE or --list, or else --take-over or --new-repository")
+    if take_over or new_repository:
+        current_app().run(lambda client: _request_state_backup(client, take_over, new_repository))
+        return
     if file is None:
         _show_list()
         return
@@ -72,6 +81,19 @@ def backup(
         count = asyncio.run(_save_state(config, temporary, passphrase))
         more = current_app().run(lambda client: _append_data(client, temporary, passphrase, images, volumes))
     click.echo(f"Saved {count} objects and {more} in {file}.")
+
+
+async def _request_state_backup(client: Client, take_over: bool, new_repository: bool) -> None:
+    cluster = (await client.info()).cluster
+    if cluster is None:
+        raise Unavailable("the cluster is still initializing: try again in a moment")
+    await client.back_up_state(cluster.id, take_over=take_over, new_repository=new_repository)
+    if take_over:
+        click.echo(
+            "Took over the backups: a further recovery uses those that this cluster makes from now on."
+        )
+    if new_repository:
+        click.echo("The state's next backup creates its repository if it is missing.")
 
 
 def _manager_config() -> NodeConfig:
@@ -193,6 +215,9 @@ async def _sealer(config: NodeConfig) -> Sealer:
 @click.option(
     "--force", is_flag=True, help="Replace the state of a manager that is intact, or one of several."
 )
+@click.option(
+    "--take-over", is_flag=True, help="Succeed the lost cluster in its backups. Omit this in a rehearsal."
+)
 @click.option("--advertise-addr", default="", help="Advertised address (format: <ip|interface>[:port]).")
 @click.option("--listen-addr", default="", help="Listen address (format: <ip>[:port]; default 0.0.0.0:2377).")
 @click.option("--data-path-addr", default="", help="Address or interface for data path traffic.")
@@ -215,6 +240,7 @@ def restore(
     secret_file: Path | None,
     snapshot: str,
     force: bool,
+    take_over: bool,
     passphrase_file: Path | None,
     api_port: int,
     etcd_client_port: int,
@@ -222,7 +248,8 @@ def restore(
     **flags: Any,  # passed on to InitOptions unchanged
 ) -> None:
     """Restore a cluster from the backup in FILE, after all managers were lost. This machine becomes the only manager.
-    The old managers stay listed as down until you remove them.
+    The old managers stay listed as down until you remove them. Without --take-over, the restored cluster is a copy,
+    whose backups stay apart from the original's.
 
     On an existing manager, only the state is replaced: volumes, images and workers stay. With autolock, the unlock key
     is read from standard input."""
@@ -258,6 +285,13 @@ def restore(
     result = initializing.init(options)
     click.echo(f"Swarm restored: current node ({result.node_id}) is now its manager.")
     app.run(lambda client: _restore_data(client, file, passphrase))
+    if take_over:
+        app.run(lambda client: _request_state_backup(client, take_over=True, new_repository=False))
+    else:
+        warn(
+            "This cluster is a copy, whose backups stay apart from the original's. If the original is lost, run "
+            "`pyswarm backup --take-over`"
+        )
 
 
 def _download(source: str, secret_file: Path, snapshot: str) -> Path:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -41,6 +42,7 @@ from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
 from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of
 from pyswarm.specs import Driver, VolumeSpec
+from pyswarm.status.backup_series import is_copy, same_writer
 from pyswarm.status.backups import LATEST, choose_backup
 from pyswarm.status.data_loss import second_writer_warning
 from pyswarm.status.wording import MOVE_STEPS
@@ -281,8 +283,12 @@ async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> N
 
 @volume.command("backup")
 @click.argument("refs", metavar="VOLUME...", nargs=-1, required=True, shell_complete=complete("volume"))
+@click.option(
+    "--take-over", is_flag=True, help="Succeed the lost volume whose backup was restored into this one."
+)
+@click.option("--new-repository", is_flag=True, help="Create the repository again if it has vanished.")
 @connected
-async def back_up(client: Client, refs: tuple[str, ...]) -> None:
+async def back_up(client: Client, refs: tuple[str, ...], take_over: bool, new_repository: bool) -> None:
     """Back up volumes now, to the destination in their `x-pyswarm: {backup: ...}`.
 
     The other volumes of the same services are backed up at the same moment. The services keep running, except for a
@@ -295,7 +301,7 @@ async def back_up(client: Client, refs: tuple[str, ...]) -> None:
             found = await client.get(Volume, ref)
             # Skip a volume that was already backed up together with an earlier one.
             if (found.node_id, found.backups.at) not in seen_backups:
-                found = await backed_up(client, found)
+                found = await backed_up(client, found, take_over=take_over, new_repository=new_repository)
                 seen_backups.add((found.node_id, found.backups.at))
             click.echo(f"{found.spec.name} {found.backups.snapshot[:8]}")
     failures.finish()
@@ -320,14 +326,16 @@ async def backups(client: Client, ref: str, format: str, node: str, quiet: bool)
     """List the backups of a volume, newest first."""
     found = await client.get(Volume, ref)
     listed = await node_client.ask(client, ListBackups(name=found.spec.name), node=node)
-    latest = choose_backup(listed, LATEST) if listed else None
+    series, latest = found.backups.series or found.id, None
+    with suppress(NotFound):  # there is no backup, or the user has to choose
+        latest = choose_backup(listed, LATEST, series)
 
     def notes(backup: Backup) -> Iterator[str]:
         if backup == latest:
             yield LATEST
         if backup["provisional"]:
             yield "provisional"
-        if backup["series"] != (found.backups.series or found.id):
+        if not same_writer(backup["series"], series):
             yield "of another volume of this name" if backup["series"] else "made by 0.2.0"
 
     rows = [
@@ -385,6 +393,12 @@ async def restore(client: Client, ref: str, snapshot: str, node: str, only: bool
         if other.id != found.id and other.move is not None and other.move.group == found.id:
             warn(f"volume {other.spec.name} is also restored, to the same point in time")
     await _wait_for_arrival(client, found, detach=detach)
+    series = (await client.get(Volume, found.id)).backups.series
+    if is_copy(series) and series != found.backups.series:
+        warn(
+            f"volume {found.spec.name} is a copy, whose backups stay apart from the original's. If the original is "
+            f"lost, run `pyswarm volume backup --take-over {found.spec.name}`"
+        )
 
 
 @volume.command("rm")

@@ -356,6 +356,8 @@ def update_cluster(
                 f"the backups' secret {spec.backup.secret} does not exist, or belongs to a stack: "
                 "create one with `pyswarm secret create`"
             )
+    if spec.backup is not None and (cluster.spec.backup is None or spec.backup.to != cluster.spec.backup.to):
+        cluster = replace(cluster, new_backup_repository=bool(spec.backup.to))
     changed = locked(replace(cluster, spec=spec))
     tx.put(changed)
     return changed

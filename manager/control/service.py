@@ -52,6 +52,7 @@ from manager.releases.auto_update import ImageUpdater
 from manager.releases.supervisor import RevisionSupervisor
 from manager.state import View
 from manager.volumes.backups import REPOSITORY_VERBS, notes_on_existing_backups, with_repository
+from manager.volumes.series import request_state_backup
 from pyswarm.api import (
     AbandonDeployRequest,
     AnswerInput,
@@ -431,10 +432,16 @@ class Control:
                 if request.external_addrs is not None:
                     obj = nodes.with_external_addrs(tx.view, obj, request.external_addrs)
                 return nodes.update_node(tx, obj, spec.node)
+            case Cluster() if request.take_over or request.new_repository:
+                return request_state_backup(
+                    tx, obj, take_over=request.take_over, new_repository=request.new_repository
+                )
             case Cluster() if spec.cluster is not None:
                 return self._update_cluster(tx, obj, spec.cluster)
             case Volume() if request.back_up:
-                return volumes.request_backup(tx, obj)
+                return volumes.request_backup(
+                    tx, obj, take_over=request.take_over, new_repository=request.new_repository
+                )
             case Volume() if request.snapshot:
                 return volumes.restore_volume(
                     tx, obj, request.snapshot, request.node or "", only=request.only

@@ -24,10 +24,12 @@ from manager.scheduler.volume_affinity import (
     writers,
 )
 from manager.state import View
+from manager.volumes.series import take_over_volume
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Volume, VolumeMove
 from pyswarm.specs import Mount, VolumeSpec
 from pyswarm.status import reasons
+from pyswarm.status.backup_series import is_copy
 from pyswarm.status.codes import Code
 from pyswarm.status.volume_state import SLOW_FREEZE, lacks_reflinks
 from pyswarm.status.wording import advice
@@ -94,15 +96,22 @@ def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
     return tx.view.by_name(Volume, name) or volume
 
 
-def request_backup(tx: Transaction, volume: Volume) -> Volume:
-    """Request an immediate backup. Raises Conflict if no backup is configured or the home node is unreachable."""
+def request_backup(
+    tx: Transaction, volume: Volume, *, take_over: bool = False, new_repository: bool = False
+) -> Volume:
+    """Request an immediate backup. Raises Conflict if no backup is configured or the home node is unreachable.
+
+    `take_over` and `new_repository` apply to all volumes that are backed up together."""
     if volume.spec.backup is None:
         raise Conflict(_NO_BACKUP.format(volume.spec.name))
     if not tx.view.is_ready(volume.node_id):
         raise Conflict(f"volume {volume.spec.name} cannot be backed up: no reachable node has its data")
-    requested = replace(volume, backups=replace(volume.backups, asked=tx.now))
-    tx.put(requested)
-    return requested
+    for each in consistency_group(tx.view, volume):
+        if each.id == volume.id or (each.spec.backup is not None and (take_over or new_repository)):
+            if take_over and (each.id == volume.id or is_copy(each.backups.series)):
+                each = take_over_volume(each)
+            tx.put(replace(each, backups=replace(each.backups, asked=tx.now, new_repository=new_repository)))
+    return tx.view.get(Volume, volume.id) or volume
 
 
 def restore_volume(

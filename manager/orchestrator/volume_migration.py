@@ -28,6 +28,7 @@ from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.usage import Usage, volumes_of
 from manager.scheduler.volume_affinity import is_unbound
 from manager.state import Changed, Key, Plan, View
+from manager.volumes.series import after_restore
 from pyswarm.objects import (
     SLOT_OF_LABEL,
     MovePhase,
@@ -213,7 +214,7 @@ def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> N
     elif phases == {"finished"}:
         for volume in volumes:
             assert volume.move is not None, "it moves"
-            plan.put(_arrived(volume, volume.move, now))
+            plan.put(_arrived(view, volume, volume.move, now))
 
 
 def _in_use(view: View, volume: Volume) -> bool:
@@ -224,7 +225,7 @@ def _in_use(view: View, volume: Volume) -> bool:
     return not (lost and restored) and bool(users(view, volume.spec.name, volume.node_id))
 
 
-def _arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
+def _arrived(view: View, volume: Volume, move: VolumeMove, now: float) -> Volume:
     """Return the volume's record as it is after a completed move, with the volume assigned to the destination node.
 
     If the volume is replicated, the data left on the source node becomes a replica. This does not apply when the move
@@ -235,9 +236,7 @@ def _arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
         replace(copy, known="") for copy in volume.copies if copy.node_id not in (move.to, volume.node_id)
     )
     copies = (*previous, *others)[: max(volume.spec.copies - 1, 0)]
-    backups = volume.backups
-    if move.snapshot:
-        backups = replace(backups, series=move.series or backups.series or volume.id, provisional_until=0.0)
+    backups = after_restore(volume, move, view.new_id(), now) if move.snapshot else volume.backups
     return replace(volume, node_id=move.to, move=None, copies=copies, started_from=0.0, backups=backups)
 
 

@@ -9,6 +9,7 @@ import json
 import os
 import shutil
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -17,10 +18,11 @@ from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.host import durable
 from pyswarm.host.nodeconfig import SEAL_KEY
-from pyswarm.host.restic import Repository, is_missing, run_restic
+from pyswarm.host.restic import Repository, prepare_repository, run_restic
+from pyswarm.status.backup_series import is_copy, latest_series, own_ids, times_by_series
 
 _HOST = "--host=pyswarm-state"
-"""Separates these snapshots from those of volumes in the same repository. Their tag is the cluster's id."""
+"""Separates these snapshots from those of volumes in the same repository. Their tag is their series."""
 KEEP = {"last": "10", "hourly": "24", "daily": "30"}
 
 
@@ -31,19 +33,17 @@ def stage(file: Path, staging: Path) -> None:
     os.link(file, staging / file.name)
 
 
-async def send(repository: Repository, cluster_id: str, staging: Path, key: Path) -> None:
-    try:
-        await _restic(repository, staging, "unlock")
-    except Invalid as error:
-        if not is_missing(error):
-            raise
-        await _restic(repository, staging, "init")
-    await _restic(repository, staging, "backup", _HOST, f"--tag={cluster_id}", ".", str(key))
+async def send(repository: Repository, staging: Path, key: Path, *, create: bool) -> None:
+    """Add a snapshot to `repository.series`. Raises Invalid if the repository is missing, unless `create` is set."""
+    await prepare_repository(
+        partial(_restic, repository, staging), expected=not create, command="pyswarm backup --new-repository"
+    )
+    await _restic(repository, staging, "backup", _HOST, f"--tag={repository.series}", ".", str(key))
 
 
-async def prune(repository: Repository, cluster_id: str, keep: Mapping[str, str]) -> None:
+async def prune(repository: Repository, keep: Mapping[str, str]) -> None:
     spans = [f"--keep-{span}={count}" for span, count in (keep or KEEP).items()]
-    chosen = (_HOST, f"--tag={cluster_id}", "--group-by=host")
+    chosen = (_HOST, *(f"--tag={id}" for id in own_ids(repository.series)), "--group-by=host")
     await _restic(repository, Path("/"), "forget", *chosen, *spans, "--prune")
 
 
@@ -63,13 +63,17 @@ async def fetch(repository: Repository, snapshot: str, target: Path) -> Path:
 
 
 def _newest(snapshots: Sequence[Mapping[str, Any]], to: str) -> str:  # Any: restic's JSON
-    by_cluster = {s["tags"][0]: s for s in sorted(snapshots, key=lambda s: parse_rfc3339(s["time"]))}
-    if not by_cluster:
+    newest = {s["tags"][0]: s for s in sorted(snapshots, key=lambda s: parse_rfc3339(s["time"]))}
+    chosen = latest_series(times_by_series((s["tags"][0], parse_rfc3339(s["time"])) for s in snapshots))
+    if not chosen:
         raise NotFound(f"{to} has no backup of a cluster's state")
-    if len(by_cluster) > 1:
-        choices = ", ".join(f"{s['id'][:8]} (cluster {id}, {s['time'][:19]})" for id, s in by_cluster.items())
+    if len(chosen) > 1:
+        choices = ", ".join(
+            f"{newest[id]['id'][:8]} ({'restored copy' if is_copy(id) else 'cluster'} {id}, {newest[id]['time'][:19]})"
+            for id in chosen
+        )
         raise Invalid(f"{to} has backups of several clusters: choose one with --snapshot: {choices}")
-    return by_cluster.popitem()[1]["id"]
+    return newest[chosen[0]]["id"]
 
 
 async def _restic(repository: Repository, directory: Path, *arguments: str) -> str:

@@ -7,20 +7,21 @@ import logging
 import shutil
 from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import dataclass, replace
 from itertools import accumulate
 from pathlib import Path
 
 from manager.keys.sealer import Sealer
 from manager.state_backups import destination, files
-from manager.store import Batch, Compacted, backup
+from manager.store import Batch, Compacted, Put, Records, backup
 from manager.store.etcd import EtcdStore
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
-from pyswarm.errors import NotFound, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.host import durable, full_disk, manager_findings
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.host.restic import Repository
-from pyswarm.objects import Channel, Secret, StoredChunk
+from pyswarm.objects import Channel, Cluster, Secret, StoredChunk
 from pyswarm.specs import BackupSpec
 from pyswarm.transport.wire import decode
 
@@ -43,6 +44,14 @@ def needs_backup(batch: Batch) -> bool:
     return not all(isinstance(event.obj, Channel) and event.obj.attempted_at for event in batch.events)
 
 
+@dataclass(frozen=True, slots=True)
+class Destination:
+    spec: BackupSpec
+    series: str
+    is_new: bool
+    """Whether a missing repository is created."""
+
+
 class BackupKeeper:
     def __init__(self, config: NodeConfig, store: EtcdStore, sealer: Sealer, clock: Clock) -> None:
         self._config = config
@@ -52,16 +61,20 @@ class BackupKeeper:
         self._directory = config.state / files.DIRECTORY
         self._rotating = asyncio.Lock()
         """Held while files are added or deleted, so that a backup is staged with its chunks."""
-        self._destination: BackupSpec | None = None
+        self._destination: Destination | None = None
         self._destination_changed = asyncio.Event()
         self._unsent = True
         self._prune_at = 0.0
+        self._created: BackupSpec | None = None
+        """The new destination that has received its first backup."""
+        self._created_changed = asyncio.Event()
 
-    def follow(self, spec: BackupSpec | None) -> None:
-        """Use the destination from the cluster's settings."""
-        spec = spec if spec is not None and spec.to else None
-        if spec != self._destination:
-            self._destination, self._unsent = spec, True
+    def follow(self, cluster: Cluster) -> None:
+        """Use the destination from the cluster's record."""
+        spec, series = cluster.spec.backup, cluster.backup_series or cluster.id
+        target = Destination(spec, series, cluster.new_backup_repository) if spec and spec.to else None
+        if target != self._destination:
+            self._destination, self._unsent = target, True
             self._destination_changed.set()
 
     async def keep_saving(self) -> None:
@@ -123,11 +136,11 @@ class BackupKeeper:
         attempts_left = 1
         while True:
             self._destination_changed.clear()
-            spec = self._destination
-            pause = None if spec is None else spec.every or SEND_PERIOD
+            target = self._destination
+            pause = None if target is None else target.spec.every or SEND_PERIOD
             try:
-                if spec is not None and self._unsent and await self._is_leader():
-                    await self.send(spec)
+                if target is not None and self._unsent and await self._is_leader():
+                    await self.send(target)
                     attempts_left = SEND_ATTEMPTS
                 manager_findings.clear(self._config.run, "backup-destination")
             except (Unavailable, Compacted):
@@ -148,9 +161,9 @@ class BackupKeeper:
             raise Unavailable("the managers have no leader")
         return leader == self._config.api_address
 
-    async def send(self, spec: BackupSpec) -> None:
+    async def send(self, target: Destination) -> None:
         """Send the current state to a destination, and delete its expired snapshots once a day."""
-        repository, cluster_id = await self._repository(spec), self._config.cluster_id
+        repository = replace(await self._repository(target.spec), series=target.series)
         staging = self._directory / "outgoing"
         key = self._config.run / SEAL_KEY  # on a tmpfs, for autolock
         await self.save()
@@ -158,13 +171,30 @@ class BackupKeeper:
         try:
             async with self._rotating:
                 await asyncio.to_thread(self._stage, staging, key)
-            await destination.send(repository, cluster_id, staging, key)
+            await destination.send(repository, staging, key, create=target.is_new)
         finally:
             key.unlink(missing_ok=True)
             await asyncio.to_thread(shutil.rmtree, staging, ignore_errors=True)
+        if target.is_new:
+            self._created = target.spec
+            self._created_changed.set()
         if self._clock.monotonic() >= self._prune_at:
-            await destination.prune(repository, cluster_id, spec.keep)
+            await destination.prune(repository, target.spec.keep)
             self._prune_at = self._clock.monotonic() + PRUNE_PERIOD
+
+    async def keep_recording(self, records: Records) -> None:
+        """Record when a new repository exists, so that no manager creates it again. This runs on the leader, which
+        alone may write `records`."""
+        while True:
+            await self._created_changed.wait()
+            self._created_changed.clear()
+            try:
+                cluster = await records.get("cluster", self._config.cluster_id)
+                if isinstance(cluster, Cluster) and cluster.spec.backup == self._created:
+                    await records.commit([Put(replace(cluster, new_backup_repository=False))])
+            except (Conflict, Unavailable):
+                self._created_changed.set()
+                await asyncio.sleep(MIN_DELAY)
 
     def _stage(self, staging: Path, key: Path) -> None:
         destination.stage(files.listed(self._directory)[0].path, staging)

@@ -17,11 +17,19 @@ from manager.dispatcher.broker import LogBroker
 from manager.orchestrator.volume_replication import backups_due, next_backup
 from manager.state import View
 from manager.volumes.copy import ask_node, backup_of, has_0_3_features
+from manager.volumes.series import expects_repository, series_of, with_destination
 from manager.volumes.work import ScheduledWork
 from pyswarm.api import NodeCommand
-from pyswarm.api.node_commands import BackUpVolumes, GroupBackedUp, ListBackups, VerifyBackup, read
+from pyswarm.api.node_commands import (
+    BackUpVolume,
+    BackUpVolumes,
+    GroupBackedUp,
+    ListBackups,
+    VerifyBackup,
+    read,
+)
 from pyswarm.clock import rfc3339
-from pyswarm.errors import NoSuchObject, PyswarmError
+from pyswarm.errors import NoSuchObject, NotFound, PyswarmError
 from pyswarm.objects import Volume, VolumeBackups
 from pyswarm.status.backups import LATEST, choose_backup
 from pyswarm.status.codes import Code
@@ -43,6 +51,10 @@ class BackupScheduler(ScheduledWork):
     """Runs due backups while this manager is the leader."""
 
     async def _start_due(self, group: asyncio.TaskGroup) -> float:
+        if unrecorded := await self._controller.read(
+            lambda view: [volume for volume in view.volumes() if with_destination(volume) is not volume]
+        ):
+            await self._record(unrecorded, with_destination)
         now = self._clock.now()
         groups, soonest = await self._controller.read(lambda view: backups_due(view, now))
         for volumes in groups:
@@ -61,8 +73,9 @@ class BackupScheduler(ScheduledWork):
                 done = await self._request_backup(volumes, status, at)
             failure = reason(Code.PRUNE_FAILED, detail=done["prune_error"]) if done["prune_error"] else None
             for volume, snapshot in zip(volumes, done["snapshots"], strict=True):
+                to = volume.spec.backup.to if volume.spec.backup is not None else ""
                 status[volume.id] = replace(
-                    status[volume.id], at=at, snapshot=snapshot, freeze=done["freeze"]
+                    status[volume.id], at=at, snapshot=snapshot, freeze=done["freeze"], destination=to
                 )
         except PyswarmError as error:
             failure = reason(Code.BACKUP_FAILED, detail=await self._describe(error))
@@ -71,12 +84,14 @@ class BackupScheduler(ScheduledWork):
             )
 
         def change(now: Volume) -> Volume:
-            return replace(
-                now,
-                backups=with_backup_failure(
-                    replace(status[now.id], asked=now.backups.asked), failure, started_at
-                ),
+            # Requests that arrived during the backup, including a takeover, are for the next one.
+            backups = replace(
+                status[now.id],
+                asked=now.backups.asked,
+                series=now.backups.series or status[now.id].series,
+                new_repository=now.backups.new_repository and now.backups.asked > started_at,
             )
+            return replace(now, backups=with_backup_failure(backups, failure, started_at))
 
         await self._record(volumes, change)
 
@@ -84,20 +99,19 @@ class BackupScheduler(ScheduledWork):
         self, volumes: Sequence[Volume], status: Mapping[str, VolumeBackups], now: float
     ) -> GroupBackedUp:
         home = volumes[0].node_id
-        current, plain = await self._controller.read(
-            lambda view: (
-                has_0_3_features(view, home),
-                [backup_of(view, each, self._unseal) for each in volumes],
-            )
-        )
-        requests = [
-            replace(
-                request,
+
+        def request(view: View, volume: Volume) -> BackUpVolume:
+            plain = backup_of(view, volume, self._unseal)
+            return replace(
+                plain,
                 series=status[volume.id].series,
                 provisional=now < status[volume.id].provisional_until,
+                expects_repository=expects_repository(view, volume, plain.to),
             )
-            for volume, request in zip(volumes, plain, strict=True)
-        ]
+
+        current, requests = await self._controller.read(
+            lambda view: (has_0_3_features(view, home), [request(view, each) for each in volumes])
+        )
         if current:
             return await ask_node(
                 self._broker, home, BackUpVolumes(volumes=tuple(r.arguments() for r in requests))
@@ -142,7 +156,8 @@ def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCom
         raise NoSuchObject("volume", request.name)
     backup = backup_of(view, volume, unseal)
     node = command.node or (volume.node_id if view.is_ready(volume.node_id) else "")
-    return replace(command, node=node, args=replace(request, to=backup.to, secret=backup.secret).arguments())
+    request = replace(request, to=backup.to, secret=backup.secret, series=series_of(volume))
+    return replace(command, node=node, args=request.arguments())
 
 
 async def notes_on_existing_backups(
@@ -161,7 +176,15 @@ async def notes_on_existing_backups(
         with suppress(PyswarmError, TimeoutError):  # the first backup reports what is wrong
             async with asyncio.timeout(LOOKUP_TIMEOUT):
                 backups = await ask_node(broker, *await controller.read(lambda view: request(view, volume)))
-            name, latest = volume.spec.name, choose_backup(backups, LATEST)
+            name = volume.spec.name
+            try:
+                latest = choose_backup(backups, LATEST)
+            except NotFound as error:
+                return (
+                    f"volume {name} is new. `pyswarm volume restore {name}` can fill it, but {error}"
+                    if backups
+                    else ""
+                )
             created_at = f"{rfc3339(latest['time'])[:19]}Z"
             return (
                 f"volume {name} is new, but backups of that name exist, the latest from {created_at}. `pyswarm "

@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import logging
 import math
-from collections.abc import AsyncGenerator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
 
@@ -20,6 +20,7 @@ from manager.planner import Transaction
 from manager.state import Changed, View
 from manager.volumes.backups import list_request
 from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, has_0_3_features, kept_volume
+from manager.volumes.series import series_of
 from manager.volumes.work import VolumeWork
 from pyswarm.api.node_commands import KeepReplica, ListBackups
 from pyswarm.concurrency import Background, within
@@ -169,6 +170,7 @@ class VolumeMover(VolumeWork):
         """Copy the remaining changes, now that nothing writes to the volume, and swap the copy into place."""
         known = ""
         if move.snapshot:
+            move = replace(move, backup=move.backup or await self._choose_backup(volume, move))
             move = replace(move, series=await self._fetch(copy, volume, move))
             if holder := await self._controller.read(lambda view: last_replica(view, volume)):
                 await ask_node(self._broker, holder, KeepReplica(name=copy.name))
@@ -188,23 +190,24 @@ class VolumeMover(VolumeWork):
         return await copy.restore(arguments, move.backup or move.snapshot, f"{move.snapshot} {move.since}")
 
     async def _choose_backup(self, volume: Volume, move: VolumeMove) -> str:
-        """Return the id of the backup from which to restore this volume, if it is restored together with the other
-        volumes of its consistency group. Returns "" if the volume is restored alone.
+        """Return the id of the backup from which to restore this volume, or "" if `move.snapshot` is enough for the
+        agent. The leader resolves `latest`, because that depends on the volume's series.
 
         All volumes of the group must be restored to the same point in time. This method is called separately for each
         of them, but finds the same point in time for all, because no new backups are made during the restore."""
 
-        def requests(view: View) -> Mapping[str, ListBackups]:
+        def requests(view: View) -> tuple[Volume | None, Sequence[ListBackups]]:
             group = [v for v in view.volumes() if v.move is not None and v.move.group == move.group]
-            if len(group) == 1 or (move.snapshot == LATEST and not has_0_3_features(view, move.to)):
-                return {}  # an agent before 0.3.0 cannot list backups, and takes each volume's latest
-            return {v.id: list_request(view, v, self._unseal) for v in group}
+            # An agent before 0.3.0 cannot list backups, and takes each volume's latest.
+            needed = has_0_3_features(view, move.to) if move.snapshot == LATEST else len(group) > 1
+            named = next((v for v in group if needed and (v.id == move.group or len(group) == 1)), None)
+            return named, [list_request(view, v, self._unseal) for v in group]
 
-        list_requests = await self._controller.read(requests)
-        if move.group not in list_requests:
+        named, list_requests = await self._controller.read(requests)
+        if named is None:
             return ""
-        backups = {each.name: await ask_node(self._broker, move.to, each) for each in list_requests.values()}
-        return choose_group(backups, list_requests[move.group].name, move.snapshot)[volume.spec.name]["id"]
+        backups = {each.name: await ask_node(self._broker, move.to, each) for each in list_requests}
+        return choose_group(backups, named.spec.name, move.snapshot, series_of(named))[volume.spec.name]["id"]
 
     async def _last(self, copy: Copy, volume: Volume, move: VolumeMove) -> str:
         known = await copy.transfer(self._ids.new_id(), move.known)

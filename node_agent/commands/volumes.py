@@ -226,6 +226,7 @@ class VolumeCommands:
                 data=await in_thread(moves.data, volume.name),
                 keep=volume.keep,
                 provisional=volume.provisional,
+                expects_repository=volume.expects_repository,
             )
             for volume in volumes
         ]
@@ -249,7 +250,9 @@ class VolumeCommands:
             raise
 
     async def _verify(self, request: ask.VerifyBackup, exchange: Exchange) -> ask.Verified:
-        repository = Repository(to=request.to, secret=request.secret, volume=request.name)
+        repository = Repository(
+            to=request.to, secret=request.secret, volume=request.name, series=request.series
+        )
         return await self._storage.moves.backups.verify(repository, request.snapshot)
 
     async def _restore(self, request: ask.RestoreVolume, exchange: Exchange) -> ask.Restored:

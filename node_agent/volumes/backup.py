@@ -13,6 +13,7 @@ from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -26,8 +27,9 @@ from pyswarm.api.node_commands import Backup, Verified
 from pyswarm.clock import RandomIds
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.host.restic import Repository, is_missing, run_restic
+from pyswarm.host.restic import Repository, prepare_repository, run_restic
 from pyswarm.specs import KEEP
+from pyswarm.status.backup_series import own_ids
 from pyswarm.status.backups import choose_backup
 
 _SERIES = "pyswarm:series="
@@ -65,6 +67,8 @@ class BackupJob:
     """Whether to mark this backup so that a restore of `latest` skips it. The mark is set only if the repository has
     backups of an earlier volume with the same name.
     """
+    expects_repository: bool = False
+    """Whether a missing repository is an error. Otherwise it is created."""
 
 
 class VolumeBackups:
@@ -83,7 +87,11 @@ class VolumeBackups:
         async with self._scratch(len(jobs)) as directories:
             for job, directory in zip(jobs, directories, strict=True):
                 # Fail before pausing containers if the repository is unreachable.
-                await self._prepare(job.repository, directory)
+                await prepare_repository(
+                    partial(self._run, job.repository, directory),
+                    expected=job.expects_repository,
+                    command=f"pyswarm volume backup --new-repository {job.repository.volume}",
+                )
             await self._mirror(
                 [(job.data, each) for job, each in zip(jobs, directories, strict=True)], freeze
             )
@@ -103,16 +111,14 @@ class VolumeBackups:
     async def _upload(self, job: BackupJob, directory: Path, timestamp: datetime) -> str:
         repository = job.repository
         tags = ["--tag", _CHECKSUM + await _checksum(directory / MIRROR)]
-        if job.provisional and any(
-            each["series"] != repository.series for each in await self.list(repository)
-        ):
+        if job.provisional and _has_predecessor(await self.list(repository), repository.series):
             tags += ["--tag", _PROVISIONAL]
         # --force reads every file: a write through mmap can leave both size and mtime unchanged.
         options = (
             "--json",
             "--force",
             f"--time={timestamp:%Y-%m-%d %H:%M:%S.%f}",
-            *_own_series(repository),
+            *_selection(repository.volume, [repository.series]),
             *tags,
         )
         output = await self._run(repository, directory, "backup", *options, MIRROR)
@@ -121,10 +127,14 @@ class VolumeBackups:
     async def prune(self, job: BackupJob) -> None:
         """Delete the volume's old backups according to its `keep` policy.
 
-        Backups of an earlier volume with the same name are not touched.
+        Backups of other volumes with the same name are not touched.
         """
         if spans := [f"--keep-{span}={job.keep[span]}" for span in KEEP if span in job.keep]:
-            chosen = (*_own_series(job.repository), "--group-by", "host")
+            chosen = (
+                *_selection(job.repository.volume, own_ids(job.repository.series)),
+                "--group-by",
+                "host",
+            )
             await self._run(job.repository, self._root, "forget", *chosen, *spans, "--prune")
 
     async def archive(self, volumes: Mapping[str, Path], freeze: Freeze) -> AsyncGenerator[tuple[str, bytes]]:
@@ -165,7 +175,7 @@ class VolumeBackups:
     async def _restored(
         self, repository: Repository, snapshot: str
     ) -> AsyncGenerator[tuple[Backup, Path, int]]:
-        backup = choose_backup(await self.list(repository), snapshot)
+        backup = choose_backup(await self.list(repository), snapshot, repository.series)
         async with self._scratch(1) as (directory,):
             stats = await self._run(repository, directory, "stats", "--no-lock", "--json", backup["id"])
             size = int(json.loads(stats.strip().splitlines()[-1]).get("total_size", 0))
@@ -198,23 +208,18 @@ class VolumeBackups:
                 await in_thread(directory.mkdir, mode=0o700, parents=True)
             yield directories
 
-    async def _prepare(self, repository: Repository, directory: Path) -> None:
-        """Create the restic repository if it does not exist. Otherwise remove any stale locks that a crashed node left
-        in it.
-        """
-        try:
-            await self._run(repository, directory, "unlock")
-        except Invalid as error:
-            if not is_missing(error):
-                raise
-            await self._run(repository, directory, "init")
-
     async def _run(self, repository: Repository, directory: Path, *arguments: str) -> str:
         return await run_restic(repository, self._root.parent / "restic", directory, *arguments)
 
 
-def _own_series(repository: Repository) -> tuple[str, ...]:
-    return ("--host", "pyswarm", "--tag", f"{repository.volume},{_SERIES}{repository.series}")
+def _selection(volume: str, series: Sequence[str]) -> tuple[str, ...]:
+    return ("--host", "pyswarm", *(f"--tag={volume},{_SERIES}{id}" for id in series))
+
+
+def _has_predecessor(backups: Sequence[Backup], series: str) -> bool:
+    """Return whether another volume of this name came first. One that came later does not make `series` provisional."""
+    own = [each for each in backups if each["series"] == series]
+    return len(own) < len(backups) and all(each["provisional"] for each in own)
 
 
 def _backup(snapshot: Mapping[str, Any]) -> Backup:

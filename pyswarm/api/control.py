@@ -172,6 +172,10 @@ class UpdateRequest(Message):
     """For services: end the canary phase and continue the update. `spec` is ignored."""
     external_addrs: tuple[str, ...] | None = None
     """For nodes: replace the external addresses, and forget the learned ones."""
+    take_over: bool = False
+    """For the cluster, and for volumes with `back_up`: succeed the backup series that the data was restored from."""
+    new_repository: bool = False
+    """For the cluster, and for volumes with `back_up`: let the next backup create a repository that has vanished."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

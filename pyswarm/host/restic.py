@@ -7,7 +7,7 @@ import os
 import re
 import shutil
 import signal
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -88,6 +88,25 @@ async def run_restic(repository: Repository, cache: Path, directory: Path, *argu
         lines = streams[1].decode(errors="replace").strip().splitlines()
         raise Invalid("restic: " + ("; ".join(lines[-3:]) or f"exited with code {process.returncode}"))
     return streams[0].decode(errors="replace")
+
+
+async def prepare_repository(
+    restic: Callable[[str], Awaitable[str]], *, expected: bool, command: str
+) -> None:
+    """Remove the stale locks of a repository, or create it if it is missing. `restic` runs a restic command on it.
+
+    Raises Invalid if an `expected` repository is missing. The error names `command` as the way to start a new one."""
+    try:
+        await restic("unlock")
+    except Invalid as error:
+        if not is_missing(error):
+            raise
+        if expected:
+            raise Invalid(
+                "the repository of the earlier backups is missing: check that its disk is mounted or its server "
+                f"is reachable, or start an empty one with `{command}` ({error})"
+            ) from None
+        await restic("init")
 
 
 def is_missing(error: Invalid) -> bool:

@@ -141,3 +141,7 @@ class Cluster(Message):
     contexts: tuple[IssuedContext, ...] = ()
     """The exported contexts that name no user."""
     encryption: EncryptionState = field(default_factory=EncryptionState)
+    backup_series: str = ""
+    """The series of the state's backups (see `pyswarm.status.backup_series`); "" stands for the cluster's id."""
+    new_backup_repository: bool = False
+    """Whether the state's next backup may create its repository: the destination has changed, or a user has asked."""

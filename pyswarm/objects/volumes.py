@@ -36,7 +36,7 @@ class VolumeMove(Message):
     volumes: the backup of the one volume whose id is in the field `group`."""
     series: str = ""
     """For a restore: the series of the restored backup (see `VolumeBackups.series`), set once the backup has been
-    downloaded. The volume's next backups are added to that series."""
+    downloaded."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,15 +70,19 @@ class VolumeBackups(Message):
     reason: Reason | None = None
     """Why the last backup failed."""
     series: str = ""
-    """The id of the volume's backup series: a tag that tells its backups from those of an earlier, removed volume with
-    the same name. The retention rules (`BackupSpec.keep`) prune only this series, so the backups of a new, empty volume
-    cannot displace those of the earlier volume. "" until the first backup or restore."""
+    """The id of the backup series that only this volume writes (see `pyswarm.status.backup_series`). The retention
+    rules (`BackupSpec.keep`) prune only this series, so its backups cannot displace those of another volume with the
+    same name. "" until the first backup or restore."""
     provisional_until: float = 0.0
     """The Unix time until which a new volume's scheduled backups are marked as provisional. A restore of `latest` skips
     provisional backups if an earlier volume of the same name has backups, because the user probably wants one of
     those."""
     freeze: float = 0.0
     """Seconds for which the volume's containers were frozen for the last backup; 0 if unknown."""
+    destination: str = ""
+    """The repository of the last backup or restore. A backup does not create it again."""
+    new_repository: bool = False
+    """Whether the user lets the requested backup create a repository that has vanished."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1766,7 +1766,7 @@ class VolumeCopy(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., at: _Optional[float] = ..., known: _Optional[str] = ..., freeze: _Optional[float] = ...) -> None: ...
 
 class VolumeBackups(_message.Message):
-    __slots__ = ("at", "snapshot", "asked", "tried", "trouble", "reason", "series", "provisional_until", "freeze")
+    __slots__ = ("at", "snapshot", "asked", "tried", "trouble", "reason", "series", "provisional_until", "freeze", "destination", "new_repository")
     AT_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
     ASKED_FIELD_NUMBER: _ClassVar[int]
@@ -1776,6 +1776,8 @@ class VolumeBackups(_message.Message):
     SERIES_FIELD_NUMBER: _ClassVar[int]
     PROVISIONAL_UNTIL_FIELD_NUMBER: _ClassVar[int]
     FREEZE_FIELD_NUMBER: _ClassVar[int]
+    DESTINATION_FIELD_NUMBER: _ClassVar[int]
+    NEW_REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     at: float
     snapshot: str
     asked: float
@@ -1785,7 +1787,9 @@ class VolumeBackups(_message.Message):
     series: str
     provisional_until: float
     freeze: float
-    def __init__(self, at: _Optional[float] = ..., snapshot: _Optional[str] = ..., asked: _Optional[float] = ..., tried: _Optional[float] = ..., trouble: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., series: _Optional[str] = ..., provisional_until: _Optional[float] = ..., freeze: _Optional[float] = ...) -> None: ...
+    destination: str
+    new_repository: bool
+    def __init__(self, at: _Optional[float] = ..., snapshot: _Optional[str] = ..., asked: _Optional[float] = ..., tried: _Optional[float] = ..., trouble: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., series: _Optional[str] = ..., provisional_until: _Optional[float] = ..., freeze: _Optional[float] = ..., destination: _Optional[str] = ..., new_repository: _Optional[bool] = ...) -> None: ...
 
 class RemovedNode(_message.Message):
     __slots__ = ("id", "hostname", "down_since")
@@ -2264,7 +2268,7 @@ class User(_message.Message):
     def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., grants: _Optional[_Iterable[_Union[Grant, _Mapping]]] = ..., password: _Optional[bytes] = ..., sessions: _Optional[_Iterable[_Union[SignedIn, _Mapping]]] = ..., created_at: _Optional[float] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("id", "meta", "spec", "root_ca", "schema_version", "unlock_key", "users", "ui_link", "contexts", "encryption")
+    __slots__ = ("id", "meta", "spec", "root_ca", "schema_version", "unlock_key", "users", "ui_link", "contexts", "encryption", "backup_series", "new_backup_repository")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -2275,6 +2279,8 @@ class Cluster(_message.Message):
     UI_LINK_FIELD_NUMBER: _ClassVar[int]
     CONTEXTS_FIELD_NUMBER: _ClassVar[int]
     ENCRYPTION_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_SERIES_FIELD_NUMBER: _ClassVar[int]
+    NEW_BACKUP_REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: ClusterSpec
@@ -2285,7 +2291,9 @@ class Cluster(_message.Message):
     ui_link: UiLink
     contexts: _containers.RepeatedCompositeFieldContainer[IssuedContext]
     encryption: EncryptionState
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ..., ui_link: _Optional[_Union[UiLink, _Mapping]] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ..., encryption: _Optional[_Union[EncryptionState, _Mapping]] = ...) -> None: ...
+    backup_series: str
+    new_backup_repository: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ..., ui_link: _Optional[_Union[UiLink, _Mapping]] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ..., encryption: _Optional[_Union[EncryptionState, _Mapping]] = ..., backup_series: _Optional[str] = ..., new_backup_repository: _Optional[bool] = ...) -> None: ...
 
 class CertificateSource(_message.Message):
     __slots__ = ("kind", "directory", "secrets")

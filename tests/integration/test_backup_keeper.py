@@ -16,7 +16,7 @@ from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.objects import ChunkSummary, Cluster, Secret, StoredBundle, StoredChunk
-from pyswarm.specs import BackupSpec, SecretSpec
+from pyswarm.specs import BackupSpec, ClusterSpec, SecretSpec
 from tests.etcd_rig import Member, new_root
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
@@ -47,7 +47,7 @@ async def test_omitted_files_and_a_failing_destination_are_reported(tmp_path: Pa
             asyncio.timeout(60),
         ):
             for to in (f"{tmp_path}/file/repository", ""):
-                keeper.follow(BackupSpec(to=to, secret="restic"))
+                keeper.follow(Cluster(id="c", spec=ClusterSpec(backup=BackupSpec(to=to, secret="restic"))))
                 while ("backup-destination" in checks()) != bool(to):  # noqa: ASYNC110
                     await asyncio.sleep(0.05)
     finally:

@@ -31,6 +31,8 @@ class BackUpVolume(NodeRequest[BackedUp]):
     provisional: bool = False
     """Mark the backup as provisional: a restore of `latest` skips it if the repository also has backups of an earlier
     volume with the same name (that is, of another series)."""
+    expects_repository: bool = False
+    """Fail if the repository is missing, instead of creating it. Agents before 0.5.0 ignore this field."""
 
 
 class GroupBackedUp(TypedDict):
@@ -93,6 +95,8 @@ class VerifyBackup(NodeRequest[Verified]):
     snapshot: str = "latest"
     to: str = ""
     secret: str = ""
+    series: str = ""
+    """The volume's series, which decides what "latest" is. The manager fills it in."""
 
 
 class Restored(TypedDict):

@@ -337,8 +337,15 @@ async def test_a_restore_keeps_the_newest_replica_of_a_lost_home(
     mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
     asked: asyncio.Queue[tuple[str, str]] = asyncio.Queue()
 
-    async def ask_node(broker: LogBroker, node: str, request: NodeRequest) -> dict:
-        if request.verb != "volume.restore":
+    async def ask_node(broker: LogBroker, node: str, request: NodeRequest) -> dict | list:
+        if request.verb == "volume.backups":
+            return [
+                {"id": id, "time": time, "series": series, "provisional": False}
+                for time, (id, series) in enumerate((("own", "v"), ("of a copy", "v/x")))
+            ]
+        if request.verb == "volume.restore":
+            assert request.snapshot == "own"
+        else:
             asked.put_nowait((node, request.verb))
         return {}
 

@@ -1,0 +1,108 @@
+"""Decides which backup series a restored volume or cluster writes, and when a backup may create its repository."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from manager.planner import Transaction
+from manager.state import View
+from pyswarm.errors import Conflict
+from pyswarm.objects import Cluster, Object, Volume, VolumeBackups, VolumeMove
+from pyswarm.status.backup_series import copy_of, descends_from, is_copy, same_writer, taken_over
+
+
+def series_of(volume: Volume) -> str:
+    return volume.backups.series or volume.id
+
+
+def as_copy(obj: Object, writer: str) -> Object:
+    """Return a record of a cluster that is restored on a new machine, with a series of its own. The cluster that was
+    backed up may still be running."""
+    match obj:
+        case Cluster():
+            return replace(obj, backup_series=copy_of(obj.backup_series or obj.id, writer))
+        case Volume():
+            return replace(obj, backups=replace(obj.backups, series=copy_of(series_of(obj), writer)))
+        case _:
+            return obj
+
+
+def after_restore(volume: Volume, move: VolumeMove, writer: str, now: float) -> VolumeBackups:
+    """Return the backup status of a volume that was restored from the series `move.series`.
+
+    A volume keeps its own series. Only a new volume, whose backups are still provisional, becomes a copy."""
+    backups, series = volume.backups, series_of(volume)
+    is_new = not (backups.series or backups.snapshot) or now < backups.provisional_until
+    related = descends_from(series, move.series) or descends_from(move.series, series)
+    if is_new and not related and not same_writer(series, move.series):
+        series = copy_of(move.series, writer)
+    destination = volume.spec.backup.to if volume.spec.backup is not None else ""
+    return replace(backups, series=series, provisional_until=0.0, destination=destination)
+
+
+def take_over_volume(volume: Volume) -> Volume:
+    """Make a copy the successor of the series that it was restored from. Raises Conflict if it is no copy."""
+    if not is_copy(volume.backups.series):
+        raise Conflict(
+            f"volume {volume.spec.name} has no backups to take over: it was not restored from those of "
+            "another volume, or has taken them over already"
+        )
+    series = taken_over(volume.backups.series)
+    return replace(volume, backups=replace(volume.backups, series=series, provisional_until=0.0))
+
+
+def request_state_backup(
+    tx: Transaction, cluster: Cluster, *, take_over: bool, new_repository: bool
+) -> Cluster:
+    """Let the state's next backup create its repository, or take over from the cluster that this one was restored from.
+
+    A takeover includes the volumes that were restored with the cluster. Raises Conflict if there is nothing to do."""
+    if new_repository:
+        if cluster.spec.backup is None or not cluster.spec.backup.to:
+            raise Conflict(
+                "the cluster has no backup destination: set one with `pyswarm swarm update --backup-to`"
+            )
+        cluster = replace(cluster, new_backup_repository=True)
+    if take_over:
+        if not is_copy(cluster.backup_series):
+            raise Conflict(
+                "this cluster has no backups to take over: it was not restored on a new machine, or has taken "
+                "them over already"
+            )
+        writer = cluster.backup_series[cluster.backup_series.rindex("/") :]
+        for volume in list(tx.view.volumes()):
+            if volume.backups.series.endswith(writer):
+                successor = take_over_volume(volume)
+                if volume.spec.backup is not None and volume.node_id:  # a backup records the takeover
+                    successor = replace(successor, backups=replace(successor.backups, asked=tx.now))
+                tx.put(successor)
+        cluster = replace(cluster, backup_series=taken_over(cluster.backup_series))
+    tx.put(cluster)
+    return cluster
+
+
+def with_destination(volume: Volume) -> Volume:
+    """Fill in the destination of a backup that a release before 0.5.0 made, before the setting can change."""
+    if volume.spec.backup is None or volume.backups.destination or not volume.backups.snapshot:
+        return volume
+    return replace(volume, backups=replace(volume.backups, destination=volume.spec.backup.to))
+
+
+def expects_repository(view: View, volume: Volume, to: str) -> bool:
+    """Return whether the cluster has used the destination `to` before, so that a missing repository is an error.
+
+    Other volumes and the state count too: a repository that a new volume created would hide the loss from them. A
+    directory may be local to each node, so it counts only for the same node."""
+    if volume.backups.new_repository:
+        return False
+    remote = not to.startswith("/")
+    if any(
+        with_destination(other).backups.destination == to and (remote or other.node_id == volume.node_id)
+        for other in view.volumes()
+    ):
+        return True
+    cluster, home = view.cluster, view.node(volume.node_id)
+    if cluster is None or cluster.spec.backup is None or cluster.new_backup_repository:
+        return False
+    leads = home is not None and home.manager_status is not None and home.manager_status.leader
+    return cluster.spec.backup.to == to and (remote or leads)
