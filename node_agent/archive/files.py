@@ -16,7 +16,7 @@ from typing import Any
 from node_agent.archive import archive_helper
 from node_agent.archive.container_rootfs import ContainerFiles, RootPaths, Target
 from node_agent.runtime import users
-from node_agent.storage.mounts import open_in_root
+from node_agent.storage.confined import open_in_root
 from pyswarm.concurrency import filled
 from pyswarm.errors import Conflict, Invalid, named
 from pyswarm.host.subprocesses import spawn

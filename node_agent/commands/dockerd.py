@@ -17,7 +17,7 @@ from urllib.parse import quote
 
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.images.buildah import Images
-from node_agent.storage import mounts
+from node_agent.storage import confined
 from node_agent.storage.task_storage import Storage
 from node_agent.threads import entered, in_thread
 from node_agent.volumes.docker_volumes import DockerVolumes
@@ -131,12 +131,13 @@ def read_secret(pid: int, path: str) -> bytes:
     path is a regular file within the size limit of a secret.
     """
     try:
-        with mounts.path_in_root(Path(f"/proc/{pid}/root"), path) as file:
+        with confined.path_in_root(Path(f"/proc/{pid}/root"), path) as file:
             found = file.stat()
             if not stat.S_ISREG(found.st_mode) or found.st_size > MAX_SECRET:
                 raise Invalid(
                     f"{path} in the container is not a secret: it is not a regular file, or it is too large"
                 )
-            return file.read_bytes()
+            with confined.open_regular(file) as secret:
+                return secret.read(MAX_SECRET)
     except OSError as error:
         raise Invalid(f"cannot read {path} in the container: {os.strerror(error.errno or 0)}") from None

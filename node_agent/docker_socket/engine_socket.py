@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from node_agent.interfaces import Paths
-from node_agent.storage import mounts
+from node_agent.storage import confined, mounts
 from pyswarm.objects import Task, TaskState
 from pyswarm.specs import Mount
 from pyswarm.status import docker_socket
@@ -57,6 +57,6 @@ def _same(engine_socket: Path, pid: int, target: str) -> bool:
     Also returns True if the process is exiting.
     """
     root = Path(f"/proc/{pid}/root")
-    with suppress(FileNotFoundError, ProcessLookupError), mounts.path_in_root(root, target) as seen:
+    with suppress(FileNotFoundError, ProcessLookupError), confined.path_in_root(root, target) as seen:
         return seen.samefile(engine_socket)
     return True

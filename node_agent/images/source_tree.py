@@ -16,7 +16,7 @@ from pathlib import Path, PurePosixPath
 
 from node_agent.images.dockerfile.inputs import WILDCARD, CopyOptions
 from node_agent.images.dockerfile.modes import apply_mode
-from node_agent.storage.mounts import path_in_root
+from node_agent.storage.confined import path_in_root
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerignore import excluded, ignored_by
 

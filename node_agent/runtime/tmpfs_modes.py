@@ -13,13 +13,13 @@ from dataclasses import replace
 from pathlib import Path
 
 from node_agent.interfaces import BindMount
-from node_agent.storage import mounts
+from node_agent.storage import confined, mounts
 
 
 def with_image_mode(mount: BindMount, rootfs: Path) -> BindMount:
     """Give a tmpfs mount without `mode=` the mode of the image's directory at its target, if there is one."""
     if mount.type == "tmpfs" and not any(option.startswith("mode=") for option in mount.options):
-        with suppress(OSError), mounts.path_in_root(rootfs, mount.target, directory=True) as path:
+        with suppress(OSError), confined.path_in_root(rootfs, mount.target, directory=True) as path:
             return replace(mount, options=(*mount.options, f"mode={stat.S_IMODE(path.stat().st_mode):o}"))
     return mount
 
@@ -36,7 +36,7 @@ def apply(pid: int, wanted: Iterable[BindMount]) -> None:
         # Fails for a read-only tmpfs, which stays empty, and for a container that has already exited.
         with (
             suppress(OSError),
-            mounts.path_in_root(Path(f"/proc/{pid}/root"), mount.target, directory=True) as path,
+            confined.path_in_root(Path(f"/proc/{pid}/root"), mount.target, directory=True) as path,
         ):
             if mounts.filesystem_type(path) == mounts.TMPFS_MAGIC:
                 path.chmod(int(modes[-1], 8))

@@ -5,9 +5,8 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 from dataclasses import dataclass
-from pathlib import Path
 
-from node_agent.storage.mounts import open_in_root
+from node_agent.storage import confined
 from pyswarm.errors import Invalid
 
 _MAX_FILE = 4 << 20
@@ -83,10 +82,11 @@ def in_root(root: str, text: str) -> User:
 
 
 def read_inside(root: str, path: str) -> str:
-    """Read a file inside `root` without letting symlinks escape it. Returns "" if it does not exist."""
+    """Read a file inside `root` without letting symlinks escape it. Returns "" unless it is a regular file."""
     with (
         suppress(OSError),
-        os.fdopen(open_in_root(Path(root), path, os.O_RDONLY | os.O_NONBLOCK), "rb") as file,
+        confined.path_in_root(root, path) as pinned,
+        confined.open_regular(pinned, os.O_NONBLOCK) as file,  # do not wait for a lease
     ):
         return file.read(_MAX_FILE).decode(errors="replace")
     return ""

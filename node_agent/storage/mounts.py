@@ -1,4 +1,4 @@
-"""Wraps mount(2), umount2(2) and openat2(2) with ctypes, and checks the tmpfs that holds secrets.
+"""Wraps mount(2), umount2(2) and related calls with ctypes, and checks the tmpfs that holds secrets.
 
 No subprocess is used: the system call takes well under a millisecond, the `mount` command about ten milliseconds. As in
 the `os` module, the functions raise an OSError that includes the path.
@@ -11,8 +11,7 @@ import errno
 import os
 import stat
 from collections.abc import Generator, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from pathlib import Path
 
 from pyswarm.errors import Fatal
@@ -51,7 +50,6 @@ NO_FLAGS = frozenset({"rw", "suid", "dev", "exec", "async", "defaults", "atime",
 """The fstab options that only restate a default."""
 
 _libc = ctypes.CDLL(None, use_errno=True)
-_SYS_OPENAT2 = 437
 _SYS_OPEN_TREE = 428
 _SYS_MOVE_MOUNT = 429
 """These system call numbers are the same on every architecture."""
@@ -59,9 +57,6 @@ _OPEN_TREE_CLONE = 1
 _MOVE_EMPTY_PATH = 4
 _CLONE_FS = 0x200
 _CLONE_NEWNS = 0x20000
-_RESOLVE_IN_ROOT = 0x10
-_RESOLVE_NO_MAGICLINKS = 0x02
-_RESOLVE_NO_SYMLINKS = 0x04
 _AT_FDCWD = -100
 _RENAME_NOREPLACE = 1
 _RENAME_EXCHANGE = 2
@@ -111,6 +106,8 @@ def rebind(source: Path, pid: int, target: str, *, read_only: bool) -> None:
     """Replace the mount at `target` in the mount namespace of process `pid` with a bind mount of `source`.
 
     This runs in a short-lived thread, because a thread that has changed its namespace must not be reused."""
+    from concurrent.futures import ThreadPoolExecutor  # slow to import, and every `cp` loads this module
+
     with ThreadPoolExecutor(1, "mount") as thread:
         thread.submit(_rebind, source, pid, target, read_only).result()
 
@@ -215,48 +212,6 @@ def mount_overlay(lower: Sequence[Path], upper: Path, work: Path, target: Path) 
         if error.errno != errno.EINVAL:
             raise
         mount("overlay", target, "overlay", 0, data)
-
-
-class _OpenHow(ctypes.Structure):
-    _fields_ = [("flags", ctypes.c_uint64), ("mode", ctypes.c_uint64), ("resolve", ctypes.c_uint64)]
-
-
-def open_in_root(root: Path | str, path: str, flags: int) -> int:
-    """Open `path` as if `root` were /: neither `..` nor a symbolic link leads out of it (openat2(2)).
-    The caller closes the descriptor."""
-    base = os.open(root, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        return _openat2(base, path, flags)
-    finally:
-        os.close(base)
-
-
-def open_without_symlinks(root: Path, path: str) -> int:
-    """Like `open_in_root` with O_PATH, but fail with ELOOP if any part of `path` is a symbolic link."""
-    base = os.open(root, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        return _openat2(base, path, os.O_PATH, _RESOLVE_NO_SYMLINKS)
-    finally:
-        os.close(base)
-
-
-def _openat2(base: int, path: str, flags: int, resolve: int = _RESOLVE_NO_MAGICLINKS) -> int:
-    how = _OpenHow(flags | os.O_CLOEXEC, 0, _RESOLVE_IN_ROOT | resolve)
-    fd = _libc.syscall(
-        _SYS_OPENAT2, base, os.fsencode(path.lstrip("/") or "."), ctypes.byref(how), ctypes.sizeof(how)
-    )
-    return _checked(fd, path)
-
-
-@contextmanager
-def path_in_root(root: Path, path: str, *, directory: bool = False) -> Generator[Path]:
-    """Yield a path (`/proc/self/fd/N`) that refers to `path` inside `root` for the duration of the block, even if
-    symlinks are changed in the meantime."""
-    fd = open_in_root(root, path, os.O_PATH | (os.O_DIRECTORY if directory else 0))
-    try:
-        yield Path(f"/proc/self/fd/{fd}")
-    finally:
-        os.close(fd)
 
 
 class _StatFs(ctypes.Structure):

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from node_agent.interfaces import BindMount, BindSourceMissing, ImageConfig, Paths, shared_memory
 from node_agent.runtime.oci_spec.mounts import DEFAULT_SHM
-from node_agent.storage import mounts
+from node_agent.storage import confined, mounts
 from node_agent.threads import in_thread
 from node_agent.volumes import LocalVolume, VolumeStore, check_name, from_spec
 from node_agent.volumes.copies import VolumeCopies
@@ -313,7 +313,7 @@ def _meant_as_file(source: Path, target: str, lower: Path) -> bool:
     if source.suffix in FILE_SUFFIXES and source.suffix == Path(target).suffix:
         return True
     try:
-        with mounts.path_in_root(lower, target) as found:
+        with confined.path_in_root(lower, target) as found:
             return found.is_file()
     except OSError:
         return False
@@ -346,7 +346,7 @@ def refuse_duplicates(found: Sequence[BindMount]) -> None:
 
 def bind_subpath(data: Path, subpath: str, mount_point: Path) -> None:
     """Bind `subpath` of the directory `data` onto `mount_point`, unless something is mounted there."""
-    with mounts.path_in_root(data, subpath) as source:
+    with confined.path_in_root(data, subpath) as source:
         if not mounts.is_mount(mount_point):
             mount_point.parent.mkdir(parents=True, exist_ok=True)
             if source.is_dir():

@@ -10,7 +10,6 @@ from __future__ import annotations
 import json
 import os
 import re
-import shutil
 import socket
 import stat
 import subprocess
@@ -18,9 +17,11 @@ import threading
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
-from node_agent.storage import mounts
+from node_agent.storage import confined, mounts
+from node_agent.storage.tree_copy import copy_tree
 from pyswarm.errors import Conflict, Fatal, Invalid, NoSuchObject, NotFound
 from pyswarm.host import durable, json_records
 from pyswarm.specs import NO_SIZE, VolumeSpec
@@ -189,16 +190,18 @@ class VolumeStore:
         directory. Owners, modes, times and extended attributes are preserved.
 
         An interrupted copy starts over next time. If the image has no such directory, the volume stays empty.
+        Another container may already mount the volume; a name that it creates first is left to it.
         """
         home = self._root / name
         data, marker = home / "_data", home / _MARKER
         if marker.exists():
             empty_directory(data)
         try:
-            with mounts.path_in_root(lower, target, directory=True) as source:
+            with confined.path_in_root(lower, target, directory=True) as source:
                 durable.write(marker, b"")
                 copy_tree(source, data)
-                durable.sync_all(durable.tree(data))
+                durable.sync_each(partial(confined.sync, data), (name for name, _ in confined.walk(data)))
+                durable.sync(data)
                 durable.remove(marker)  # if it came back, the next start would empty the volume
                 with suppress(FileNotFoundError):
                     os.utime(home / _ORIGIN)
@@ -255,19 +258,12 @@ class VolumeStore:
 def tree_size(root: Path) -> int:
     """Return the total size of the regular files, counting hard links once; 0 if the directory does not exist."""
     linked: set[tuple[int, int]] = set()
-    total, pending = 0, [str(root)]
-    while pending:
-        with suppress(FileNotFoundError), os.scandir(pending.pop()) as entries:
-            for entry in entries:  # one by one: there may be millions
-                if entry.is_dir(follow_symlinks=False):
-                    pending.append(entry.path)
-                    continue
-                with suppress(FileNotFoundError):
-                    found = entry.stat(follow_symlinks=False)
-                    if stat.S_ISREG(found.st_mode) and (found.st_dev, found.st_ino) not in linked:
-                        total += found.st_size
-                        if found.st_nlink > 1:
-                            linked.add((found.st_dev, found.st_ino))
+    total = 0
+    for _, status in confined.walk(root):
+        if stat.S_ISREG(status.st_mode) and (status.st_dev, status.st_ino) not in linked:
+            total += status.st_size
+            if status.st_nlink > 1:
+                linked.add((status.st_dev, status.st_ino))
     return total
 
 
@@ -348,7 +344,7 @@ def _with_address(name: str, device: str, options: str) -> str:
     )
 
 
-# ------------------------------------------------------------------------------------------ copying
+# ----------------------------------------------------------------------------------------- deleting
 
 
 def is_empty(path: Path) -> bool:
@@ -374,55 +370,3 @@ def _delete(*command: str) -> None:
     done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
     if done.returncode:
         raise Fatal(done.stderr.decode(errors="replace").strip().rpartition("\n")[2])
-
-
-def copy_tree(source: Path, target: Path) -> None:
-    """Copy a directory's content, owner and mode into an existing directory. Symlinks and hard links are preserved, and
-    devices and pipes are recreated."""
-    _Copy().directory(str(source), str(target))
-
-
-class _Copy:
-    def __init__(self) -> None:
-        self._links: dict[tuple[int, int], str] = {}
-
-    def directory(self, source: str, target: str) -> None:
-        with os.scandir(source) as entries:
-            for entry in entries:
-                self._entry(entry, f"{target}/{entry.name}")
-        _copy_attributes(source, target, Path(source).stat(), follow=True)
-
-    def _entry(self, entry: os.DirEntry[str], target: str) -> None:
-        found = entry.stat(follow_symlinks=False)
-        kind = stat.S_IFMT(found.st_mode)
-        if kind == stat.S_IFDIR:
-            Path(target).mkdir(0o700)
-            self.directory(entry.path, target)
-            return
-        key = (found.st_dev, found.st_ino)
-        if found.st_nlink > 1 and key in self._links:
-            os.link(self._links[key], target, follow_symlinks=False)
-            return
-        self._links[key] = target
-        if kind == stat.S_IFREG:
-            shutil.copyfile(entry.path, target, follow_symlinks=False)
-        elif kind == stat.S_IFLNK:
-            Path(target).symlink_to(Path(entry.path).readlink())
-        elif kind != stat.S_IFSOCK:
-            os.mknod(target, found.st_mode, found.st_rdev)
-        else:
-            return
-        _copy_attributes(entry.path, target, found, follow=False)
-
-
-def _copy_attributes(source: str, target: str, found: os.stat_result, *, follow: bool) -> None:
-    """Copy a file's attributes. The owner is set before the mode, because chown clears the set-user-ID bit."""
-    os.chown(target, found.st_uid, found.st_gid, follow_symlinks=False)
-    if not stat.S_ISLNK(found.st_mode):
-        Path(target).chmod(stat.S_IMODE(found.st_mode))
-    for name in os.listxattr(source, follow_symlinks=follow):
-        if not name.startswith("trusted.overlay."):
-            with suppress(OSError):
-                value = os.getxattr(source, name, follow_symlinks=follow)
-                os.setxattr(target, name, value, follow_symlinks=False)
-    os.utime(target, ns=(found.st_atime_ns, found.st_mtime_ns), follow_symlinks=False)

@@ -3,34 +3,49 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from itertools import islice
 from pathlib import Path
+from typing import BinaryIO, TypeVar
 
 _THREADS = 16
 """Concurrent syncs share a commit of the file system's journal."""
 _BATCH = 1024
+_Name = TypeVar("_Name")
 
 
 def write(path: Path, data: bytes, mode: int = 0o600) -> None:
-    """Replace a file atomically, and sync it and its directory. By default, only its owner can read it."""
-    with replacing(path, mode) as temporary:
-        temporary.write_bytes(data)
+    """Replace a file atomically, and sync it and its directory. By default, only its owner can read it.
+
+    No existing name in the directory is opened or followed, so others may be allowed to write to the directory."""
+    with _temporary_file(path, mode) as (_, file):
+        file.write(data)
+        file.flush()
+        os.fsync(file.fileno())
 
 
 @contextmanager
 def replacing(path: Path, mode: int = 0o600) -> Generator[Path]:
-    """Yield an empty temporary file, which replaces `path` as in `write` unless the block raises."""
+    """Yield an empty temporary file, which replaces `path` as in `write` unless the block raises. The file is opened
+    again by its name, so everyone who can write to the directory must be trusted."""
+    with _temporary_file(path, mode) as (temporary, file):
+        file.close()  # a program cannot be run while it is open for writing
+        yield temporary
+        sync(temporary)
+
+
+@contextmanager
+def _temporary_file(path: Path, mode: int) -> Generator[tuple[Path, BinaryIO]]:
     temporary = path.with_name(f".{path.name}.{os.urandom(6).hex()}")
     try:
-        temporary.touch(mode, exist_ok=False)
+        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
     except OSError as error:
         error.filename = str(path)  # the temporary name means nothing to a user
         raise
     try:
-        yield temporary
-        sync(temporary)
+        with open(descriptor, "wb") as file:
+            yield temporary, file
         rename(temporary, path)
     except BaseException:
         temporary.unlink(missing_ok=True)
@@ -70,12 +85,17 @@ def sync(path: Path) -> None:
 
 def sync_all(paths: Iterable[Path]) -> None:
     """Sync those of the paths that exist. Unlike syncfs(2), this does not wait for other programs' writes."""
+    sync_each(_sync_if_present, paths)
+
+
+def sync_each(sync_one: Callable[[_Name], None], names: Iterable[_Name]) -> None:
+    """Call `sync_one` for each name, several at a time."""
     from concurrent.futures import ThreadPoolExecutor  # slow to import, and every command loads this module
 
-    remaining = iter(paths)
+    remaining = iter(names)
     with ThreadPoolExecutor(_THREADS, "sync") as threads:
         while batch := list(islice(remaining, _BATCH)):
-            list(threads.map(_sync_if_present, batch))
+            list(threads.map(sync_one, batch))
 
 
 def _sync_if_present(path: Path) -> None:

@@ -15,11 +15,10 @@ from itertools import count
 from pathlib import Path
 
 from node_agent.bundles.cache import UnpackedBundle
-from node_agent.storage import mounts
+from node_agent.storage import confined, mounts
 from node_agent.storage.project import record, tree
 from node_agent.storage.project.record import ABSENT, Summary, Version
 from pyswarm.bundle_format import Entry
-from pyswarm.host import durable
 
 _MAX_FSYNCS = 100
 """Above this many entries, one sync of the file system is used instead of a sync for each."""
@@ -47,7 +46,7 @@ class Delivery:
     def conflicts(self) -> Iterator[str]:
         """Yield the names that both the bundle and a container have changed. Writes nothing."""
         for entry in self._changed:
-            with tree.located(self._root, entry.name) as path:
+            with confined.located(self._root, entry.name) as path:
                 current = tree.fingerprint(path)
             if self._needs_content(entry, current) and not self._is_disposable(entry.name, current):
                 yield entry.name
@@ -55,13 +54,14 @@ class Delivery:
     def apply(self, policy: Callable[[str], str]) -> list[str]:
         """Make the changes. `policy` gives a name's `on_conflict`. Returns the conflicts that it did not settle."""
         with record.directory(self._root) as home:
-            shutil.rmtree(home / "staging", ignore_errors=True)
+            confined.remove(home / "staging")
             (home / "staging").mkdir(0o700)
             try:
-                with mounts.path_in_root(home, "staging", directory=True) as staging:
+                with confined.path_in_root(home, "staging", directory=True, symlinks=False) as staging:
                     return self._apply(staging, policy)
             finally:
-                shutil.rmtree(home / "staging", ignore_errors=True)
+                with suppress(OSError):
+                    confined.remove(home / "staging")
 
     def _apply(self, staging: Path, policy: Callable[[str], str]) -> list[str]:
         staged = {str(number): entry for number, entry in enumerate(self._changed)}
@@ -91,9 +91,12 @@ class Delivery:
         elif entry.kind == "symlink":
             path.symlink_to(entry.target)
         else:
-            with (self._source / entry.name).open("rb") as source, path.open("xb") as file:
+            with (
+                (self._source / entry.name).open("rb") as source,
+                confined.create_file(path) as (file, created),
+            ):
                 shutil.copyfileobj(source, file)
-                os.fchmod(file.fileno(), entry.mode)
+                created.chmod(entry.mode)
 
     def _record_intent(self) -> None:
         targets = dict.fromkeys(self._removed, ABSENT) | {
@@ -119,7 +122,7 @@ class Delivery:
         if current != tree.DIRECTORY:
             # An empty file that was never delivered is what a nested mount leaves behind.
             return current is None or current in (self._fingerprints(name) or {tree.EMPTY_FILE})
-        with tree.pinned(self._root, f"{name}/.") as directory:
+        with confined.pinned(self._root, f"{name}/.") as directory:
             return directory is not None and all(
                 (child := f"{name}/{path.name}") in self._delivered
                 and self._is_disposable(child, tree.fingerprint(path))
@@ -127,7 +130,7 @@ class Delivery:
             )
 
     def _remove(self, name: str) -> None:
-        with tree.located(self._root, name) as path:
+        with confined.located(self._root, name) as path:
             current = tree.fingerprint(path)
             if path is not None and current in self._fingerprints(name):
                 if current != tree.DIRECTORY:
@@ -138,7 +141,7 @@ class Delivery:
 
     def _install(self, entry: Entry, staged: Path, on_conflict: str) -> bool:
         """Move a staged entry into place. Returns False if a container's version is in the way."""
-        with tree.located(self._root, entry.name) as path:
+        with confined.located(self._root, entry.name) as path:
             if path is None:
                 return False
             before, current = _status(path), tree.fingerprint(path)
@@ -222,6 +225,4 @@ def _sync(root: Path, names: set[str]) -> None:
         mounts.sync_filesystem(root)
         return
     for name in names:
-        with tree.pinned(root, name) as path:
-            if path is not None and (path.is_file() or path.is_dir()):
-                durable.sync(path)
+        confined.sync(root, name)

@@ -14,7 +14,7 @@ from weakref import WeakValueDictionary
 
 from node_agent.bundles.cache import UnpackedBundle
 from node_agent.interfaces import Launch, Paths
-from node_agent.storage import mounts
+from node_agent.storage import confined, mounts
 from node_agent.storage.project import tree
 from node_agent.storage.project.volume import ProjectVolume
 from node_agent.storage.task_mounts import bind_subpath, clean_path
@@ -97,7 +97,7 @@ class ProjectMounts:
         """Bind a bundle onto `source`. Tasks share its tree, so other owners and mount points go into an overlay."""
         uid, gid, _ = launch.user
         private = [entry.name for entry in bundle.entries if _is_private(entry.mode)] if uid else []
-        with mounts.path_in_root(bundle.root, mount.volume_subpath) as content:
+        with confined.path_in_root(bundle.root, mount.volume_subpath) as content:
             mount_points = _missing_mount_points(content, launch, mount)
         if not private and not mount_points:
             bind_subpath(bundle.root, mount.volume_subpath, source)
@@ -112,7 +112,7 @@ class ProjectMounts:
         try:
             for name in private:
                 os.lchown(merged / name, uid, gid)
-            with mounts.path_in_root(merged, mount.volume_subpath) as content:
+            with confined.path_in_root(merged, mount.volume_subpath) as content:
                 _create_mount_points(content, mount_points)
             bind_subpath(merged, mount.volume_subpath, source)
         finally:

@@ -12,6 +12,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from node_agent.storage import confined
 from node_agent.storage.project import tree
 from pyswarm.bundles import CONTENT
 from pyswarm.errors import Invalid
@@ -122,15 +123,15 @@ def directory(root: Path) -> Generator[Path]:
     with suppress(FileExistsError):
         (root / _DIRECTORY).mkdir(0o700)
         durable.sync(root)
-    with tree.pinned(root, f"{_DIRECTORY}/.") as path:
+    with confined.pinned(root, f"{_DIRECTORY}/.") as path:
         if path is None:
             raise Invalid(f"{root / _DIRECTORY} is not a directory: remove it")
         yield path
 
 
 def _read(root: Path, name: str) -> Any:  # JSON, which the callers check
-    with tree.pinned(root, f"{_DIRECTORY}/{name}") as path:
+    with confined.pinned(root, f"{_DIRECTORY}/{name}") as path:
         if path is None or not path.is_file():
             return {}
-        with path.open("rb") as file:
+        with confined.open_regular(path) as file:
             return json.loads(file.read(min(path.stat().st_size, _MAX_BYTES)))

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from node_agent.bundles.cache import UnpackedBundle
 from node_agent.interfaces import ProjectFileConflict
+from node_agent.storage import confined
 from node_agent.storage.project import record, tree
 from node_agent.storage.project.delivery import Delivery
 from node_agent.storage.project.record import Claim, Summary
@@ -96,7 +97,7 @@ class ProjectVolume:
         for name in {*record.read_delivered(self._root), *before.created}:
             old, new = before.owner(name), after.owner(name)
             if old != new:
-                with tree.pinned(self._root, name) as path:
+                with confined.pinned(self._root, name) as path:
                     if path is not None and path.stat().st_uid == old[0]:
                         os.chown(path, *new)
 
