@@ -10,6 +10,7 @@ API server (see `streams.receive_archive`). An error is written to standard erro
 The container may be hostile, and its image may be empty. Therefore:
 
 - The chroot makes the kernel resolve every path inside the container's root.
+- Files are accessed through `storage.confined`, so no device or pipe is opened, and no link of /proc is followed.
 - No program from the image is run.
 - No code is loaded from the image, which was the cause of CVE-2019-14271 in `docker cp`. All modules are imported
   before the chroot, and nearly all are from the standard library.
@@ -26,19 +27,21 @@ import json
 import lzma
 import os
 import posixpath
-import shutil
 import socket
 import stat
 import sys
 import tarfile
 import time
 import zlib
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import Any, BinaryIO
 
+from node_agent.archive import tar_files
 from node_agent.archive.streams import CHUNK_SIZE, ForwardOnlyReader, receive_archive
+from node_agent.archive.tar_files import HelperError
+from node_agent.storage import confined
 
 PRELOADED = (bz2, encodings.idna, gzip, lzma, zlib)
 """Modules that tarfile would import lazily for compressed archives. They are imported up front, because
@@ -58,17 +61,6 @@ _FLAGS = ((stat.S_ISUID, 1 << 23), (stat.S_ISGID, 1 << 22), (stat.S_ISVTX, 1 << 
 
 
 _WIDE: Mapping[str, Any] = {"bufsize": CHUNK_SIZE, "copybufsize": CHUNK_SIZE}
-
-
-class HelperError(Exception):
-    """An error that the helper process reports to the agent.
-
-    `name` is the name of the matching class in `pyswarm.errors`.
-    """
-
-    def __init__(self, name: str, text: str) -> None:
-        super().__init__(text)
-        self.name = name
 
 
 def to_client_error(error: Exception, path: str) -> HelperError:
@@ -93,7 +85,7 @@ _PRIVATE = 1 << 18 | 1 << 14
 _READ_ONLY = 1 << 5 | 1 << 12 | 1
 _AT_FDCWD = -100
 _COPY = 1 | 0x8000 | os.O_CLOEXEC
-_OF_DESCRIPTOR, _THROUGH_LINKS = 0x4, 0x10
+_BETWEEN_DESCRIPTORS = 0x4 | 0x40
 
 
 def enter(view: Mapping[str, Any]) -> None:
@@ -108,14 +100,15 @@ def enter(view: Mapping[str, Any]) -> None:
         _checked(libc.syscall(_OPEN_TREE, _AT_FDCWD, os.fsencode(mount[0]), _COPY), mount[0])
         for mount in mounts
     ]
-    os.chroot(view["root"])
-    os.chdir("/")
+    confined.chroot(view["root"])
     for tree, (_, target, read_only) in zip(trees, mounts, strict=True):
-        _create_mount_point(target, directory=stat.S_ISDIR(os.fstat(tree).st_mode))
-        flags = _OF_DESCRIPTOR | _THROUGH_LINKS
-        _checked(libc.syscall(_MOVE_MOUNT, tree, b"", _AT_FDCWD, os.fsencode(target), flags), target)
-        if read_only:
-            _checked(libc.mount(None, os.fsencode(target), None, ctypes.c_ulong(_READ_ONLY), None), target)
+        with confined.holding(tree) as mounted:
+            _create_mount_point(target, directory=mounted.is_dir())
+            point = confined.open_in_root("/", target)
+            _checked(libc.syscall(_MOVE_MOUNT, tree, b"", point, b"", _BETWEEN_DESCRIPTORS), target)
+            os.close(point)
+            if read_only:
+                _checked(libc.mount(None, bytes(mounted), None, ctypes.c_ulong(_READ_ONLY), None), target)
     sys.path.clear()
     # Disable user and group name lookups, which would load libraries from the container's root.
     tarfile.__dict__.update(pwd=None, grp=None)
@@ -130,10 +123,11 @@ def _checked(result: int, path: str) -> int:
 
 def _create_mount_point(target: str, *, directory: bool) -> None:
     """Create a missing mount point, as the runtime would."""
-    if not os.path.lexists(target):
-        Path(target if directory else posixpath.dirname(target)).mkdir(parents=True, exist_ok=True)
-        if not directory:
-            Path(target).touch()
+    parent, base = posixpath.split(target)
+    confined.make_directories(Path("/"), target if directory else parent)
+    if not directory:
+        with confined.path_in_root("/", parent, directory=True) as path, suppress(FileExistsError):
+            os.mknod(path / base, stat.S_IFREG | 0o644)
 
 
 def go_mode(mode: int) -> int:
@@ -142,14 +136,11 @@ def go_mode(mode: int) -> int:
     return kind | mode & 0o777 | sum(bits for flag, bits in _FLAGS if mode & flag)
 
 
-def describe(path: str, opener: Callable[[str, int], int] = os.open) -> dict[str, Any]:
-    """Return Docker's ContainerPathStat for a path."""
-    descriptor = opener(path, os.O_PATH | os.O_NOFOLLOW)
-    try:
-        found = os.fstat(descriptor)
-        link = os.readlink("", dir_fd=descriptor) if stat.S_ISLNK(found.st_mode) else ""
-    finally:
-        os.close(descriptor)
+def describe(path: str, root: Path | str = "/") -> dict[str, Any]:
+    """Return Docker's ContainerPathStat for a path in `root`."""
+    with confined.holding(confined.open_in_root(root, path, os.O_NOFOLLOW)) as entry:
+        found = entry.stat()
+        link = confined.link_target(entry) if stat.S_ISLNK(found.st_mode) else ""
     if link:
         link = posixpath.normpath(posixpath.join(posixpath.dirname(path), link))
     return {
@@ -179,25 +170,10 @@ def read(path: str, target: BinaryIO, *, rooted: bool = False) -> None:
     os.lstat(path)
     name = base_name(path)
     with tarfile.open(fileobj=target, mode="w|", **_WIDE) as tar:
-        if name != "/":
-            tar.add(path, arcname=name)
-            return
-        if rooted:
-            tar.add("/", recursive=False, filter=_rooted)
-        for entry in sorted(Path("/").iterdir()):
-            recursive = entry.name not in _KERNELS
-            tar.add(entry, arcname=entry.name, recursive=recursive, filter=_rooted if rooted else None)
-
-
-def _rooted(member: tarfile.TarInfo) -> tarfile.TarInfo:
-    member.name = absolute(member.name)
-    if member.islnk():
-        member.linkname = absolute(member.linkname)
-    return member
-
-
-_KERNELS = ("dev", "proc", "sys")
-"""Kernel file systems, whose contents are left out of an archive."""
+        if name == "/":
+            tar_files.pack_root(tar, rooted=rooted)
+        else:
+            tar_files.pack(tar, path, name)
 
 
 def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False, owner: str = "") -> None:
@@ -208,61 +184,16 @@ def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False, ow
     """
     if not stat.S_ISDIR(Path(path).stat().st_mode):
         raise HelperError("Invalid", "extraction point is not a directory")
+    destination = Path(path).resolve()
     stream = ForwardOnlyReader(source)
     if not stream.peek(1):
         return
-    with tarfile.open(fileobj=stream, mode="r:" if stream.is_uncompressed() else "r|*", **_WIDE) as tar:
+    # Without the empty name, tarfile would take the stream's and make it absolute, which needs `os.getcwd`.
+    with tarfile.open("", "r:" if stream.is_uncompressed() else "r|*", stream, **_WIDE) as tar:
         for member in tar:
             if owner or not keep:
                 member.uid, member.gid = map(int, (owner or "0:0").split(":"))
-            _remove_existing(member, path, any_kind)
-            _unpack(tar, member, path)
-
-
-def _remove_existing(member: tarfile.TarInfo, path: str, any_kind: bool) -> None:
-    """Remove the existing file at the path of an archive member, before the member is extracted.
-
-    Otherwise tarfile would write into the existing file. If that file is a link, this would change another file, and if
-    it is a running executable, the write would fail. A file that is a mount point cannot be removed, and is overwritten
-    in place.
-    """
-    old = Path(path, member.name.lstrip("/"))
-    linked = Path(path, member.linkname.lstrip("/"))
-    if member.islnk() and (old == linked or not linked.exists()):
-        return
-    # A symlink to a directory, like /bin, counts as a directory.
-    if not os.path.lexists(old) or (member.isdir() and old.is_dir()):
-        return
-    if old == Path(path) or old.name == ".." or not old.parent.resolve().is_relative_to(Path(path).resolve()):
-        return
-    directory = old.is_dir() and not old.is_symlink()
-    if directory != member.isdir() and not any_kind:
-        was, replacement = ("directory", "non-directory") if directory else ("non-directory", "directory")
-        raise HelperError("Invalid", f'cannot overwrite {was} "{old}" with a {replacement}')
-    if directory:
-        if any(os.path.ismount(directory) for directory, _, _ in os.walk(old)):
-            raise HelperError(
-                "Invalid", f'cannot overwrite directory "{old}": it is or contains a mount point'
-            )
-        shutil.rmtree(old)
-    with suppress(OSError):
-        old.unlink()
-
-
-def _unpack(tar: tarfile.TarFile, member: tarfile.TarInfo, path: str) -> None:
-    """Extract a member with its original mode, rejecting paths outside the directory. Uses tarfile's filter where it is
-    available (Python 3.11.4 and later)."""
-    if hasattr(tarfile, "tar_filter"):
-        tar.extract(member, path, numeric_owner=True, filter=_extraction_filter)
-        return
-    member.name = member.name.lstrip("/")
-    if not (Path(path) / member.name).resolve().is_relative_to(Path(path).resolve()):
-        raise tarfile.ExtractError(f"archive entry {member.name!r} would be extracted outside of {path}")
-    tar.extract(member, path, numeric_owner=True)
-
-
-def _extraction_filter(member: tarfile.TarInfo, path: str) -> tarfile.TarInfo:
-    return tarfile.tar_filter(member, path).replace(mode=member.mode, deep=False)
+            tar_files.extract(tar, member, destination, any_kind=any_kind)
 
 
 def processes() -> list[list[str]]:

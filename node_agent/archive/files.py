@@ -9,14 +9,12 @@ import socket
 import sys
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import asynccontextmanager
-from functools import partial
 from pathlib import Path
 from typing import Any
 
 from node_agent.archive import archive_helper
 from node_agent.archive.container_rootfs import ContainerFiles, RootPaths, Target
 from node_agent.runtime import users
-from node_agent.storage.confined import open_in_root
 from pyswarm.concurrency import filled
 from pyswarm.errors import Conflict, Invalid, named
 from pyswarm.host.subprocesses import spawn
@@ -168,7 +166,7 @@ def _stat_directly(root: Path, path: str) -> Any:
     starts with a stat.
     """
     try:
-        return archive_helper.describe(path, partial(open_in_root, root))
+        return archive_helper.describe(path, root)
     except OSError as error:
         refused = archive_helper.to_client_error(error, path)
         raise named(refused.name, str(refused)) from None
@@ -178,7 +176,9 @@ def _view_with_mounts(paths: RootPaths) -> dict[str, Any]:
     """Describe the container's file system for the `archive_helper` subprocess: the root directory and all mounts. The
     result becomes the subprocess's first argument, as JSON.
     """
-    mounts = [(mount.source, mount.target, "ro" in mount.options) for mount in paths.mounts]
+    mounts = [
+        (mount.source, mount.target, not {"ro", "rro"}.isdisjoint(mount.options)) for mount in paths.mounts
+    ]
     return {"root": str(paths.root), "mounts": mounts}
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import subprocess
 import tarfile
 import tempfile
 from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Generator, Iterator, Sequence
@@ -27,6 +26,7 @@ from node_agent.images.remote_context import fetch_context, is_remote
 from node_agent.images.stages import StageBuilder
 from node_agent.images.step_cache import StepCache
 from node_agent.images.stripping import stripped, triggers
+from node_agent.storage.tree_copy import copy_tree
 from node_agent.threads import in_thread
 from pyswarm.api.node_commands import RED, BuildImage
 from pyswarm.clock import RandomIds
@@ -400,11 +400,10 @@ def _copy_layer(request: Commit, target: Path) -> None:
     Both are overlayfs upper directories on top of the same image, so whiteouts (the markers of deleted files) can be
     copied like any other file.
     """
-    done = subprocess.run(
-        ["cp", "-a", f"{request.upper}/.", target], capture_output=True, text=True, check=False
-    )
-    if done.returncode:
-        raise Invalid(f"cannot copy the container's changes: {done.stderr.strip()}")
+    try:
+        copy_tree(request.upper, target, overlay_attributes=True)
+    except OSError as error:
+        raise Invalid(f"cannot copy the container's changes: {error}") from error
     root = target.resolve()
     for path in sorted(request.mounted, reverse=True):
         source = root / path.lstrip("/")

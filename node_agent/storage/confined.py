@@ -44,7 +44,7 @@ _descriptors = Path("/proc/self/fd")
 
 def chroot(root: Path | str) -> None:
     """Change this process's root directory. Pinned paths keep working, and do not depend on the new root's /proc: they
-    become relative to the working directory, which the process must not change afterwards."""
+    become relative to the working directory, which must not change afterwards, and for which `os.getcwd` fails."""
     global _descriptors
     os.chdir(_descriptors)
     os.chroot(root)
@@ -108,7 +108,7 @@ def located(root: Path, name: str) -> Generator[Path | None]:
         yield directory and directory / base
 
 
-def entry(path: Path) -> AbstractContextManager[Path]:
+def entry(path: Path | str) -> AbstractContextManager[Path]:
     """Pin whatever a located path names. A symlink is pinned itself, and `link_target` reads it."""
     return holding(os.open(path, os.O_PATH | os.O_NOFOLLOW))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import stat
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -19,40 +20,52 @@ def copy_tree(source: Path, target: Path, *, overlay_attributes: bool = False) -
     Symlinks and hard links are preserved, devices and pipes are recreated, and sockets are left out. So is a name that
     a container removes from the source, or takes in the target. overlayfs's own extended attributes are copied only
     with `overlay_attributes`."""
-    _TreeCopy(source, target, overlay_attributes).run()
+    _TreeCopy(source, target, overlay_attributes=overlay_attributes).run()
+
+
+def link_tree(source: Path, target: Path) -> None:
+    """Like `copy_tree`, but make a hard link to everything that is not a directory."""
+    _TreeCopy(source, target, overlay_attributes=True, link=True).run()
 
 
 class _TreeCopy:
-    def __init__(self, source: Path, target: Path, overlay_attributes: bool) -> None:
+    def __init__(self, source: Path, target: Path, *, overlay_attributes: bool, link: bool = False) -> None:
         self._source = source
         self._target = target
         self._overlay_attributes = overlay_attributes
+        self._link = link
         self._directories = ["."]
         self._first_names: dict[tuple[int, int], str] = {}
         """The name of the first copy of each file with several hard links, by device and inode."""
 
     def run(self) -> None:
-        for name, _ in confined.walk(self._source):
-            try:
-                self._copy_name(name)
-            except OSError as error:
-                if not isinstance(error, FileExistsError) and error.errno not in confined.REPLACED:
-                    raise OSError(error.errno, error.strerror, name) from error
-        for name in reversed(
-            self._directories
-        ):  # last, because creating an entry changes its directory's times
+        for name, original, copy in self._pin_directories(self._directories):  # the list grows meanwhile
+            with os.scandir(original) as children:
+                for child in children:
+                    self._copy_child(f"{name}/{child.name}", child, copy)
+        # Last, because creating an entry changes its directory's times.
+        for _, original, copy in self._pin_directories(reversed(self._directories)):
+            self._copy_attributes(original, original.stat(), copy)
+
+    def _pin_directories(self, names: Iterable[str]) -> Iterator[tuple[str, Path, Path]]:
+        for name in names:
             with (
                 confined.pinned(self._source, f"{name}/.") as original,
                 confined.pinned(self._target, f"{name}/.") as copy,
             ):
                 if original is not None and copy is not None:
-                    self._copy_attributes(original, original.stat(), copy)
+                    yield name, original, copy
 
-    def _copy_name(self, name: str) -> None:
-        with confined.located(self._source, name) as source, confined.located(self._target, name) as target:
-            if source is not None and target is not None:
-                with confined.entry(source) as original:
-                    self._copy(name, original, target)
+    def _copy_child(self, name: str, child: os.DirEntry[str], directory: Path) -> None:
+        try:
+            if self._link and not child.is_dir(follow_symlinks=False):
+                os.link(child.path, f"{directory}/{child.name}", follow_symlinks=False)
+                return
+            with confined.entry(child.path) as original:
+                self._copy(name, original, directory / child.name)
+        except OSError as error:
+            if not isinstance(error, FileExistsError) and error.errno not in confined.REPLACED:
+                raise OSError(error.errno, error.strerror, name) from error
 
     def _copy(self, name: str, original: Path, target: Path) -> None:
         status = original.stat()

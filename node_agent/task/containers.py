@@ -19,6 +19,7 @@ from node_agent.images.builder import Commit
 from node_agent.network import namespaces
 from node_agent.runtime import users
 from node_agent.runtime.oci import Conmon
+from node_agent.storage import confined
 from node_agent.worker import Worker
 from pyswarm.api import node_commands
 from pyswarm.clock import rfc3339
@@ -195,11 +196,13 @@ def _below(upper: Path, lower: Path | None, path: str, mounted: Collection[str])
         if name in hidden:
             yield child_path, DELETED
         elif child_path not in mounted:
-            yield from _entry(upper / name, lower / name if lower else None, child_path, mounted)
+            with suppress(FileNotFoundError), confined.entry(upper / name) as entry:
+                yield from _entry(entry, lower / name if lower else None, child_path, mounted)
 
 
 def _entry(upper: Path, lower: Path | None, path: str, mounted: Collection[str]) -> Iterator[tuple[str, int]]:
-    found = upper.lstat()
+    """Yield the changes at and below the pinned path `upper`."""
+    found = upper.stat()
     if stat.S_ISCHR(found.st_mode) and found.st_rdev == 0:
         yield path, DELETED
         return
@@ -219,6 +222,6 @@ def _entry(upper: Path, lower: Path | None, path: str, mounted: Collection[str])
 def _opaque(path: Path) -> bool:
     """Return whether the directory is opaque, which hides the image's directory at the same path."""
     try:
-        return os.getxattr(path, _OPAQUE, follow_symlinks=False) == b"y"
+        return os.getxattr(path, _OPAQUE) == b"y"
     except OSError:
         return False

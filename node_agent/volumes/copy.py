@@ -31,6 +31,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
+from node_agent.storage.tree_copy import link_tree
 from node_agent.threads import entered, in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.blocks import DIVERGED
@@ -44,8 +45,8 @@ from node_agent.volumes.programs import (
     wait_for_success,
 )
 from node_agent.volumes.store import empty_directory, remove_tree
-from pyswarm.concurrency import run_concurrently
-from pyswarm.errors import Conflict
+from pyswarm.concurrency import run_concurrently, unbroken
+from pyswarm.errors import Conflict, Invalid
 
 Piece = tuple[str, bytes]
 """A chunk of a volume transfer: the name of the part that it belongs to (GONE or TAR), and its bytes."""
@@ -504,7 +505,11 @@ async def clone_links(source: Path, target: Path) -> None:
     modifying them in place, so the linked files in `source` never change.
     """
     await asyncio.to_thread(remove_tree, target)
-    await output("cp", "--archive", "--link", "--no-target-directory", str(source), str(target))
+    try:
+        await in_thread(target.mkdir, mode=0o700)
+        await unbroken(asyncio.to_thread(link_tree, source, target))
+    except OSError as error:
+        raise Invalid(f"cannot link the files of the volume's previous copy: {error}") from error
 
 
 async def mirror(volumes: Sequence[tuple[Path, Path]], freeze: Freeze) -> None:
