@@ -18,6 +18,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from node_agent.archive import archive_helper
+from node_agent.archive.archive_helper import HelperError
 from node_agent.archive.container_rootfs import Target
 from node_agent.archive.files import Files
 from node_agent.bundles.cache import UnpackedBundle
@@ -36,28 +38,29 @@ from pyswarm.specs import Mount
 pytestmark = pytest.mark.root
 
 ROUNDS = 15
-NAMES = [f"{directory}/{number}" for directory in "abc" for number in range(4)]
+NAMES = [f"{directory}/{number}" for directory in "abc" for number in range(5)]
 SECRET = b"root:x:4242:4242:the node's secret"
+UPLOADED = b"new" * len(SECRET)
 IN_ALL_EVENTS = 0xFFF
 
 SWAPPER = """
-import ctypes, itertools, os, sys
+import ctypes, itertools, os, sys, time
 from contextlib import suppress
 
 root, spare, *decoys = sys.argv[1:]
 libc, turns, serial = ctypes.CDLL(None), itertools.cycle(decoys), itertools.count()
 
-def swap(directory, name):
-    decoy = f"{spare}/{next(serial)}"
-    os.link(next(turns), decoy, follow_symlinks=False)
-    for _ in range(10):  # RENAME_EXCHANGE
-        libc.renameat2(-100, decoy.encode(), directory, name.encode(), 2)
-    with suppress(OSError):
-        os.unlink(decoy)
-
 def visit(directory):
-    for name in os.listdir(directory):
-        swap(directory, name)
+    names = {name: f"{spare}/{next(serial)}" for name in os.listdir(directory)}
+    for decoy in names.values():
+        os.link(next(turns), decoy, follow_symlinks=False)
+    for _ in range(4):
+        for name, decoy in names.items():
+            libc.renameat2(-100, decoy.encode(), directory, name.encode(), 2)  # RENAME_EXCHANGE
+        time.sleep(0.00005)  # waking up interrupts the agent at a random point, even on one core
+    for name, decoy in names.items():
+        with suppress(OSError):
+            os.unlink(decoy)
         with suppress(OSError):
             child = os.open(name, os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=directory)
             visit(child)
@@ -131,13 +134,19 @@ def node(tmp_path: Path):
         assert Path(device).read_bytes() == content, "the device was written to"
 
 
-async def upload(files: Files, path: str, names: list[str]) -> None:
-    async def pieces():
+def archive_of(names: list[str]) -> bytes:
+    archive = io.BytesIO()
+    with tarfile.open(fileobj=archive, mode="w") as tar:
         for name in names:
             member = tarfile.TarInfo(name)
-            member.size = 3
-            yield member.tobuf() + b"new".ljust(512, b"\0")
-        yield bytes(1024)
+            member.size = len(UPLOADED)
+            tar.addfile(member, io.BytesIO(UPLOADED))
+    return archive.getvalue()
+
+
+async def upload(files: Files, path: str, names: list[str]) -> None:
+    async def pieces():
+        yield archive_of(names)
 
     await files.write(Target(), path, pieces(), options=())
 
@@ -208,19 +217,17 @@ def test_listing_and_measuring_a_layer(node: Node) -> None:
             assert "secret-name" not in str(list(differences(node.data, node.directory / "spare", ())))
 
 
-async def test_cp_in_both_directions(node: Node) -> None:
-    files = node.files(populate(node.data, b"own" * 100))
-    await upload(files, "/a", ["calm"])
-    archive = b"".join([piece async for piece in files.read(Target(), "/a/")])
-    with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
-        assert tar.extractfile("a/calm").read() == b"new"
+def test_cp_in_both_directions(node: Node) -> None:
+    """Runs without the helper's chroot and its start-up time, so that there are many attempts."""
+    archive = archive_of(list("01234567"))
+    archive_helper.write(str(node.data), io.BytesIO(archive), keep=False)
     with node.swapping():
-        for _ in range(3):
-            with suppress(PyswarmError):
-                await upload(files, "/", NAMES * 30)
-            with suppress(PyswarmError):
-                async for piece in files.read(Target(), "/"):
-                    assert SECRET not in piece
+        for _ in range(6 * ROUNDS):
+            with suppress(OSError, HelperError):
+                archive_helper.write(str(node.data), io.BytesIO(archive), keep=False)
+            with suppress(OSError):
+                archive_helper.read(str(node.data), downloaded := io.BytesIO())
+            assert SECRET not in downloaded.getvalue()
 
 
 @pytest.mark.parametrize("option", ["ro", "rro"])
@@ -242,7 +249,8 @@ async def test_cp_overwrites_a_mounted_file_but_no_file_of_the_kernel(node: Node
         BindMount(source="/proc", target="/proc", options=()),
     )
     await upload(files, "/etc", ["hosts"])
-    assert hosts.read_text() == "new"
+    assert hosts.read_bytes() == UPLOADED
+    assert UPLOADED in b"".join([piece async for piece in files.read(Target(), "/etc/")])
     with pytest.raises(Invalid, match="Not a regular file"):
         await upload(files, f"/proc/{os.getpid()}", ["comm"])
     with pytest.raises(Invalid, match="symbolic links"):
