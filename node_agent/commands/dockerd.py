@@ -107,7 +107,7 @@ def compare_bind(pid: int, source: str, target: str) -> ask.BindState:
             return "missing"
         if not pid or not target:
             return "same"
-        with mounts.path_in_root(Path(f"/proc/{pid}/root"), target) as mounted:
+        with confined.path_in_root(Path(f"/proc/{pid}/root"), target) as mounted:
             if mounted.samefile(source):
                 return "same"
             if mounted.is_dir():
