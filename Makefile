@@ -55,13 +55,13 @@ demo-down: ## Remove the demo cluster and everything it created
 WORKERS := $(shell n=$$(( $$(nproc) * 3 / 2 )); echo $$(( n < 2 ? 2 : n > 8 ? 8 : n )))
 # The number of workers for the long tests, most of which run a cluster of several nodes.
 LANES := 3
-# A module's tests share a worker, and with it their cluster. Modules start in the order of tests/suites.py.
+# A module's tests share a worker, and with it their cluster. The longest modules start first (tests/durations.py).
 BY_MODULE := --dist loadfile --no-loadscope-reorder
 
 test: deps-test .venv/installed-test ## Run the fast tests and, as root, real containers on one node and on three
 	$(BIN)/python -m pytest -q -n $(WORKERS) $(BY_MODULE) -m "fast or core" $(ARGS)
 
-test-all: deps-dev test test-long test-extended test-gitops test-ssh test-project test-encryption test-routed-managers test-migrate ## Run `test` and the long, git, SSH fault, WordPress, encryption, NAT and migration tests (as root)
+test-all: deps-dev test test-long test-extended test-migrate ## Run `test`, the long tests with all their variants, and the migration tests (as root)
 
 # Run the other cluster and browser tests, the simulation and the comparisons with Docker (as root)
 test-long: deps-dev .venv/installed-dev test-runtimes
@@ -69,7 +69,7 @@ test-long: deps-dev .venv/installed-dev test-runtimes
 	$(BIN)/python -m pytest -q -n $(LANES) $(BY_MODULE) --durations=30 -m "not (fast or core or alone or extended)" \
 		--ignore-glob '*/integration/test_runtime*.py' $(ARGS)
 
-# Run the long variants of tests that CI runs (as root)
+# Run the slow variants and long random runs that CI leaves out (as root)
 test-extended: deps-dev .venv/installed-dev
 	$(BIN)/python -m pytest -q -n $(LANES) $(BY_MODULE) -m extended $(ARGS)
 
@@ -90,7 +90,7 @@ test-haproxy: deps-dev .venv/installed-dev
 
 # Push good and bad commits and images to a lab that loses a machine, and count the notifications (as root)
 test-gitops: deps-dev .venv/installed-dev
-	PYSWARM_FULL=1 $(BIN)/python -m pytest -q tests/e2e/test_gitops.py tests/e2e/test_followed_sources.py $(ARGS)
+	$(BIN)/python -m pytest -q tests/e2e/test_gitops.py tests/e2e/test_followed_sources.py $(ARGS)
 
 # Test volume backups to S3 against SeaweedFS; needs `weed` in PATH (as root)
 test-s3: deps-dev .venv/installed-dev
@@ -115,7 +115,7 @@ test-wireguard: deps-machines .venv/installed-dev
 
 # Test managers behind NAT, with IPv6 only and with both IP versions (as root)
 test-routed-managers: deps-dev .venv/installed-dev
-	$(BIN)/python -m pytest tests/e2e/routed_managers.py $(ARGS)
+	$(BIN)/python -m pytest tests/e2e/test_routed_managers.py $(ARGS)
 
 # Run the part of test-machines that upgrades nodes from Debian 12 to 13 (as root)
 test-dist-upgrade: deps-machines .venv/installed-dev
@@ -123,15 +123,15 @@ test-dist-upgrade: deps-machines .venv/installed-dev
 
 # Test installation over SSH with a connection cut at each step, and failover (as root)
 test-ssh: deps-dev .venv/installed-dev
-	$(BIN)/python -m pytest tests/e2e/ssh_faults.py $(ARGS)
+	$(BIN)/python -m pytest tests/e2e/test_ssh_faults.py $(ARGS)
 
 # Deploy the WordPress example over SSH to three servers, then drain, deploy again and roll back (as root)
 test-project: deps-dev .venv/installed-dev
-	$(BIN)/python -m pytest tests/e2e/real_project.py $(ARGS)
+	$(BIN)/python -m pytest tests/e2e/test_real_project.py $(ARGS)
 
-# Upgrade a 0.3.0 cluster on public addresses, and switch it to encryption under load (as root)
+# Switch a cluster on public addresses to encryption under load, also after an upgrade from 0.3.0 (as root)
 test-encryption: deps-dev .venv/installed-dev
-	$(BIN)/python -m pytest -s tests/e2e/encryption_switch.py $(ARGS)
+	$(BIN)/python -m pytest -s tests/e2e/test_encryption_switch.py $(ARGS)
 
 # Run the image, build and runtime tests with Debian 12's packages and Python (as root)
 test-debian12: deps-machines .venv/installed-dev

@@ -10,7 +10,9 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 from tests.requirements import check_requirements
-from tests.suites import CORE, LONGEST_FIRST
+from tests.suites import CORE
+
+pytest_plugins = ["tests.durations"]
 
 TESTS = Path(__file__).parent
 NEED_ROOT = (TESTS / "integration", TESTS / "e2e")
@@ -49,11 +51,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    ranks = {TESTS / module: rank for rank, module in enumerate(LONGEST_FIRST)}
-    if missing := [str(path) for path in ranks if not path.exists()]:
+    if missing := [str(path) for path in CORE_MODULES if not path.exists()]:
         raise pytest.UsageError(f"tests/suites.py lists modules that do not exist: {', '.join(missing)}")
-    if hasattr(config, "workerinput"):  # a parallel run
-        items.sort(key=lambda item: ranks.get(item.path, len(ranks)))
     if config.getoption("backwards"):
         items.reverse()
 

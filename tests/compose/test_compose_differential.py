@@ -63,6 +63,7 @@ def test_canonical_form_is_a_fixed_point(
     assert second == first, problems
 
 
+@pytest.mark.extended
 def test_docker_compose_reads_our_output(oracle: str, tmp_path: Path) -> None:
     """Our output is a valid Compose file, which Docker Compose reads as the same project."""
     for name, case in VALID:

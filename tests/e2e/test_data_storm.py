@@ -4,7 +4,7 @@ import pytest
 
 from tests.chaos.storm.rounds import storm
 
-pytestmark = [pytest.mark.root, pytest.mark.e2e, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(900)]
 
 
 def test_no_command_loses_acknowledged_data() -> None:

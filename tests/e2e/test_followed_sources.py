@@ -1,9 +1,8 @@
-"""Following a tag in a real registry, and sandboxed builds from git, on one node. `make test-gitops` runs these."""
+"""Following a tag in a real registry, and sandboxed builds from git, on one node."""
 
 from __future__ import annotations
 
 import json
-import os
 from pathlib import Path
 
 import pytest
@@ -14,11 +13,7 @@ from tests.e2e.cluster import Cluster, busybox_context, until
 from tests.e2e.test_context import context_of, remote_cli
 from tests.integration.image_lab import registry  # noqa: F401
 
-pytestmark = [
-    pytest.mark.e2e,
-    pytest.mark.root,
-    pytest.mark.skipif(not os.environ.get("PYSWARM_FULL"), reason="run by `make test-gitops`"),
-]
+pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 TIMEOUT = 120.0
 
@@ -50,6 +45,7 @@ def test_a_tag_in_a_registry_is_followed(shared: Cluster, registry, tmp_path) ->
     shared.cli("stack", "rm", "app")
 
 
+@pytest.mark.extended
 def test_the_repository_of_an_operator_is_built_in_their_sandbox(shared: Cluster, tmp_path) -> None:
     shared.cli("user", "create", "ci", "--role", "operator=boxed")
     home, image = context_of(shared, "ci", tmp_path), busybox_context(tmp_path)
@@ -67,6 +63,7 @@ def test_the_repository_of_an_operator_is_built_in_their_sandbox(shared: Cluster
     shared.cli("user", "rm", "ci")
 
 
+@pytest.mark.extended
 def test_an_administrators_repository_is_sandboxed_unless_it_is_privileged(shared: Cluster, tmp_path) -> None:
     """Its base image exists only on the node, and is built again between two deploys."""
     base = busybox_context(tmp_path)

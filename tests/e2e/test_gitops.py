@@ -1,6 +1,6 @@
 """Five commits are pushed to a followed repository under steady requests, and the leader is killed in the middle.
 
-`make test-gitops` sets PYSWARM_FULL, which cuts the power of the leader's machine instead of killing its manager,
+The extended variant cuts the power of the leader's machine instead of killing its manager,
 follows the commits and rolls back in Chromium, and adds the incidents that take minutes to observe."""
 
 from __future__ import annotations
@@ -30,7 +30,6 @@ from tests.e2e.lab_cluster import LabCluster, fetch
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
-FULL = bool(os.environ.get("PYSWARM_FULL"))
 TIMEOUT = 240.0
 SERVE = "cat /version /run/secrets/key /motd | xargs > /www/index.html; exec httpd -f -h /www"
 
@@ -115,7 +114,10 @@ def call_webhook(machine: Machine, secret: str) -> bool:
 
 
 @pytest.mark.timeout(900)
-def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster) -> None:
+@pytest.mark.parametrize(
+    "full", [False, pytest.param(True, marks=pytest.mark.extended)], ids=["short", "full"]
+)
+def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster, full: bool) -> None:
     first, second, _ = swarm.lab.machines
     address, host = f"{second.address}:8080", swarm.lab.gateway
     image = busybox_context(swarm.directory)
@@ -124,7 +126,7 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
         git_server.serving(swarm.directory / "shop", host) as repository,
         inbox.webhook(host) as deploys,
         inbox.webhook(host) as incidents,
-        open_web_ui(second.environment, swarm.directory) if FULL else nullcontext() as page,
+        open_web_ui(second.environment, swarm.directory) if full else nullcontext() as page,
     ):
 
         def reported(count: int) -> None:
@@ -157,7 +159,7 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
                 "Failing build", {**good, "Dockerfile": dockerfile + "RUN echo no compiler; exit 7\n"}
             )
             leader = until(lambda: deploying(swarm, unbuildable), "the leader begins the commit")
-            if FULL:
+            if full:
                 assert leader == first, "the stack and the requests avoid only this machine"
                 first.kill()
             else:
@@ -212,7 +214,7 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
             deploys.messages[2:5], ("compose.yml:2", "no compiler", "no database"), strict=True
         ):
             assert cause in message["message"]
-        if not FULL:
+        if not full:
             return
 
         down = f"Node {first.name} is down"

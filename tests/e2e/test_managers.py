@@ -422,6 +422,7 @@ def test_a_dead_manager_that_was_removed_is_notified_and_joins_again(swarm: LabC
     healthy(swarm, "m1", "m2", "m3")
 
 
+@pytest.mark.extended
 def test_roles_may_change_faster_than_the_managers_can_apply_them(swarm: LabCluster) -> None:
     """A node is demoted and promoted repeatedly. Whatever state each change is in when the next arrives, and whichever
     manager dies meanwhile, the last requested role wins."""

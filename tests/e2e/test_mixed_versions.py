@@ -11,12 +11,15 @@ from pyswarm import __version__
 from tests.e2e import versions
 from tests.e2e.lab_cluster import WEB, LabCluster, web_context
 from tests.e2e.protected_stack import ProtectedStack
+from tests.suites import parameters
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
+OLDER_CODE = (versions.CODE_0_2, versions.CODE_0_3)
+
 
 @pytest.fixture(
-    params=[pytest.param(versions.CODE_0_2, marks=pytest.mark.extended), versions.PREVIOUS_CODE],
+    params=parameters([*OLDER_CODE, versions.PREVIOUS_CODE], extended=OLDER_CODE),
     ids=lambda code: code.name,
 )
 def swarm(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[LabCluster]:

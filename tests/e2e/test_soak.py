@@ -7,7 +7,7 @@ import pytest
 from tests.chaos.soak import growth
 from tests.chaos.soak.rounds import soak
 
-pytestmark = [pytest.mark.e2e, pytest.mark.root]
+pytestmark = [pytest.mark.e2e, pytest.mark.extended]
 
 
 @pytest.mark.timeout(900)

@@ -12,6 +12,7 @@ import pytest
 
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.systemd_machine import SystemdMachine
+from tests.suites import parameters
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(300)]
 
@@ -43,7 +44,7 @@ services:
 """
 
 
-@pytest.fixture(scope="module", params=["auto", "systemd"])
+@pytest.fixture(scope="module", params=parameters(["auto", "systemd"], extended=["systemd"]))
 def machine(
     tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest
 ) -> Iterator[SystemdMachine]:

@@ -154,6 +154,7 @@ def test_the_root_is_replaced_while_the_cluster_works(swarm: LabCluster, tmp_pat
         joining.join(stranger)
 
 
+@pytest.mark.extended
 def test_consecutive_rotations_keep_the_managers_quorum(swarm: LabCluster) -> None:
     """etcd reads its trusted roots only at startup. If the old root were dropped before every etcd had restarted, one
     would reject the others' certificates as signed by an unknown root."""

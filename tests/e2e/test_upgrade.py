@@ -22,6 +22,7 @@ from pyswarm.host import nodeconfig, supervisor
 from pyswarm.objects import SCHEMA_VERSION, Cluster
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import LabCluster, fetch
+from tests.suites import parameters
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
@@ -29,7 +30,7 @@ ROOT = Path(__file__).parents[2]
 RECORDED = sorted((ROOT / "tests/fixtures").glob("state-*.backup"))
 
 
-@pytest.fixture(params=RECORDED, ids=lambda path: path.stem)
+@pytest.fixture(params=parameters(RECORDED, extended=RECORDED[1:-1]), ids=lambda path: path.stem)
 def swarm(request: pytest.FixtureRequest) -> Iterator[LabCluster]:
     """One machine that starts from the recorded state. The image is built there, as it was when the state was
     recorded."""

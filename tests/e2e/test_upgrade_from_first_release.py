@@ -11,7 +11,7 @@ import pytest
 from tests.e2e import versions
 from tests.e2e.lab_cluster import LabCluster
 
-pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(600)]
 
 
 def _system_python() -> str:

@@ -13,9 +13,10 @@ import pytest
 from tests.sim.history import play
 from tests.sim.mutants import KNOWN_SEEDS, MUTANTS, find_failure
 from tests.sim.pool import Pool
+from tests.suites import parameters
 
-HISTORIES = 400
-"""The number of histories in CI, in addition to the few in the fast tests. `make sim` runs more."""
+BATCHES = range(100, 500, 50)
+"""The first seeds of batches of 50 histories, in addition to the few in the fast tests. `make sim` runs more."""
 MUTANTS_PER_TEST = 6
 """The number of bugs that one test searches for. All at once would exceed a test's time limit on a busy machine."""
 
@@ -86,13 +87,14 @@ def pool() -> Iterator[Pool]:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("first", range(100, 100 + HISTORIES, 50))
+@pytest.mark.parametrize("first", parameters(BATCHES, extended=BATCHES[2:]))
 def test_many_histories(pool: Pool, first: int) -> None:
     for outcome in pool.play(range(first, first + 50)):
         assert outcome.error is None, outcome.failure_report()
 
 
 @pytest.mark.sim
+@pytest.mark.extended
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("first", range(0, len(MUTANTS), MUTANTS_PER_TEST))
 def test_every_bug_is_found(pool: Pool, first: int) -> None:

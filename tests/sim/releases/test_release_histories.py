@@ -6,6 +6,7 @@ import pytest
 
 from tests.sim.releases.history import play
 from tests.sim.releases.mutants import MUTANTS
+from tests.suites import parameters
 
 REGRESSION_SEEDS = {
     191: "a rollout is cancelled while a commit is being built",
@@ -39,7 +40,7 @@ def test_a_seed_determines_its_history() -> None:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("first", range(0, 200, 50))
+@pytest.mark.parametrize("first", parameters(range(0, 200, 50), extended=(100, 150)))
 def test_many_histories(first: int) -> None:
     for seed in range(first, first + 50):
         outcome = play(seed)

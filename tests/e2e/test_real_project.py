@@ -1,4 +1,4 @@
-"""Deploys examples/stacks/wordpress over SSH to three servers that share no files: `make test-project`."""
+"""Deploys examples/stacks/wordpress over SSH to three servers that share no files."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.e2e.cluster import until
 from tests.e2e.ssh_site import Site, address_of
 from tests.e2e.test_examples import STACKS, base_context
 
-pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(1800)]
 
 EXAMPLE = STACKS / "wordpress"
 URL = f"http://{address_of(1)}:8080"

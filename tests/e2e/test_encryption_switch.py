@@ -1,4 +1,4 @@
-"""A 0.3.0 cluster on public addresses is upgraded and switched to encryption under load (`make test-encryption`)."""
+"""A cluster on public addresses is switched to encryption and back under load, also after an upgrade from 0.3.0."""
 
 from __future__ import annotations
 
@@ -71,20 +71,20 @@ class Load:
 
 
 @pytest.fixture
-def stack(tmp_path: Path) -> Iterator[EchoStack]:
-    swarm = RoutedCluster("j", Uplink.PUBLIC, Uplink.PUBLIC, Uplink.PUBLIC)
-    try:
-        versions.install(swarm.lab.machines, versions.previous_wheel(tmp_path, versions.CODE_0_3))
-        swarm.init()
-        stack = EchoStack(swarm)
-        stack.wait_for_tasks()
-        for entry in stack.names:
-            for url in (DOMAIN_URL, PORT_URL):
-                stack.wait_for_visits(entry, url, BODY)
-        yield stack
-    finally:
-        swarm.keep_logs(tmp_path / "logs")
-        swarm.leave()
+def swarm(tmp_path: Path) -> Iterator[RoutedCluster]:
+    cluster = RoutedCluster("j", Uplink.PUBLIC, Uplink.PUBLIC, Uplink.PUBLIC)
+    yield cluster
+    cluster.keep_logs(tmp_path / "logs")
+    cluster.leave()
+
+
+def serving_stack(swarm: RoutedCluster) -> EchoStack:
+    stack = EchoStack(swarm)
+    stack.wait_for_tasks()
+    for entry in stack.names:
+        for url in (DOMAIN_URL, PORT_URL):
+            stack.wait_for_visits(entry, url, BODY)
+    return stack
 
 
 def is_readable(stack: EchoStack) -> bool:
@@ -94,23 +94,39 @@ def is_readable(stack: EchoStack) -> bool:
     return SECRET.encode() in packets
 
 
-def test_no_request_fails_and_no_task_restarts(stack: EchoStack, tmp_path: Path) -> None:
+def check_switch_and_back(stack: EchoStack, load: Load) -> None:
     swarm = stack.swarm
+    with stack.open_request("w1", "w2"):
+        swarm.cli("swarm", "update", "--data-path-encryption", "auto")
+    stack.check_no_payload_is_readable()
+    stack.wait_for_paths()
+    load.check("the switch to encryption")
+
+    with stack.open_request("w1", "w2"):
+        swarm.cli("swarm", "update", "--data-path-encryption", "off")
+    assert is_readable(stack)
+    load.check("the switch back")
+    assert {task.id for task in swarm.running(SERVICE)} == {task.id for task in stack.tasks.values()}
+
+
+def test_no_request_fails_and_no_task_restarts(swarm: RoutedCluster) -> None:
+    swarm.init()
+    swarm.cli("swarm", "update", "--data-path-encryption", "off")
+    stack = serving_stack(swarm)
+    assert is_readable(stack)
+    with Load(stack) as load:
+        check_switch_and_back(stack, load)
+
+
+@pytest.mark.extended
+def test_an_upgraded_cluster_is_encrypted_only_on_request(swarm: RoutedCluster, tmp_path: Path) -> None:
+    versions.install(swarm.lab.machines, versions.previous_wheel(tmp_path, versions.CODE_0_3))
+    swarm.init()
+    stack = serving_stack(swarm)
     with Load(stack) as load:
         upgrade = current_cli(swarm, "upgrade", str(versions.current_wheel(tmp_path)))
         assert upgrade.returncode == 0, upgrade.stdout + upgrade.stderr
         load.check("the upgrade")
         assert is_readable(stack), "an upgrade does not change the data path"
         assert "--data-path-encryption" in upgrade.stdout + upgrade.stderr, "the upgrade warns"
-
-        with stack.open_request("w1", "w2"):
-            swarm.cli("swarm", "update", "--data-path-encryption", "auto")
-        stack.check_no_payload_is_readable()
-        stack.wait_for_paths()
-        load.check("the switch to encryption")
-
-        with stack.open_request("w1", "w2"):
-            swarm.cli("swarm", "update", "--data-path-encryption", "off")
-        assert is_readable(stack)
-        load.check("the switch back")
-    assert {task.id for task in swarm.running(SERVICE)} == {task.id for task in stack.tasks.values()}
+        check_switch_and_back(stack, load)

@@ -1,4 +1,4 @@
-"""Managers behind NAT, with IPv6 only, and with both IP versions. Run by `make test-routed-managers`."""
+"""Managers behind NAT, with IPv6 only, and with both IP versions."""
 
 from __future__ import annotations
 
@@ -14,6 +14,8 @@ from tests.e2e.echo_stack import DOMAIN_URL, LARGE_BODY, PORT_URL, echo_cluster
 from tests.e2e.internet import Namespace, Uplink
 from tests.e2e.routed_cluster import RoutedCluster, isolation_flags
 from tests.e2e.ssh_site import Site
+
+pytestmark = pytest.mark.e2e
 
 
 @contextlib.contextmanager
@@ -49,6 +51,7 @@ def test_managers_in_three_clouds_outlive_the_first() -> None:
         wait_for(cluster, ready=3, followers=1, at=1)
 
 
+@pytest.mark.extended
 def test_a_neighbour_becomes_a_manager_at_the_private_address_but_a_home_does_not() -> None:
     with routed(Uplink.CLOUD, Uplink.CLOUD, Uplink.HOME, managers=3) as cluster:
         first, neighbour, home = cluster.lab.machines
@@ -63,6 +66,7 @@ def test_a_neighbour_becomes_a_manager_at_the_private_address_but_a_home_does_no
         wait_for(cluster, ready=2, followers=1, at=1)
 
 
+@pytest.mark.extended
 def test_managers_with_only_ipv6_serve_the_web_ui() -> None:
     with routed(Uplink.IPV6, Uplink.IPV6, managers=2) as cluster:
         cluster.init()
@@ -72,6 +76,7 @@ def test_managers_with_only_ipv6_serve_the_web_ui() -> None:
         until(lambda: "<html" in cluster.get("m2", "https://ui.internal/"), "the web UI is served", 90)
 
 
+@pytest.mark.extended
 def test_a_dual_stack_manager_relays_between_ipv4_and_ipv6() -> None:
     with echo_cluster(Uplink.DUAL_STACK, Uplink.IPV6, Uplink.HOME) as stack:
         stack.wait_for_paths("w1", "w2")
@@ -91,6 +96,7 @@ _CLOUDS = """table ip clouds {
 }"""
 
 
+@pytest.mark.extended
 def test_servers_behind_nat_are_set_up_over_ssh_without_flags() -> None:
     with contextlib.closing(Site()) as site:
         site.start(2)
@@ -125,6 +131,7 @@ ip6tables -A INPUT -j REJECT
 """
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("dual_stack", [False, True], ids=["IPv6-only manager", "dual-stack manager"])
 def test_a_worker_with_only_ipv6_is_added_over_ssh_through_firewalls(dual_stack: bool) -> None:
     with contextlib.closing(Site()) as site:
