@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from node_agent.docker_socket import engine_socket
 from node_agent.images.buildah import Images
-from node_agent.images.room import DOWNLOAD
+from node_agent.images.collection.disk_budget import DOWNLOAD
 from node_agent.interfaces import Paths
 from node_agent.logs.forwarding import Forwarder
 from node_agent.logs.log_files import Logs, limits

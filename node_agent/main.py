@@ -43,7 +43,7 @@ from node_agent.health.usage import MachineUsage
 from node_agent.housekeeping import Housekeeping
 from node_agent.identity import Identity, reconnect_on_trust_change
 from node_agent.images.buildah import Images
-from node_agent.images.direct import DirectImages
+from node_agent.images.transfer.direct import DirectImages
 from node_agent.interfaces import Paths
 from node_agent.local.control import LocalControl
 from node_agent.local.reserve import Reserve

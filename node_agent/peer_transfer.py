@@ -3,8 +3,8 @@
 A node listens only while it expects a transfer. Each connection begins with a header line that identifies the
 transfer. For a volume, the header is followed by the names of the files that were deleted, and then by a tar
 archive that extends to the end of the TLS session (see `node_agent.volumes.copy`). For an image, see
-`node_agent.images.direct`. Threads copy the bytes between pipes and sockets. If the nodes cannot reach each other,
-the managers relay the data.
+`node_agent.images.transfer.direct`. Threads copy the bytes between pipes and sockets. If the nodes cannot reach each
+other, the managers relay the data.
 """
 
 from __future__ import annotations

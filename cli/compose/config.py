@@ -169,8 +169,8 @@ def _pin_images(project: Project) -> Project:
 def _pinned_name(image: str) -> str:
     """Return the image name in the pinned form that Docker Compose uses: `docker.io/library/postgres:16@sha256:...`."""
     from deployer.credentials import registry_auth
-    from node_agent.images.auth import decode_header
-    from node_agent.images.registry import Registry
+    from node_agent.images.store.auth import decode_header
+    from node_agent.images.store.registry import Registry
     from pyswarm.images.references import parse
 
     reference = parse(image)

@@ -13,16 +13,16 @@ from pathlib import Path
 from typing import Any
 
 from node_agent.commands.exchange import Exchange, Handlers, on
-from node_agent.images.build import with_host_gateway
 from node_agent.images.buildah import Images
-from node_agent.images.builder import ImageMetadata
-from node_agent.images.direct import DirectImages
-from node_agent.images.listing import ImageSummary
-from node_agent.images.lookup import Pin
-from node_agent.images.remote_context import download, unpack_context
-from node_agent.images.room import BUILD, DOWNLOAD
-from node_agent.images.space import NoSpace
-from node_agent.images.transfer import CHUNK
+from node_agent.images.builds.builder import ImageMetadata
+from node_agent.images.builds.flags import with_host_gateway
+from node_agent.images.builds.remote_context import download, unpack_context
+from node_agent.images.collection.disk_budget import BUILD, DOWNLOAD
+from node_agent.images.collection.space import NoSpace
+from node_agent.images.store.listing import ImageSummary
+from node_agent.images.transfer.direct import DirectImages
+from node_agent.images.transfer.lookup import Pin
+from node_agent.images.transfer.wire_format import CHUNK
 from node_agent.peer_transfer import Target
 from node_agent.threads import entered, in_thread
 from pyswarm.api import node_commands as ask

@@ -1,1 +1,4 @@
-"""The node's image store, managed with buildah. The agent uses it through `buildah.Images`."""
+"""The node's images, managed with buildah.
+
+Each package imports only those before it: `store`, `builds`, `collection`, `transfer`.
+"""

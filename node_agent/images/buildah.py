@@ -11,21 +11,21 @@ import logging
 import shutil
 from contextlib import suppress
 
-from node_agent.images.archive import Archives
-from node_agent.images.builder import Builder
-from node_agent.images.cache_directories import CacheDirectories
-from node_agent.images.clean import Cleaner
-from node_agent.images.collector import Collector
-from node_agent.images.copies import Copies
-from node_agent.images.library import Library
-from node_agent.images.listing import Listing
-from node_agent.images.lookup import Lookups
-from node_agent.images.mirrors import Mirrors
-from node_agent.images.mounts import Holders
-from node_agent.images.pull import Fetch, Pulls
-from node_agent.images.push import Pushes
-from node_agent.images.repair import repair
-from node_agent.images.room import Room
+from node_agent.images.builds.builder import Builder
+from node_agent.images.builds.mirrors import Mirrors
+from node_agent.images.collection.cache_directories import CacheDirectories
+from node_agent.images.collection.clean import Cleaner
+from node_agent.images.collection.collector import Collector
+from node_agent.images.collection.disk_budget import DiskBudget
+from node_agent.images.collection.repair import repair
+from node_agent.images.store.library import Library
+from node_agent.images.store.listing import Listing
+from node_agent.images.store.mounts import Holders
+from node_agent.images.transfer.archive import Archives
+from node_agent.images.transfer.copies import Copies
+from node_agent.images.transfer.lookup import Lookups
+from node_agent.images.transfer.pull import Fetch, Pulls
+from node_agent.images.transfer.push import Pushes
 from node_agent.interfaces import Paths
 from node_agent.storage import mounts
 from node_agent.threads import in_thread
@@ -50,7 +50,7 @@ class Images:
         self.cache_directories = CacheDirectories(library, self.mirrors, paths.state / "sandboxes")
         cleaner = Cleaner(library, self._holders, self.cache_directories)
         self.collector = Collector(library, self._holders, cleaner, self.cache_directories)
-        self.room = Room(library, self.collector)
+        self.room = DiskBudget(library, self.collector)
         self._pulls = Pulls(library, self.room)
         self.ensure, self.pull, self.arrival = self._pulls.ensure, self._pulls.pull, self._pulls.arrival
         self.mount, self.release = self._holders.mount, self._holders.release

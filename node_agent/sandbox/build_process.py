@@ -14,7 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from node_agent.images.buildah import Images
-from node_agent.images.remote_context import unpack_context
+from node_agent.images.builds.remote_context import unpack_context
 from node_agent.interfaces import Paths
 from node_agent.sandbox.jail import STORE, WORK
 from pyswarm.api import node_commands

@@ -16,10 +16,10 @@ from pathlib import Path
 from typing import TypeVar
 
 from node_agent.commands.exchange import Exchange, Handlers, on
-from node_agent.images.build import with_host_gateway
-from node_agent.images.build_memory import NODE_RAN_OUT
 from node_agent.images.buildah import Images
-from node_agent.images.room import BUILD
+from node_agent.images.builds.build_memory import NODE_RAN_OUT
+from node_agent.images.builds.flags import with_host_gateway
+from node_agent.images.collection.disk_budget import BUILD
 from node_agent.interfaces import NetworkPort, Paths
 from node_agent.sandbox import bases, jail, result
 from node_agent.sandbox.build_process import BASES, CONTEXT, RESULT

@@ -11,7 +11,7 @@ import tarfile
 from pathlib import Path
 from typing import IO
 
-from node_agent.images.archive import INDEX
+from node_agent.images.transfer.archive import INDEX
 from pyswarm.errors import Invalid
 
 _MAX_INDEX_SIZE, _MAX_CONFIG_SIZE = 1024 * 1024, 4 * 1024 * 1024

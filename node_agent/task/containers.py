@@ -15,7 +15,7 @@ from typing import Any
 
 from node_agent.archive.container_rootfs import ContainerFiles, Target
 from node_agent.images.buildah import Images
-from node_agent.images.builder import Commit
+from node_agent.images.builds.builder import Commit
 from node_agent.network import namespaces
 from node_agent.runtime import users
 from node_agent.runtime.oci import Conmon

@@ -171,7 +171,7 @@ class FetchImageRequest(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImagePiece(Message):
-    """The next chunk of one file in an image transfer (see `node_agent.images.transfer`)."""
+    """The next chunk of one file in an image transfer (see `node_agent.images.transfer.wire_format`)."""
 
     file: str
     data: bytes = b""

@@ -14,7 +14,7 @@ import pytest
 from compose.builds import Build
 from deployer.builds import images as deploy_images
 from node_agent.images.buildah import Images
-from node_agent.images.program import Buildah
+from node_agent.images.store.program import Buildah
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from tests.integration.image_lab import *  # noqa: F403  fixtures

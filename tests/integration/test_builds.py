@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 
 from node_agent.images.buildah import Images
-from node_agent.images.builder import Commit
+from node_agent.images.builds.builder import Commit
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from tests.builds.corpus import CASES, FAILED, RECORDED, base_build, builds, describe

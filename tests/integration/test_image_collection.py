@@ -12,10 +12,10 @@ from collections.abc import AsyncGenerator, Generator
 import pytest
 
 from deployer.builds.submit import build_on
-from node_agent.images import cache_use
 from node_agent.images.buildah import Images
-from node_agent.images.collector import Loss
-from node_agent.images.space import GIB, MIB, Space
+from node_agent.images.collection.collector import Loss
+from node_agent.images.collection.space import GIB, MIB, Space
+from node_agent.images.store import cache_use
 from node_agent.storage import mounts
 from pyswarm.api.node_commands import BuildImage, CollectImages
 from pyswarm.errors import Invalid

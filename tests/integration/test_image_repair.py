@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from node_agent.images.buildah import Images
-from node_agent.images.store import ImageStore, Layer
-from node_agent.images.syncing import MARKER
+from node_agent.images.store.image_store import ImageStore, Layer
+from node_agent.images.store.syncing import MARKER
 from node_agent.storage import mounts
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid

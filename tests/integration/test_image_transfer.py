@@ -15,9 +15,9 @@ import pytest
 
 from deployer.builds.submit import build_on
 from node_agent.images.buildah import Images
-from node_agent.images.direct import DirectImages
-from node_agent.images.pull import Fetch
-from node_agent.images.transfer import Piece
+from node_agent.images.transfer.direct import DirectImages
+from node_agent.images.transfer.pull import Fetch
+from node_agent.images.transfer.wire_format import Piece
 from pyswarm.api.node_commands import BuildImage, CollectImages, LocateImages, SendImage, TagImage
 from pyswarm.errors import Invalid, NotFound, Unavailable
 from pyswarm.remote.node_client import ask, named_pieces

@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 
 from node_agent.images.buildah import Images
-from node_agent.images.builder import ImageMetadata
-from node_agent.images.program import Buildah
+from node_agent.images.builds.builder import ImageMetadata
+from node_agent.images.store.program import Buildah
 from node_agent.storage import mounts
 from pyswarm.api.node_commands import RED, BuildImage, BuildSecret
 from pyswarm.clock import SystemClock

@@ -20,8 +20,8 @@ from pathlib import Path
 import pytest
 
 from node_agent.images.buildah import Images
-from node_agent.images.platforms import node_architecture, node_platform
-from node_agent.images.registry import MANIFEST_TYPES, Registry
+from node_agent.images.store.platforms import node_architecture, node_platform
+from node_agent.images.store.registry import MANIFEST_TYPES, Registry
 from node_agent.interfaces import Paths
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid, PermissionDenied, Unavailable

@@ -9,7 +9,7 @@ from typing import Any
 
 from node_agent.commands.images import ImageCommands
 from node_agent.commands.run import Commands
-from node_agent.images.direct import DirectImages
+from node_agent.images.transfer.direct import DirectImages
 from pyswarm.api import NodeCommand, NodeReply
 
 

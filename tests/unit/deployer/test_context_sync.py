@@ -16,9 +16,9 @@ from compose.builds import Build
 from deployer.builds import context_sync
 from deployer.builds.parallel import predecessors, run_builds
 from deployer.builds.submit import build_on
-from node_agent.images.context_files import read_listing
-from node_agent.images.mirror_update import MirrorUpdate, read_part
-from node_agent.images.mirrors import Mirrors
+from node_agent.images.builds.context_files import read_listing
+from node_agent.images.builds.mirror_update import MirrorUpdate, read_part
+from node_agent.images.builds.mirrors import Mirrors
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid, Unavailable

@@ -3,7 +3,7 @@
 import base64
 import json
 
-from node_agent.images.auth import decode_header
+from node_agent.images.store.auth import decode_header
 from pyswarm.objects import Volume
 from pyswarm.specs import VolumeSpec
 from tests.unit.docker_engine import NODE2, world

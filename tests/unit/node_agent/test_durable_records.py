@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.images.syncing import StoreSync
+from node_agent.images.store.syncing import StoreSync
 from node_agent.volumes.copies import VolumeCopies, Writer
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from node_agent.volumes.trash import Trash

@@ -14,7 +14,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from engine_api.http.frames import framed
-from node_agent.images.registry import access_refused
+from node_agent.images.store.registry import access_refused
 from pyswarm.api import ExecOutputMessage, LogMessage
 from pyswarm.errors import NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Task, TaskState, TaskStatus

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from manager.dispatcher.images import MAX_CANDIDATES, holders
-from node_agent.images.manifests import config_of, members_of, proven
+from node_agent.images.store.manifests import config_of, members_of, proven
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import ManagerStatus, Node, NodeState, TaskState
 from pyswarm.specs import ContainerSpec, Mount

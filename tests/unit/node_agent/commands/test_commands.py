@@ -13,7 +13,7 @@ import pytest
 
 from node_agent.commands.images import ImageCommands
 from node_agent.commands.run import Commands
-from node_agent.images.lookup import Pin
+from node_agent.images.transfer.lookup import Pin
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import NotFound

@@ -14,8 +14,8 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from node_agent.images.auth import Credentials
-from node_agent.images.registry import Registry
+from node_agent.images.store.auth import Credentials
+from node_agent.images.store.registry import Registry
 from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import parse

@@ -13,7 +13,7 @@ import pytest
 
 from manager.control.auth import command_permissions
 from manager.control.auth.rbac import Access
-from node_agent.images import archive
+from node_agent.images.transfer import archive
 from node_agent.sandbox.result import copy_image
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read

@@ -1,0 +1,413 @@
+"""Create images: from a Dockerfile, from a container's changes (commit), or from an archive of files (import)."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import tarfile
+import tempfile
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Generator, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager, nullcontext, suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+from node_agent.images.builds import dockerfile
+from node_agent.images.builds.build_inputs import BuildInputs
+from node_agent.images.builds.build_memory import explaining_oom_kills
+from node_agent.images.builds.context_files import ContextFiles
+from node_agent.images.builds.dockerfile import mount_targets
+from node_agent.images.builds.flags import build_flags, default_ulimits
+from node_agent.images.builds.remote_context import fetch_context, is_remote
+from node_agent.images.builds.stages import StageBuilder
+from node_agent.images.builds.step_cache import StepCache
+from node_agent.images.store.auth import auths_file
+from node_agent.images.store.library import Library
+from node_agent.images.store.listing import COMMIT_PREFIX
+from node_agent.images.store.platforms import normal_platform
+from node_agent.images.store.program import Progress
+from node_agent.images.store.stripping import stripped, triggers
+from node_agent.storage.tree_copy import copy_tree
+from node_agent.threads import in_thread
+from pyswarm.api.node_commands import RED, BuildImage
+from pyswarm.clock import RandomIds
+from pyswarm.errors import Invalid
+from pyswarm.images.dockerfiles import bases, ignored
+from pyswarm.images.dockerignore import dockerfile_text, ignore_file_of, included
+from pyswarm.images.instructions import instructions
+from pyswarm.images.references import insecure, parse
+
+_CHANGES = (
+    "CMD",
+    "ENTRYPOINT",
+    "ENV",
+    "EXPOSE",
+    "HEALTHCHECK",
+    "LABEL",
+    "STOPSIGNAL",
+    "USER",
+    "VOLUME",
+    "WORKDIR",
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ImageMetadata:
+    """The name and configuration of a committed or imported image."""
+
+    name: str = ""
+    author: str = ""
+    comment: str = ""
+    instructions: Sequence[str] = ()
+    """Dockerfile instructions that change the configuration."""
+    platform: str = ""
+    """For example `linux/arm/v7`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Commit(ImageMetadata):
+    """A request to commit a container."""
+
+    upper: Path
+    """The upper directory of the container's overlay."""
+    mounted: Collection[str]
+    """The container's mount points. The files and directories that were created for them are left out of the image."""
+    container: str
+    """The container's id."""
+
+
+class Builder:
+    """Creates container images with buildah, in one local image store."""
+
+    def __init__(self, library: Library) -> None:
+        self._library = library
+        self._buildah = library.buildah
+        self._store = library.store
+        self._names = library.names
+        self._private = library.auth_dir
+        self._insecure = library.access.insecure
+        self._steps = StepCache(library.buildah.conf / "steps.json", library.store)
+        self._default_limits: dict[str, str] = {}
+
+    def limit_memory(self, limit: int) -> None:
+        """Set the bytes that a step may use unless its build has its own limit; 0 means unlimited."""
+        self._default_limits = {"memory": str(limit)} if limit else {}
+
+    async def build(
+        self,
+        request: BuildImage,
+        progress: Progress,
+        *,
+        own_context: bool = False,
+        files: ContextFiles | None = None,
+    ) -> str:
+        """Build an image from a Dockerfile and return its id. Every line of output goes to `progress`.
+
+        Set `own_context` if the build context is a private copy that this build may modify. Pass `files` if the context
+        is a cached copy of a client's directory. Such a copy already lacks the files that `.dockerignore` excludes.
+        Raises Invalid, naming the step that failed.
+        """
+        if len(request.platforms) > 1:
+            raise Invalid(
+                f"cannot build for several platforms at once ({', '.join(request.platforms)}): "
+                "build one image per platform, each with its own tag"
+            )
+        request = replace(request, platforms=tuple(map(normal_platform, request.platforms)))
+        build_flags(request, {})  # refuses invalid options, even if every step is cached
+        own_context = own_context or is_remote(request.context)
+        async with self._local_context(request) as request:
+            text = request.dockerfile_inline or await in_thread(
+                dockerfile_text, Path(request.context), request.dockerfile
+            )
+            if own_context:
+                await asyncio.to_thread(_remove_ignored, Path(request.context), request.dockerfile)
+                files = ContextFiles(Path(request.context))
+            build = partial(self._build, progress, files is None)
+            stages = StageBuilder(self._library, self._steps, request, files, build, progress)
+            translation = await BuildInputs(self._library, request, build, stages).translate(text)
+            for warning in translation.warnings:
+                progress(f"Warning: {warning}")
+            return await stages.target(translation)
+
+    @asynccontextmanager
+    async def _local_context(self, request: BuildImage) -> AsyncGenerator[BuildImage]:
+        """Yield the request with a local directory as its build context.
+
+        If the context is a URL, it is first downloaded to a temporary directory.
+        """
+        if not is_remote(request.context):
+            yield request
+            return
+        async with self._buildah.scratch("context") as work:
+            yield replace(
+                request, context=str(await fetch_context(request.context, work, self._library.access))
+            )
+
+    async def _build(
+        self, progress: Progress, ignore: bool, request: BuildImage, translation: dockerfile.Translation
+    ) -> str:
+        """Run buildah once. With `ignore`, it applies the context's `.dockerignore`."""
+        async with self._buildah.scratch("build") as work:
+            return await self._build_in(work, progress, ignore, request, translation)
+
+    async def _build_in(
+        self,
+        work: Path,
+        progress: Progress,
+        ignore: bool,
+        request: BuildImage,
+        translation: dockerfile.Translation,
+    ) -> str:
+        with (
+            self._tmpfs_dir() as private,
+            auths_file(private, request.auths) as logins,
+            _short_path(self._buildah.tmp) if request.ssh else nullcontext(self._buildah.tmp) as tmp,
+        ):
+            environment = await in_thread(
+                self._buildah.trusting, self._insecure_names(request, translation.text), work
+            )
+            environment["TMPDIR"] = str(tmp)
+            id_file = work / "iid"
+            argv = [
+                "--format=docker",
+                f"--iidfile={id_file}",
+                *([f"--authfile={logins}"] if request.auths else ()),
+                *build_flags(
+                    replace(
+                        request, args=translation.arguments, limits={**self._default_limits, **request.limits}
+                    ),
+                    default_ulimits(),
+                ),
+                *_secrets(request, private),
+                *await in_thread(list[str], _files(translation, work)),
+                f"--ignorefile={await in_thread(_ignore_file, request if ignore else None, work)}",
+                request.context,
+            ]
+            output = _Output(translation, progress, mark_errors=request.mark_errors)
+            try:
+                async with explaining_oom_kills():
+                    await self._buildah.run(
+                        "build",
+                        *argv,
+                        progress=output.stdout,
+                        error_output=output.stderr,
+                        environment=environment,
+                    )
+            except Invalid as error:
+                hint = ": this node's buildah lacks the flag" if " only supports the --" in str(error) else ""
+                raise Invalid(translation.restore_error(str(error)) + hint) from error
+            await self._names.given(*(parse(tag).made_name for tag in request.tags))
+            return (await in_thread(id_file.read_text)).strip().removeprefix("sha256:")
+
+    @contextmanager
+    def _tmpfs_dir(self) -> Generator[Path]:
+        """Yield a directory on the tmpfs for the secrets of one build."""
+        self._private.mkdir(parents=True, exist_ok=True, mode=0o700)
+        with tempfile.TemporaryDirectory(dir=self._private, prefix="build-") as path:
+            yield Path(path)
+
+    def _insecure_names(self, request: BuildImage, text: str) -> Sequence[str]:
+        """Return the registries that a build may need and that may be contacted without verified TLS."""
+        names = (*bases(text, request.args), *(entry for entry in request.cache_from if "=" not in entry))
+        domains: list[str] = []
+        for name in names:
+            with suppress(Invalid):
+                domains.append(parse(name).domain)
+        return [domain for domain in dict.fromkeys(domains) if insecure(domain, self._insecure)]
+
+    async def commit(self, image_id: str, request: Commit) -> str:
+        """Create an image from a container's image and its changes, and return the id."""
+
+        async def fill(container: str) -> None:
+            await asyncio.to_thread(_copy_layer, request, await in_thread(self._store.written, container))
+
+        return await self._create_from(
+            image_id, fill, request, f"{COMMIT_PREFIX}{request.container}; on sha256:{image_id}; "
+        )
+
+    async def take(self, files: Path, metadata: ImageMetadata) -> str:
+        """Create an image from an archive of a root file system (`docker import`), and return the id."""
+        empty = not (await asyncio.to_thread(files.stat)).st_size
+        if not empty and not await asyncio.to_thread(tarfile.is_tarfile, files):
+            raise Invalid(
+                "cannot import the file: it is not an archive of files (tar, plain or with gzip, bzip2 or xz)"
+            )
+
+        async def fill(container: str) -> None:
+            if not empty:
+                await self._buildah.run("add", "--quiet", container, str(files), "/")
+
+        return await self._create_from("scratch", fill, metadata)
+
+    async def _create_from(
+        self, base: str, fill: Callable[[str], Awaitable[None]], metadata: ImageMetadata, history: str = ""
+    ) -> str:
+        """Create an image by adding files to the image `base`, and return its id.
+
+        `fill` is called with the name of a buildah working container made from `base`, and writes the files into it.
+        `history` is the comment of the new history entry.
+        """
+        async with self._library.ownership.adding():
+            image_id = await self._commit_files(base, fill, metadata, history)
+            await self._library.ownership.give_to_user([image_id])
+        return image_id
+
+    async def _commit_files(
+        self, base: str, fill: Callable[[str], Awaitable[None]], metadata: ImageMetadata, history: str
+    ) -> str:
+        base, onbuild = await self._without_triggers(base)
+        configured = await self._with_config(base, metadata.instructions) if metadata.instructions else ""
+        base, added = await self._without_triggers(configured or base)
+        container = f"commit-{RandomIds().new_id()}"
+        await self._buildah.run("from", "--pull=never", "--name", container, base)
+        try:
+            await fill(container)
+            options = (
+                ("--author", metadata.author),
+                ("--comment", metadata.comment),
+                ("--history-comment", history),
+                *(("--onbuild", trigger) for trigger in (*onbuild, *added)),
+                *zip(("--os", "--arch", "--variant"), metadata.platform.split("/"), strict=False),
+            )
+            if flags := [flag for pair in options if pair[1] for flag in pair]:
+                await self._buildah.run("config", *flags, container)
+            image_id = await self._buildah.make_image(
+                "commit", "--format=docker", "--identity-label=false", "--quiet", container
+            )
+        finally:
+            await self._buildah.run("rm", container)
+            if configured:
+                with suppress(Invalid):  # another commit with the same changes is using it
+                    await self._buildah.run("rmi", *dict.fromkeys((base, configured)))
+        if metadata.name:
+            await self._names.give(image_id, parse(metadata.name).made_name)
+        return image_id
+
+    async def _without_triggers(self, base: str) -> tuple[str, Sequence[str]]:
+        """Return the id of a copy of the image that has no ONBUILD triggers, and the triggers that were removed.
+        `buildah from` would run them otherwise.
+        """
+        if base == "scratch":
+            return base, ()
+        return await stripped(self._library, base), triggers(self._library, base)
+
+    async def _with_config(self, base: str, changes: Sequence[str]) -> str:
+        """Return a copy of an image with a changed configuration. Raises Invalid for an instruction that would change
+        files."""
+        for instruction in instructions("\n".join(changes)):
+            if instruction.keyword not in _CHANGES and not instruction.onbuild:
+                raise Invalid(f"{instruction.keyword} is not a valid change command")
+        async with self._buildah.scratch("commit") as empty:
+            text = "\n".join((f"FROM {base}", *changes, ""))
+            return await self.build(BuildImage(context=str(empty), dockerfile_inline=text), lambda line: None)
+
+
+@contextmanager
+def _short_path(directory: Path) -> Generator[Path]:
+    """Yield a short path to a directory. buildah creates SSH agent sockets below it, whose paths are limited to 107
+    bytes."""
+    with tempfile.TemporaryDirectory(dir="/run", prefix="pyswarm-build-") as place:
+        link = Path(place) / "tmp"
+        link.symlink_to(directory)
+        yield link
+
+
+class _Output:
+    """Forwards buildah's build output, rewritten to show the steps of the user's Dockerfile instead of those of the
+    translated one that buildah runs.
+    """
+
+    def __init__(self, translation: dockerfile.Translation, progress: Progress, *, mark_errors: bool) -> None:
+        self._translation = translation
+        self._progress = progress
+        self._mark = RED if mark_errors else ""
+        self._hidden = False
+        """Whether the current step is one that the translation added."""
+
+    def stdout(self, line: str) -> None:
+        step = self._translation.restore_step(line)
+        self._hidden = self._hidden if step is None else not step
+        if not self._hidden:
+            self._progress(step or line)
+
+    def stderr(self, line: str) -> None:
+        self._progress(self._mark + line)
+
+
+def _files(translation: dockerfile.Translation, work: Path) -> Iterator[str]:
+    """Write the Dockerfile and its here-documents into `work`; yield the flags that name them."""
+    text = work / "Dockerfile"
+    text.write_text(translation.text, errors="surrogateescape")
+    yield f"--file={text}"
+    documents = work / "heredocs"
+    (documents / dockerfile.EMPTY).mkdir(parents=True)
+    (documents / dockerfile.EMPTY).chmod(0o755)
+    link = documents / mount_targets.LINK
+    link.parent.mkdir(parents=True)
+    link.parent.chmod(0o755)
+    link.symlink_to(mount_targets.LINK_TARGET)
+    for name, content in translation.files.items():
+        path = documents / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(content, errors="surrogateescape")
+        path.chmod(0o755)
+    yield f"--build-context={dockerfile.CONTEXT}={documents}"
+
+
+def _ignore_file(request: BuildImage | None, work: Path) -> Path:
+    """Write the request's `.dockerignore` patterns to a file for buildah in `work`, and return its path. If `request`
+    is None, the file is empty.
+    """
+    original = ignore_file_of(Path(request.context), request.dockerfile) if request else None
+    patterns = ignored(original.read_text(errors="surrogateescape")) if original else ()
+    (work / "ignored").write_text(dockerfile.ignore_file(patterns), errors="surrogateescape")
+    return work / "ignored"
+
+
+def _remove_ignored(context: Path, dockerfile_name: str) -> None:
+    """Delete the files that `.dockerignore` excludes from the build context.
+
+    buildah's own support for `.dockerignore` is not enough: it overlooks `!` exceptions that contain wildcards, and it
+    leaves excluded files visible to a `RUN --mount` of the build context.
+    """
+    ignore_file = ignore_file_of(context, dockerfile_name)
+    if ignore_file is None:
+        return
+    kept = set(included(context, ignore_file))
+    for directory, folders, files in os.walk(context, topdown=False):
+        for path in (Path(directory, name) for name in (*files, *folders)):
+            if path not in kept:
+                path.rmdir() if path.is_dir() and not path.is_symlink() else path.unlink()
+
+
+def _secrets(request: BuildImage, private: Path) -> Iterator[str]:
+    for number, secret in enumerate(request.secrets):
+        source, name = Path(secret.get("source", "")), secret.get("id", "")
+        if (value := secret.get("value")) is not None:
+            source = private / str(number)
+            source.write_bytes(value.encode(errors="surrogateescape"))
+        elif not source.is_file():
+            raise Invalid(f"build.secrets[{number}]: there is no file {source} for secret {name}")
+        yield f"--secret=id={name},src={source}"
+
+
+def _copy_layer(request: Commit, target: Path) -> None:
+    """Copy the writable layer of the container that is being committed (`docker commit`) into the directory `target`.
+
+    Both are overlayfs upper directories on top of the same image, so whiteouts (the markers of deleted files) can be
+    copied like any other file.
+    """
+    try:
+        copy_tree(request.upper, target, overlay_attributes=True)
+    except OSError as error:
+        raise Invalid(f"cannot copy the container's changes: {error}") from error
+    root = target.resolve()
+    for path in sorted(request.mounted, reverse=True):
+        source = root / path.lstrip("/")
+        if source.parent.resolve() != source.parent:
+            continue  # a symlink in the path could lead out of the layer
+        with suppress(OSError):
+            if source.is_dir() and not source.is_symlink():
+                source.rmdir()
+            elif source.lstat().st_size == 0:
+                source.unlink()

@@ -1,0 +1,271 @@
+"""Garbage collection: removes superseded images and build cache, and more when the disk fills up.
+
+It never removes an image that belongs to a user or that a task uses, and pauses while images are being added."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from enum import IntEnum, auto
+from pathlib import Path
+
+from node_agent.images.collection.cache_directories import CacheDirectories
+from node_agent.images.collection.clean import MIN_AGE, Cleaner
+from node_agent.images.collection.leftovers import remove_leftovers
+from node_agent.images.collection.space import GIB, Space, measure
+from node_agent.images.store.cache_use import CACHE_LIFETIME
+from node_agent.images.store.library import Library
+from node_agent.images.store.mounts import Holders
+from node_agent.images.store.naming import familiar_names
+from pyswarm.api.node_commands import CollectImages
+from pyswarm.errors import Fatal, PyswarmError
+from pyswarm.host import durable, json_records
+from pyswarm.images.references import parse
+
+log = logging.getLogger(__name__)
+
+HIGH_THRESHOLD, LOW_THRESHOLD = 0.85, 0.80
+"""The used fractions of the disk at which periodic collection starts and stops. These are kubelet's defaults."""
+CACHE_SHARE, MIN_CACHE_LIMIT = 0.2, GIB
+"""The build cache may take this fraction of the disk or this many bytes, whichever is more."""
+_RECENT = 86_400.0
+
+
+class Loss(IntEnum):
+    """What a removal costs, cheapest first."""
+
+    IDLE_CACHE = auto()
+    UNUSED_PULL = auto()
+    OLD_RELEASE = auto()
+    """The image of a revision that is neither current nor the target of a plain rollback."""
+    NEEDED_PULL = auto()
+    RECENT_CACHE = auto()
+    """Last, because the next build would take the same space again."""
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class _Candidate:
+    loss: Loss
+    last_used: float
+    target: str | Path = field(compare=False)
+    """An image id or a cache directory."""
+
+
+class Collector:
+    def __init__(
+        self,
+        library: Library,
+        holders: Holders,
+        cleaner: Cleaner,
+        directories: CacheDirectories,
+    ) -> None:
+        self._library = library
+        self._store, self._ownership, self._clock = library.store, library.ownership, library.clock
+        self._holders = holders
+        self._cleaner = cleaner
+        self._directories = directories
+        self._needs_file = library.buildah.conf / "needs.json"
+        saved = json_records.read(self._needs_file, dict[str, list[str]]) or {}
+        self._needs = CollectImages(
+            keep=tuple(saved.get("keep", ())), expendable=tuple(saved.get("expendable", ()))
+        )
+        """The leader's last request. It is saved, so that a build right after a reboot can make room."""
+        self._unreferenced: Collection[str] = ()
+        """The newest builds that the leader's last request did not list, such as those of removed stacks."""
+        self._has_leftovers = True
+        self._measured_cache: Mapping[Path, float] = {}
+        self._evicting = asyncio.Lock()
+        self.in_use: Callable[[], Sequence[str]] = list
+        """Returns the images of this node's tasks."""
+        self.unmount: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0)
+        """Unmounts all other images."""
+
+    def expect_leftovers(self) -> None:
+        self._has_leftovers = True
+
+    async def remove_leftovers(self) -> None:
+        if self._has_leftovers:
+            try:
+                self._has_leftovers = not await remove_leftovers(self._library)
+            except (PyswarmError, OSError) as error:
+                log.warning("cannot remove the leftovers of interrupted builds and pulls: %s", error)
+
+    async def remove_obsolete(self, needs: CollectImages) -> int:
+        """Remove the built and pulled images that the cluster has replaced. Returns how many must stay for now."""
+        previous, self._needs = self._needs, needs
+        with suppress(OSError):  # a full disk must not prevent collection
+            if needs != previous:
+                data = json.dumps({"keep": needs.keep, "expendable": needs.expendable}).encode()
+                await asyncio.to_thread(durable.write, self._needs_file, data)
+            # An image that a task has used was deployed, even if it was replaced before the leader listed it.
+            pinned = self._ids([name for name in needs.keep if "sha256:" in name])
+            await self._ownership.end_grace(pinned.union(self._holders.released))
+        kept = self._ids(needs.keep)
+        self._unreferenced = self._ownership.obsolete(kept, cache_lifetime=MIN_AGE)
+        obsolete = (*self._ownership.obsolete(kept), *self._superseded_pulls() - kept)
+        if due := [id for id in obsolete if not self._ownership.in_grace(id)]:
+            await self.unmount()
+        for id in due:
+            await self._remove_image(id)
+        await self.remove_superseded_stages()
+        return len(self._ownership.obsolete(kept))
+
+    async def remove_superseded_stages(self, *, results: bool = False) -> None:
+        """Remove the stages that no recent build used. With `results`, also final images that have lost their name."""
+        use = self._library.cache_use
+        for id in (use.last_used().keys() - use.current()) & self._spare_leaves():
+            image = self._store.find(f"sha256:{id}")
+            if image and (image.cache or (results and not image.names)) and id not in use.current():
+                await self._remove_image(id)
+
+    async def collect(self, full: Callable[[], float] | None = None) -> Sequence[str | Path]:
+        """Apply the build cache's limits. Then, if the disk is nearly full, remove and return the cache and pulled
+        images that have been unused for an hour. `full` returns the used fraction of the disk."""
+
+        async def is_below(threshold: float = LOW_THRESHOLD) -> bool:
+            return (full() if full else (await measure(self._library.buildah.root)).used_fraction) < threshold
+
+        await self.remove_leftovers()
+        await self.remove_superseded_stages()
+        await self._limit_cache()
+        if await is_below(HIGH_THRESHOLD):
+            return []
+        return await self._evict(is_below, set(Loss) - {Loss.OLD_RELEASE}, min_age=MIN_AGE)
+
+    async def free(self, wanted: Space, worst: Loss) -> None:
+        """Remove images and cache, cheapest loss first and up to `worst`, until `wanted` is free."""
+
+        async def is_enough() -> bool:
+            return (await measure(self._library.buildah.root)).free.covers(wanted)
+
+        await self.remove_leftovers()
+        if not await is_enough():
+            await self._evict(is_enough, [loss for loss in Loss if loss <= worst])
+
+    async def _limit_cache(self) -> None:
+        async def fits() -> bool:
+            disk = await measure(self._library.buildah.root)
+            _, size = await self._cleaner.cache_size()
+            return size <= max(CACHE_SHARE * disk.total.size, MIN_CACHE_LIMIT)
+
+        await self._directories.prune(self._clock.now() - CACHE_LIFETIME)
+        directories = await self._directories.last_used()
+        if directories and directories == self._measured_cache:  # no build since, and measuring is slow
+            return
+        if await fits():
+            self._measured_cache = directories
+        else:
+            await self._evict(fits, (Loss.IDLE_CACHE, Loss.RECENT_CACHE))
+
+    async def _evict(
+        self, is_enough: Callable[[], Awaitable[bool]], losses: Collection[Loss], min_age: float = 0.0
+    ) -> Sequence[str | Path]:
+        tried: set[str | Path] = set()
+        removed: list[str | Path] = []
+        async with self._evicting:
+            await self.unmount()
+            tried.update(await self._holders.used(), self._ids(self.in_use()))
+            while not await is_enough():
+                # Choose anew each time: a removal exposes the image's parent, and the cluster's needs change.
+                candidates = [
+                    candidate
+                    for candidate in self._candidates(await self._directories.last_used())
+                    if candidate.loss in losses
+                    and candidate.target not in tried
+                    and (not min_age or candidate.last_used < self._clock.now() - min_age)
+                ]
+                if not candidates:
+                    break
+                cheapest = min(candidates)
+                tried.add(target := cheapest.target)
+                if await (
+                    self._remove_image(target)
+                    if isinstance(target, str)
+                    else self._directories.remove(target)
+                ):
+                    log.info("removed %s (%s) to free disk space", target, cheapest.loss.name.lower())
+                    removed.append(target)
+        return removed
+
+    def _candidates(self, directories: Mapping[Path, float]) -> Iterator[_Candidate]:
+        recent = self._clock.now() - _RECENT
+        for directory, used in directories.items():
+            yield _Candidate(Loss.RECENT_CACHE if used > recent else Loss.IDLE_CACHE, used, directory)
+        leaves, use = self._spare_leaves(), self._library.cache_use
+        last_used, newest = use.last_used(), use.current(builds=1)
+        essential = self._ids([*set(self._needs.keep).difference(self._needs.expendable)])
+        expendable = self._ids(self._needs.expendable) - essential
+        for image in self._store.images():
+            used = last_used.get(image.id, image.created)
+            if image.cache and image.id in leaves:
+                # A step without a record is from a failed build, which is likely to be repeated.
+                is_useful = used > recent and (image.id in newest or image.id not in last_used)
+                yield _Candidate(Loss.RECENT_CACHE if is_useful else Loss.IDLE_CACHE, used, image.id)
+            elif image.id in self._unreferenced and used < self._clock.now() - MIN_AGE:
+                yield _Candidate(Loss.IDLE_CACHE, used, image.id)
+            elif image.id in expendable and self._ownership.is_from_deploy(image.id):
+                yield _Candidate(Loss.OLD_RELEASE, used, image.id)
+        parents = self._parents()  # removing one would free nothing
+        for id, (_, used) in self._pulled().items():
+            if id not in parents and (used < self._clock.now() - MIN_AGE or id in expendable):
+                yield _Candidate(Loss.NEEDED_PULL if id in essential else Loss.UNUSED_PULL, used, id)
+
+    def _spare_leaves(self) -> set[str]:
+        """Return the images that have no owner and no child, and that the cluster does not refer to."""
+        ids = {image.id for image in self._store.images() if not self._ownership.has_owner(image.id)}
+        return ids - self._parents() - self._ids(self._needs.keep)
+
+    def _parents(self) -> set[str]:
+        """Return the images that others are built on."""
+        ids: set[str] = set()
+        for image in self._store.images():
+            with suppress(Fatal):  # a damaged image
+                ids.add(str(self._store.raw_config(image).get("parent")).removeprefix("sha256:"))
+        return ids
+
+    def _pulled(self) -> dict[str, tuple[str, float]]:
+        """Return the repository and the time of the last use of each image that can be pulled again, by id."""
+        pulled: dict[str, tuple[str, float]] = {}
+        times, builds = self._library.pull_times, self._library.cache_use.last_used()
+        sources = {parse(reference).repository for reference in times}
+        for reference, time in sorted(times.items(), key=lambda pull: pull[1]):
+            image, repository = self._store.find(reference), parse(reference).repository
+            if image is None or self._ownership.has_owner(image.id):
+                continue
+            # Before 0.4.0 owners were not recorded, so only its name shows that a user built or tagged an image.
+            if all(parse(name).repository in sources for name in image.names):
+                used = max(time, builds.get(image.id, 0.0), self._holders.released.get(image.id, 0.0))
+                pulled[image.id] = repository, used
+        return pulled
+
+    def _superseded_pulls(self) -> set[str]:
+        """Return the idle pulled images without a tag, of whose repository another version was pulled later."""
+        pulled = self._pulled()
+        newest = {repository: id for id, (repository, _) in pulled.items()}
+        return {
+            id
+            for id, (repository, used) in pulled.items()
+            if id != newest[repository]
+            and used < self._clock.now() - MIN_AGE
+            and not familiar_names(self._library.get(id))
+        }
+
+    async def _remove_image(self, id: str) -> bool:
+        """Remove an image and its own build steps, unless it has gained a use or an owner meanwhile."""
+        ownership = self._ownership
+        async with ownership.removing() as idle:
+            if not idle:
+                return False
+            used = {*await self._holders.used(), *self._ids(self.in_use())}
+            if id in used or not self._store.has(id) or ownership.in_grace(id) or ownership.is_from_user(id):
+                return False
+            others = (i.id for i in self._store.images() if not i.cache or ownership.has_owner(i.id))
+            spared = {*used, *others, *self._ids(self._needs.keep), *self._library.cache_use.current()}
+            return await self._cleaner.try_remove(self._library.get(id), spared)
+
+    def _ids(self, references: Sequence[str]) -> set[str]:
+        return {image.id for image in map(self._store.find, references) if image is not None}

@@ -1,0 +1,56 @@
+"""Records which images recent builds used, to tell useful build cache from superseded build cache."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Iterable
+from pathlib import Path
+
+from node_agent.images.store.image_store import ImageStore
+from pyswarm.api.node_commands import BuildImage
+from pyswarm.clock import Clock
+from pyswarm.concurrency import unbroken
+from pyswarm.host import durable, json_records
+from pyswarm.images.references import parse
+
+CACHE_LIFETIME = 30 * 86_400.0
+"""Seconds after which unused build cache is removed."""
+KEPT_BUILDS = 3
+"""The number of a repository's builds whose stages stay cached."""
+
+
+class CacheUse:
+    def __init__(self, file: Path, store: ImageStore, clock: Clock) -> None:
+        self._file = file
+        self._series = json_records.read(file, dict[str, dict[str, float]]) or {}
+        """The time of the last use, by repository and image id."""
+        self._store = store
+        self._clock = clock
+        self._writing = asyncio.Lock()
+
+    async def record(self, request: BuildImage, stage_ids: Iterable[str]) -> None:
+        """Note that a build has just made or reused these images."""
+        repository = parse(request.tags[0]).repository if request.tags else ""
+        series = self._series.setdefault(repository, {})
+        series.update(dict.fromkeys(stage_ids, self._clock.now()))
+        existing = {image.id for image in self._store.images()}
+        for name, times in list(self._series.items()):
+            self._series[name] = {id: used for id, used in times.items() if id in existing}
+            if not self._series[name]:
+                del self._series[name]
+        async with self._writing:
+            await unbroken(asyncio.to_thread(durable.write, self._file, json.dumps(self._series).encode()))
+
+    def last_used(self) -> dict[str, float]:
+        """Return the Unix time of each recorded image's last use."""
+        uses = (use for times in self._series.values() for use in times.items())
+        return dict(sorted(uses, key=lambda use: use[1]))
+
+    def current(self, builds: int = KEPT_BUILDS) -> set[str]:
+        """Return the images that the last `builds` builds of a repository used, unless they have expired."""
+        ids: set[str] = set()
+        for times in filter(None, self._series.values()):
+            since = max(sorted(set(times.values()))[-builds:][0], self._clock.now() - CACHE_LIFETIME)
+            ids.update(id for id, used in times.items() if used >= since)
+        return ids

@@ -1,0 +1,81 @@
+"""Syncs new layers and image metadata to the disk, which buildah leaves to the kernel's write-back.
+
+Files are synced one by one, because syncing the file system would also wait for everything that tasks have written.
+"""
+
+from __future__ import annotations
+
+import threading
+from contextlib import suppress
+from itertools import chain
+from pathlib import Path
+
+from node_agent.images.store.image_store import complete_layers
+from pyswarm.clock import SystemClock
+from pyswarm.host import durable
+
+MARKER = "pyswarm-synced"
+"""A marker file in a layer's directory, next to its content. buildah removes it with the layer."""
+_WRITTEN_BACK = 24 * 3600.0
+"""The age in seconds at which a layer without a marker, stored by an earlier release, counts as synced."""
+_copying = threading.Lock()
+
+
+class StoreSync:
+    """Syncs the changes to the image store in one root directory."""
+
+    def __init__(self, root: Path) -> None:
+        self._root = root
+        self._synced: set[tuple[Path, int, int]] = set()
+
+    def layers(self) -> None:
+        """Sync the content of the layers that have not been synced yet. Blocks."""
+        for layer_id in complete_layers(self._root):
+            layer = self._root / "overlay" / layer_id
+            with suppress(FileNotFoundError):  # removed meanwhile
+                if not (layer / MARKER).exists() and is_recent(layer):
+                    sync_layer(self._root, layer_id)
+
+    def metadata(self) -> None:
+        """Sync the changed records of layers, images and working containers. Blocks."""
+        overlay = self._root / "overlay"
+        paths = [self._root, overlay]
+        for layer in overlay.glob("*"):
+            paths += (layer, layer / "link", layer / "lower")
+        for name in ("overlay-layers", "overlay-images", "overlay-containers"):
+            paths += durable.tree(self._root / name)
+        versions: set[tuple[Path, int, int]] = set()
+        for path in paths:
+            with suppress(FileNotFoundError, NotADirectoryError):
+                if path.is_dir() or path.is_file():  # on XFS, `overlay` also holds a block device
+                    status = path.stat()
+                    versions.add((path, status.st_ctime_ns, status.st_size))
+        durable.sync_all(path for path, _, _ in versions - self._synced)
+        self._synced = versions
+
+
+def is_recent(layer: Path) -> bool:
+    """Return whether the layer in this directory is so new that the kernel may not have written it back."""
+    return layer.stat().st_mtime > SystemClock().now() - _WRITTEN_BACK
+
+
+def sync_layer(root: Path, layer_id: str) -> None:
+    """Sync a layer and mark it as synced. A lost marker only causes a check at the next boot."""
+    layer = root / "overlay" / layer_id
+    if is_recent(layer):
+        tar_split = root / "overlay-layers" / f"{layer_id}.tar-split.gz"
+        durable.sync_all(chain((layer / "link", layer / "lower", tar_split), durable.tree(layer / "diff")))
+    (layer / MARKER).touch()
+
+
+def copy_of(index: Path) -> Path:
+    return index.with_name(f"pyswarm-{index.name}")
+
+
+def copy_indexes(root: Path) -> None:
+    """Copy the lists of layers and images, so that damage to one file does not lose every image."""
+    for index in (root / "overlay-layers/layers.json", root / "overlay-images/images.json"):
+        with _copying, suppress(OSError):  # an empty store, or a full disk
+            data, copy = index.read_bytes(), copy_of(index)
+            if data and not (copy.exists() and copy.read_bytes() == data):
+                durable.write(copy, data)

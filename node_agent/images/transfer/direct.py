@@ -1,0 +1,127 @@
+"""Transfer images directly from node to node, over the same mutual TLS connections as volume transfers.
+
+The receiving node listens for a connection and gives the manager a random token. The manager chooses a node to send the
+image, and passes the token to it. The sending node connects to the receiving node and presents the token. If it cannot
+connect, it sends the image through the manager instead.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+import socket
+import ssl
+import struct
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import aclosing, suppress
+from typing import TypeVar
+
+from node_agent.images.transfer.wire_format import CHUNK, Piece
+from node_agent.peer_transfer import ANY_NODE, MAX_CONNECTIONS, ExpectedTransfer, PeerTransfers, Target
+from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.errors import PyswarmError, Unavailable
+
+T = TypeVar("T")
+Relay = Callable[[str, Sequence[str], str], AsyncGenerator[Piece]]
+"""Requests an image through the managers, like `node_agent.images.transfer.pull.Fetch`. The third argument is the token
+with which the sending node can connect directly to this node, or "" to have the manager relay the data.
+"""
+
+_NAME = "an image"
+_HEADER = struct.Struct("!BI")
+"""The header of each chunk on a direct connection: the lengths of its file name and of its data. An empty name marks
+the end of the transfer, and the receiver acknowledges it.
+"""
+_MAX_CHUNK = 16 * CHUNK
+
+
+class DirectImages:
+    """Sends images to other nodes and receives images from them, over direct node-to-node connections."""
+
+    def __init__(self, direct: PeerTransfers) -> None:
+        self._direct = direct
+        self._threads = ThreadPoolExecutor(4 * MAX_CONNECTIONS, "image")
+        self._broken: set[str] = set()
+        """The references whose last direct transfer broke. The next attempt goes through the manager."""
+
+    async def fetch(self, relay: Relay, reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
+        """Download an image from another node, and yield it piece by piece.
+
+        The data arrives over a direct connection from that node if possible, and otherwise through the manager.
+        """
+        token = secrets.token_hex(16)
+        offered = "" if reference in self._broken else token
+        self._broken.discard(reference)
+        async with aclosing(relay(reference, have, offered)) as relayed:
+            async with (
+                self._direct.expect(ExpectedTransfer(node=ANY_NODE, name=_NAME, number=token)) as arrival,
+                run_concurrently(anext(relayed, None)) as (first,),
+            ):
+                await until_first(first, arrival)
+                # The sender's error can get here before its connection does.
+                if arrival.done() or (offered and isinstance(first.exception(), Unavailable)):
+                    self._broken.add(reference)
+                if arrival.done():
+                    while piece := await self._run_blocking(arrival.result(), _receive):
+                        yield piece
+                    self._broken.discard(reference)
+                    # The manager ends the stream once it has recorded this node as a source for others.
+                    with suppress(PyswarmError):
+                        await first
+                    return
+            if (piece := first.result()) is not None:
+                yield piece
+                async for piece in relayed:
+                    yield piece
+
+    async def connect(self, to: Target, token: str) -> ssl.SSLSocket | None:
+        """Connect to a node that expects an image. Returns None if it is unreachable."""
+        return await self._direct.connect(to, _NAME, token)
+
+    async def send(self, connection: ssl.SSLSocket, pieces: AsyncIterator[Piece]) -> None:
+        """Send an image. Raises Unavailable if the connection breaks."""
+        async for name, data in pieces:
+            frame = _HEADER.pack(len(name), len(data)) + name.encode() + data
+            await self._run_blocking(connection, lambda connection, frame=frame: connection.sendall(frame))
+        await self._run_blocking(connection, _finish)
+
+    async def _run_blocking(self, connection: ssl.SSLSocket, work: Callable[[ssl.SSLSocket], T]) -> T:
+        """Run blocking work on a connection. Cancelling shuts the connection down, which ends the work."""
+        future = asyncio.get_running_loop().run_in_executor(self._threads, work, connection)
+        try:
+            return await asyncio.shield(future)
+        except (OSError, ValueError) as error:
+            raise Unavailable(f"the connection between the nodes was lost: {error}") from None
+        finally:
+            if not future.done():
+                with suppress(OSError):
+                    # Use the plain socket's shutdown: SSLSocket's would let the thread continue without TLS.
+                    socket.socket.shutdown(connection, socket.SHUT_RDWR)
+                await asyncio.gather(future, return_exceptions=True)
+
+
+def _finish(connection: ssl.SSLSocket) -> None:
+    connection.sendall(_HEADER.pack(0, 0))
+    _exactly(connection, 1)
+
+
+def _receive(connection: ssl.SSLSocket) -> Piece | None:
+    name, size = _HEADER.unpack(_exactly(connection, _HEADER.size))
+    if not name:
+        connection.sendall(b"\n")
+        return None
+    if size > _MAX_CHUNK:
+        raise ValueError(f"the sender announced a message of {size} bytes, which is over the limit")
+    return _exactly(connection, name).decode(), _exactly(connection, size)
+
+
+def _exactly(connection: ssl.SSLSocket, size: int) -> bytes:
+    data = bytearray(size)
+    rest = memoryview(data)
+    while rest:
+        count = connection.recv_into(rest)
+        if not count:
+            raise ConnectionError("it was closed before the transfer was complete")
+        rest = rest[count:]
+    return bytes(data)

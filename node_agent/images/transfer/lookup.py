@@ -1,0 +1,173 @@
+"""Looks up an image's digest and platforms, in a registry or in this node's image store. Also lists a repository's tags
+and searches registries."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+
+from node_agent.images.store.auth import Credentials, decode_header
+from node_agent.images.store.library import Library
+from node_agent.images.store.manifests import is_from_registry, members_of
+from node_agent.images.store.naming import made_here
+from node_agent.images.store.platforms import known_platforms, node_platforms
+from node_agent.images.store.registry import MANIFEST_TYPES, Manifest, Registry
+from node_agent.threads import in_thread
+from pyswarm.api.node_commands import Located
+from pyswarm.errors import NoSuchObject, PyswarmError
+from pyswarm.images.references import HUB_INDEX, Reference, parse, tagged
+
+_PLATFORMS_CACHED = 1_000
+
+
+@dataclass(frozen=True, slots=True)
+class Pin:
+    """The digest that a tag was resolved to."""
+
+    digest: str
+    warning: str = ""
+    """A warning for the user, set if the registry could not be queried. `digest` then comes from an earlier pull or
+    push.
+    """
+
+
+class Lookups:
+    def __init__(self, library: Library) -> None:
+        self._library = library
+        self._platforms: dict[str, Sequence[str]] = {}
+        """A cache by digest, because Docker Hub counts each download of a manifest against its rate limit."""
+
+    async def resolve(self, reference: str, auth: str = "") -> str:
+        """Like `pin`, but return only the digest."""
+        return (await self.pin(reference, auth)).digest
+
+    async def pin(self, reference: str, auth: str = "") -> Pin:
+        """Resolve an image reference to a digest by asking the image's registry. If that fails, or if the image was
+        built in the cluster, use the digest of this node's image with that name.
+
+        If the registry lookup fails and this node has no such image, raises the registry's error: NotFound,
+        PermissionDenied or Unavailable.
+        """
+        wanted = parse(reference)
+        if wanted.digest:
+            return Pin(wanted.digest)
+        local = self._library.store.find(reference)
+        if local is not None and await in_thread(self.built_here, reference):
+            return Pin(self._library.origins.digest(local, wanted))
+        try:
+            return Pin(
+                await asyncio.to_thread(self._library.registry(wanted, decode_header(auth)).digest, wanted)
+            )
+        except PyswarmError as error:
+            if local is None:
+                raise
+            digest = self._library.origins.digest(local, wanted)
+            if not is_from_registry((await in_thread(self._library.store.manifests, local)).get(digest, b"")):
+                return Pin(digest)
+            return Pin(
+                digest, f"image {reference} may be out of date: the copy on the node is used, because {error}"
+            )
+
+    async def platforms(self, reference: str, auth: str = "") -> Sequence[str]:
+        """Return the node platforms, such as `linux/amd64`, that can run an image.
+
+        `reference` must include the image's digest. The result is empty if the platforms are unknown.
+        """
+        wanted = parse(reference)
+        if wanted.digest not in self._platforms:
+            try:
+                manifest, platforms = await self._manifest(wanted, wanted.digest, auth)
+            except PyswarmError:
+                return ()
+            if len(self._platforms) >= _PLATFORMS_CACHED:
+                self._platforms.clear()
+            self._platforms[wanted.digest] = node_platforms(platforms, index=bool(members_of(manifest.data)))
+        return self._platforms[wanted.digest]
+
+    async def described(self, reference: str, auth: str = "") -> Mapping[str, Any]:
+        """Return the Engine API's DistributionInspect for the image that `resolve` finds."""
+        digest = await self.resolve(reference, auth)
+        manifest, platforms = await self._manifest(parse(reference), digest, auth)
+        descriptor = {"mediaType": manifest.media_type, "digest": digest, "size": len(manifest.data)}
+        return {"Descriptor": descriptor, "Platforms": list(platforms)}
+
+    async def _manifest(
+        self, wanted: Reference, digest: str, auth: str
+    ) -> tuple[Manifest, Sequence[Mapping[str, str]]]:
+        """Return the manifest or image index that has this digest, together with the platforms that it supports.
+
+        It is read from this node's image store if possible, and otherwise from the registry.
+        """
+        store = self._library.store
+        image = store.find(digest)
+        if image is not None and (data := (await in_thread(store.manifests, image)).get(digest)):
+            default = MANIFEST_TYPES[0 if members_of(data) else 2]
+            media_type = str(Manifest(digest, "", data).document.get("mediaType") or default)
+            platforms = known_platforms(members_of(data).values() or [store.raw_config(image)])
+            return Manifest(digest, media_type, data), platforms
+        registry, pinned = (
+            self._library.registry(wanted, decode_header(auth)),
+            parse(f"{wanted.repository}@{digest}"),
+        )
+        manifest = await asyncio.to_thread(registry.manifest, pinned)
+        return manifest, await asyncio.to_thread(registry.platforms, pinned, manifest)
+
+    def built_here(self, reference: str) -> tuple[str, float] | None:
+        """Return the digest of the image `reference` and the time at which the image was tagged with that name.
+
+        Returns None unless this node has the image and it was built in the cluster, as opposed to pulled from a
+        registry.
+        """
+        built, wanted = self._library.store.find(reference), parse(reference)
+        if built is None or not made_here(
+            built, wanted, self._library.store.manifests(built) if wanted.digest else None
+        ):
+            return None
+        if wanted.digest:
+            return wanted.digest, built.created
+        return self._library.origins.digest(built, wanted), self._library.names.since(built, wanted.made_name)
+
+    async def locate(self, references: Sequence[str]) -> Located:
+        """Return which of these images of revisions are in the store."""
+        store, ownership = self._library.store, self._library.ownership
+        present = {reference: image for reference in references if (image := store.find(reference))}
+        local = [
+            reference
+            for reference, image in present.items()
+            if ownership.has_owner(image.id)
+            or made_here(image, parse(reference))
+            or await in_thread(self.built_here, reference)
+        ]
+        with suppress(OSError):  # a node with a full disk can still supply its images
+            await ownership.end_grace(image.id for image in present.values())
+        return {"present": list(present), "local": local}
+
+    def digests_of(self, image_id: str, names: Sequence[str]) -> dict[str, str]:
+        """Return the digest that pins each name to this image, even if the name has moved to another image."""
+        image = self._library.store.find(f"sha256:{image_id.removeprefix('sha256:')}")
+        if image is None:
+            raise NoSuchObject("image", image_id)
+        return {tagged(name): self._library.origins.digest(image, parse(name)) for name in names}
+
+    async def search(self, term: str, limit: int, auth: str = "") -> Sequence[Mapping[str, Any]]:
+        """Search Docker Hub, or another registry if the term begins with its name."""
+        host, slash, rest = term.partition("/")
+        names_registry = bool(slash) and ("." in host or ":" in host or host == "localhost")
+        registry = Registry(
+            host if names_registry else HUB_INDEX, decode_header(auth), access=self._library.access
+        )
+        return await asyncio.to_thread(registry.search, rest if names_registry else term, limit)
+
+    async def tags(self, repository: str, auth: str = "") -> Sequence[str]:
+        """Return all tags of a repository in its registry. Raises the same errors as `Registry.published`."""
+        wanted = parse(repository)
+        return await asyncio.to_thread(self._library.registry(wanted, decode_header(auth)).tags, wanted)
+
+    async def check_login(self, server: str, username: str, password: str, identity_token: str = "") -> None:
+        """Raise PermissionDenied unless the registry accepts this login."""
+        reference = parse(f"{server}/x")
+        registry = self._library.registry(reference, Credentials(username, password, identity_token))
+        await asyncio.to_thread(registry.check_login)
