@@ -21,9 +21,10 @@ from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.task_dependencies import preflight_successors
 from manager.orchestrator.volume_migration import users
 from manager.state import View
-from manager.volumes.copy import has_0_3_features, transfer_address
+from manager.volumes.copy import transfer_address
 from pyswarm.api import Demand, ImagePiece
 from pyswarm.api.node_commands import CopyImage, SendImage
+from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import within
 from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.objects import Node, Service, Task, TaskState
@@ -118,7 +119,7 @@ class ImageRelay:
             while source := await distribution.source(candidates, tried):
                 tried.append(source)
                 request: CopyImage | SendImage = CopyImage(reference=reference, have=have)
-                if has_0_3_features(view, source):
+                if supports(view.node(source), Feature.DIRECT_IMAGE_TRANSFER):
                     address, arriving = (
                         transfer_address(view, source, node_id),
                         source in distribution.received,

@@ -41,7 +41,6 @@ from manager.dispatcher.tables import with_single_ports
 from manager.dispatcher.usage_history import UsageHistory
 from manager.keys.trust import trust_of
 from manager.state import Changed, View
-from manager.volumes.copy import has_0_3_features
 from pyswarm import node_addresses
 from pyswarm.api import (
     AnswerInput,
@@ -63,6 +62,7 @@ from pyswarm.api import (
 )
 from pyswarm.api.dispatcher import ManagerHosts
 from pyswarm.clock import Clock, IdSource, in_step
+from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import (
     Assignments,
@@ -438,9 +438,8 @@ class Dispatcher:
                 self._peer_feed.close(peer.node_id)
 
     def _decrypted(self, assignments: Assignments, node_id: str) -> Assignments:
-        """Return the assignments with their secrets decrypted. For an agent older than 0.3.0, they are also converted
-        to the format that it supports."""
-        if not has_0_3_features(self._controller.state.view, node_id):
+        """Return the assignments with their secrets decrypted, in the format that the node's agent supports."""
+        if not supports(self._controller.state.view.node(node_id), Feature.PORT_RANGES):
             assignments = with_single_ports(assignments)
         if assignments.proxy is not None:
             table = ui_domain.for_node(self._controller.state.view, assignments.proxy, node_id)

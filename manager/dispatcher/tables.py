@@ -272,8 +272,7 @@ class IngressTable:
 
 
 def with_single_ports(assignments: Assignments) -> Assignments:
-    """Return the assignments converted for an agent older than 0.3.0, which supports only one port per entry of the
-    ingress table."""
+    """Return the assignments with one port per entry of the ingress table, for an agent without port ranges."""
 
     def single(table: tuple[IngressPort, ...]) -> tuple[IngressPort, ...]:
         return tuple(sorted(single_ports(table), key=ingress_order))

@@ -16,7 +16,7 @@ from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.orchestrator.volume_replication import backups_due, next_backup
 from manager.state import View
-from manager.volumes.copy import ask_node, backup_of, has_0_3_features
+from manager.volumes.copy import ask_node, backup_of
 from manager.volumes.series import expects_repository, series_of, with_destination
 from manager.volumes.work import ScheduledWork
 from pyswarm.api import NodeCommand
@@ -29,6 +29,7 @@ from pyswarm.api.node_commands import (
     read,
 )
 from pyswarm.clock import rfc3339
+from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import NoSuchObject, NotFound, PyswarmError
 from pyswarm.objects import Volume, VolumeBackups
 from pyswarm.status.backups import LATEST, choose_backup
@@ -110,7 +111,10 @@ class BackupScheduler(ScheduledWork):
             )
 
         current, requests = await self._controller.read(
-            lambda view: (has_0_3_features(view, home), [request(view, each) for each in volumes])
+            lambda view: (
+                supports(view.node(home), Feature.BACKUP_SERIES),
+                [request(view, each) for each in volumes],
+            )
         )
         if current:
             return await ask_node(

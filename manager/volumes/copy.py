@@ -35,6 +35,7 @@ from pyswarm.api.node_commands import (
     SettleVolume,
     Still,
 )
+from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, Invalid, Unavailable
@@ -111,19 +112,9 @@ def transfer_address(view: View, source_id: str, target_id: str) -> str:
     return host and hostport.join(host, cluster.spec.data_path_port)
 
 
-def has_0_3_features(view: View, node_id: str) -> bool:
-    """Return whether the node's agent has the features that version 0.3.0 added.
-
-    Such an agent can transfer only the changed blocks of a file, handle several volumes in one command, send images
-    directly to other nodes and publish port ranges. Older agents do not report their volume file system.
-    """
-    node = view.node(node_id)
-    return node is not None and bool(node.description.volume_filesystem)
-
-
 def copy_between(view: View, broker: LogBroker, volume: Volume, target: str) -> Copy:
     """Return a `Copy` that transfers the volume from its home node to the node `target`."""
-    blocks = has_0_3_features(view, volume.node_id) and has_0_3_features(view, target)
+    blocks = all(supports(view.node(id), Feature.BLOCK_TRANSFER) for id in (volume.node_id, target))
     address = transfer_address(view, volume.node_id, target)
     return Copy(broker, volume.spec.name, volume.node_id, target, address, blocks=blocks)
 

@@ -15,13 +15,13 @@ from manager.volumes.copy import (
     copy_between,
     first_data,
     freeze_hooks_of,
-    has_0_3_features,
     open_command,
     result_of,
 )
 from pyswarm.api import AnswerInput, NodeCommand
 from pyswarm.api.node_commands import SettleVolumes, SnapshotVolumes
 from pyswarm.clock import Clock, IdSource
+from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import VolumeCopy
@@ -55,8 +55,7 @@ class GroupCopy:
         self._broker = broker
         self._volumes = {volume.spec.name: volume for volume in due.volumes}
         self._source, self._target = due.volumes[0].node_id, due.node_id
-        self._source_is_current = has_0_3_features(view, self._source)
-        self._target_is_current = has_0_3_features(view, self._target)
+        self._source_node, self._target_node = view.node(self._source), view.node(self._target)
         self._copies = {name: copy_between(view, broker, v, due.node_id) for name, v in self._volumes.items()}
 
     async def run(self, clock: Clock, ids: IdSource) -> Replicated:
@@ -98,12 +97,13 @@ class GroupCopy:
 
         Returns the number of seconds for which the volumes' containers were paused.
         """
-        if not self._source_is_current:  # an older agent freezes for only one volume at a time
+        if not supports(self._source_node, Feature.VOLUME_GROUPS):
             for name, copy in self._copies.items():
                 await copy.finish(number, known[name], self._volumes[name].spec)
             return 0.0
         hooks = {name: freeze_hooks_of(volume.spec) for name, volume in self._volumes.items()}
-        request = SnapshotVolumes(number=number, since=known, hooks=hooks, blocks=self._target_is_current)
+        blocks = supports(self._target_node, Feature.BLOCK_TRANSFER)
+        request = SnapshotVolumes(number=number, since=known, hooks=hooks, blocks=blocks)
         async with open_command(self._broker, self._source, request, eof=False) as snapshot:
             freeze = float(await first_data(snapshot))
             for name, copy in self._copies.items():
@@ -114,6 +114,6 @@ class GroupCopy:
 
     async def _settle(self, at: float) -> Mapping[str, str]:
         labels = {name: dict(volume.spec.labels) for name, volume in self._volumes.items()}
-        if self._target_is_current:
+        if supports(self._target_node, Feature.VOLUME_GROUPS):
             return await ask_node(self._broker, self._target, SettleVolumes(labels=labels, copied=at))
         return {name: await copy.settle(labels[name], copied=at) for name, copy in self._copies.items()}

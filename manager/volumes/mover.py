@@ -19,10 +19,11 @@ from manager.orchestrator.volume_replication import copy_on
 from manager.planner import Transaction
 from manager.state import Changed, View
 from manager.volumes.backups import list_request
-from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, has_0_3_features, kept_volume
+from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, kept_volume
 from manager.volumes.series import series_of
 from manager.volumes.work import VolumeWork
 from pyswarm.api.node_commands import KeepReplica, ListBackups
+from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import Background, within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Volume, VolumeMove
@@ -198,8 +199,8 @@ class VolumeMover(VolumeWork):
 
         def requests(view: View) -> tuple[Volume | None, Sequence[ListBackups]]:
             group = [v for v in view.volumes() if v.move is not None and v.move.group == move.group]
-            # An agent before 0.3.0 cannot list backups, and takes each volume's latest.
-            needed = has_0_3_features(view, move.to) if move.snapshot == LATEST else len(group) > 1
+            can_list = supports(view.node(move.to), Feature.BACKUP_SERIES)
+            needed = can_list if move.snapshot == LATEST else len(group) > 1
             named = next((v for v in group if needed and (v.id == move.group or len(group) == 1)), None)
             return named, [list_request(view, v, self._unseal) for v in group]
 
@@ -233,7 +234,8 @@ def last_replica(view: View, volume: Volume) -> str:
     overwrite it."""
     if view.is_ready(volume.node_id):
         return ""
-    usable = (c for c in volume.copies if view.is_ready(c.node_id) and has_0_3_features(view, c.node_id))
+    ready = (copy for copy in volume.copies if view.is_ready(copy.node_id))
+    usable = (copy for copy in ready if supports(view.node(copy.node_id), Feature.KEPT_REPLICAS))
     newest = max(usable, key=lambda copy: copy.at, default=None)
     return newest.node_id if newest is not None else ""
 

@@ -1,0 +1,133 @@
+"""Lists the features that older nodes and managers lack, and tells whether a peer has one. Does no I/O.
+
+A peer either reports a feature, in its node's description or in a response:
+
+    if supports(node, Feature.PORT_RANGES): ...
+
+or shows that it lacks one by refusing the request:
+
+    except Feature.PORT_FORWARD.refusal: ...
+
+A feature's fallback can be removed, together with its entry, once `OLDEST_PEER` has reached the feature's release."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Generic, TypeVar
+
+from pyswarm.errors import Invalid, PyswarmError, UnknownRequest
+
+if TYPE_CHECKING:
+    from pyswarm.api import DeployResponse, SessionMessage
+    from pyswarm.objects import Node
+
+OLDEST_PEER = "0.1.0"
+"""The oldest release that can share a cluster with this one, because `pyswarm upgrade` starts from it."""
+
+Report = TypeVar("Report")
+
+
+def release_numbers(version: str) -> tuple[int, ...]:
+    """Return the leading numbers of a version: (0, 3, 0) for `0.3.0rc1`."""
+    found = re.match(r"\d+(\.\d+)*", version)
+    return tuple(map(int, found[0].split("."))) if found else ()
+
+
+@dataclass(frozen=True, slots=True)
+class Introduced:
+    release: str
+    """The first release that has the feature."""
+    without: str
+    """What happens with a peer that lacks it."""
+
+    def is_in(self, version: str) -> bool:
+        """Return whether a version has the feature. Only minor releases add features."""
+        return release_numbers(version)[:2] >= release_numbers(self.release)[:2]
+
+
+@dataclass(frozen=True, slots=True)
+class Reported(Introduced, Generic[Report]):
+    """A feature that shows in a node's record or in a response."""
+
+    shows_in: Callable[[Report], bool]
+
+
+@dataclass(frozen=True, slots=True)
+class Refused(Introduced):
+    """A feature whose absence shows only when it is requested."""
+
+    refusal: type[PyswarmError]
+    """The error from an older peer: UnknownRequest for a manager's method, Invalid for a node command or argument."""
+
+
+def supports(report: Report | None, feature: Reported[Report]) -> bool:
+    """Return whether a node, or the sender of a response, has the feature. A missing node has none."""
+    return report is not None and feature.shows_in(report)
+
+
+def _by_version(release: str, without: str) -> Reported[Node]:
+    """A node that has not described itself yet counts as having the feature, so that joining blocks no deploy."""
+
+    def shows_in(node: Node) -> bool:
+        version = node.description.engine_version
+        return not release_numbers(version) or feature.is_in(version)
+
+    feature = Reported(release, without, shows_in)
+    return feature
+
+
+def _agent_0_3(without: str) -> Reported[Node]:
+    """Since 0.3.0, every agent names its volumes' file system. A node without a description lacks the feature."""
+    return Reported("0.3.0", without, lambda node: bool(node.description.volume_filesystem))
+
+
+def _agent_0_4(without: str) -> Reported[Node]:
+    """Since 0.4.0, every agent sets `project_files`. A node without a description lacks the feature."""
+    return Reported("0.4.0", without, lambda node: node.description.project_files)
+
+
+class Feature:
+    """The table of features, by release."""
+
+    UPGRADE_COMMAND = Refused("0.2.0", "the node is upgraded through a privileged container", Invalid)
+
+    BACKUP_SERIES = _agent_0_3("backups are not pruned, and a restore takes each volume's latest")
+    BLOCK_TRANSFER = _agent_0_3("a changed file of a volume is sent whole")
+    BUILD_MIRRORS = Refused("0.3.0", "the whole build context is sent as an archive", Invalid)
+    DESCRIPTION_UPDATES: Reported[SessionMessage] = Reported(
+        "0.3.0",
+        "the agent opens a new session to send its description",
+        lambda first: first.takes_descriptions,
+    )
+    DIRECT_IMAGE_TRANSFER = _agent_0_3("the leader relays the image")
+    DOMAINS = _by_version("0.3.0", "the node runs no proxy; with such a manager, domains are refused")
+    KEPT_REPLICAS = _agent_0_3("a restore does not set the node's replica aside")
+    PORT_RANGES = _agent_0_3("the ingress table has one entry per port")
+    PREFLIGHT: Reported[Node] = Reported(
+        "0.3.0", "a task is stopped without checking its replacement", lambda node: node.description.preflight
+    )
+    RELEASE_OPTIONS: Reported[DeployResponse] = Reported(
+        "0.3.0",
+        "--atomic, pre_deploy and secret placeholders are refused",
+        lambda answer: answer.keeps_revisions,
+    )
+    REVISIONS = Refused("0.3.0", "a deploy is not compared with earlier ones", UnknownRequest)
+    VOLUME_GROUPS = _agent_0_3("volumes are frozen and settled one at a time")
+
+    BIND_PROBES = _agent_0_4("a deploy does not check that bind sources exist on the node")
+    KEEP_SECRETS: Reported[DeployResponse] = Reported(
+        "0.4.0", "a rollback with --keep-secrets is refused", lambda dry_run: dry_run.restored is not None
+    )
+    PATH_REPORTS = Refused("0.4.0", "no tunnels are shown", UnknownRequest)
+    PEER_TABLE = _agent_0_4("the node's paths stay plain; such a manager and encryption exclude each other")
+    PORT_FORWARD = Refused("0.4.0", "port-forward is refused", Invalid)
+    PROJECT_FILES = _agent_0_4("the node gets no task that mounts a project's files")
+    PROXY_OPTIONS = _by_version("0.4.0", "a domain that uses the newer options gets a warning")
+    RELEASE_IMAGES = _agent_0_4("the images that deploys built are neither tracked nor collected")
+    RELEASE_LOGS = Refused("0.4.0", "only the last lines of a pre_deploy command are kept", UnknownRequest)
+    STORED_VARIABLES = Refused("0.4.0", "a stack has no stored variables", UnknownRequest)
+    UI_DOMAIN = _by_version(
+        "0.4.0", "the proxy does not serve the web UI; with such a manager, it is refused"
+    )
