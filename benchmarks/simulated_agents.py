@@ -36,12 +36,11 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 from pyswarm.api import (
     AssignmentsRequest,
     HeartbeatRequest,
-    HeartbeatResponse,
     IssueRequest,
-    IssueResponse,
     ListenRequest,
     SessionMessage,
     SessionRequest,
+    methods,
 )
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import NodeDescription, TaskState
@@ -97,7 +96,7 @@ class Agent:
         csr = pki.create_request(key).decode()
         request = IssueRequest(csr=csr, token=token, addr=self._address)
         async with _own_connection(entry, ca) as connection:
-            response: IssueResponse = await Stub(connection, DEADLINE).unary("CA.Issue", request)
+            response = await Stub(connection, DEADLINE).unary(methods.ISSUE, request)
         self._connection = channel(f"ipv4:{api}", tls=TLS(ca, response.cert.encode(), key))
         self._report = self._connection.unary_unary(
             "/pyswarm.v1.Dispatcher/UpdateStatus",
@@ -125,7 +124,7 @@ class Agent:
         request = SessionRequest(
             description=self._description(), addr=self._address, data_path_addr=self._address
         )
-        messages: AsyncIterator[SessionMessage] = stub.stream("Dispatcher.Session", request)
+        messages = stub.stream(methods.SESSION, request)
         first = await anext(messages)
         self._session = first.session_id
         registered.set()
@@ -157,13 +156,11 @@ class Agent:
     async def _send_heartbeats(self, stub: Stub, period: float) -> None:
         await asyncio.sleep(period * (self.number % 100) / 100)
         while not self._dead:
-            response: HeartbeatResponse = await stub.unary(
-                "Dispatcher.Heartbeat", HeartbeatRequest(session_id=self._session)
-            )
+            response = await stub.unary(methods.HEARTBEAT, HeartbeatRequest(session_id=self._session))
             await asyncio.sleep(response.period * 0.95)
 
     async def _listen(self, stub: Stub) -> None:
-        async for _ in stub.stream("Dispatcher.Listen", ListenRequest(session_id=self._session)):
+        async for _ in stub.stream(methods.LISTEN, ListenRequest(session_id=self._session)):
             pass
 
     def kill(self) -> int:

@@ -7,9 +7,10 @@ for the whole request."""
 from __future__ import annotations
 
 from collections.abc import Hashable
-from typing import Any
+from typing import cast
 
 from pyswarm.api import GetRequest, ListRequest, ListResponse
+from pyswarm.api.methods import RequestT, ResponseT, Unary
 from pyswarm.objects import KINDS
 from pyswarm.transport.revision import SharedRevision
 from pyswarm.transport.rpc import Peer, Stub, channel
@@ -54,17 +55,17 @@ class CachingStub(Stub):
 
     async def unary(
         self,
-        name: str,
-        request: object,
+        name: Unary[RequestT, ResponseT],
+        request: RequestT,
         *,
         timeout: float | None = None,
         wait: bool = False,
         origin: Peer | None = None,
-    ) -> Any:
+    ) -> ResponseT:
         revision = self._revision.get() if isinstance(request, GetRequest | ListRequest) else 0
         key = origin or self._origin, request
         if revision and (known := self._cache.get(revision, key)) is not None:
-            return known
+            return cast("ResponseT", known)  # the key contains the request, whose type decides the method
         response = await super().unary(name, request, timeout=timeout, wait=wait, origin=origin)
         if revision and revision == self._revision.get():
             self._cache.store(revision, key, response)

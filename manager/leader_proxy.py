@@ -21,11 +21,11 @@ from pyswarm.api import (
     GetRequest,
     InfoResponse,
     ListRequest,
-    Method,
     NodeCommand,
     RotateRequest,
     UnlockKeyRequest,
 )
+from pyswarm.api.methods import AnyMethod
 from pyswarm.concurrency import Background, run_concurrently, until_cut, until_first, within
 from pyswarm.errors import Unavailable
 from pyswarm.transport.leader_search import turn_to
@@ -161,7 +161,7 @@ class LeaderProxy:
         else:
             self._known.set()
 
-    async def _target(self, method: Method, peer: Peer) -> object | None:
+    async def _target(self, method: AnyMethod, peer: Peer) -> object | None:
         """Return the object that handles the call if this manager is the leader. Returns None if the call must be
         forwarded to the leader."""
         if not self._known.is_set():
@@ -187,7 +187,7 @@ class LeaderProxy:
         failure = self._etcd_failure()
         return Unavailable(f"{error} (this manager: {failure})") if failure else error
 
-    def _unary(self, method: Method) -> Callable[..., Any]:
+    def _unary(self, method: AnyMethod) -> Callable[..., Any]:
         async def call(request: Any, peer: Peer) -> Any:
             while True:
                 handler = await self._target(method, peer)
@@ -217,18 +217,18 @@ class LeaderProxy:
         if handler is not None and self._handler is handler:
             await within(ELECTION_WAIT, self._gone.wait())
 
-    async def _forward(self, method: Method, request: object, peer: Peer) -> Any:
+    async def _forward(self, method: AnyMethod, request: object, peer: Peer) -> Any:
         """Forward a call to the leader and return the response. Raises _LeaderChanged if the leader changes before the
         response arrives."""
         assert self._stub is not None
-        pending = self._stub.unary(_name(method), request, timeout=FORWARD_TIMEOUT, origin=peer)
+        pending = self._stub.unary(cast("Any", method), request, timeout=FORWARD_TIMEOUT, origin=peer)
         async with run_concurrently(pending, self._moved.wait()) as (answer, moved):
             await until_first(answer, moved)
             if moved.done() or answer.cancelled():
                 raise _LeaderChanged(LEADER_GONE)
             return answer.result()
 
-    def _streaming(self, method: Method) -> Callable[..., AsyncIterator[Any]]:
+    def _streaming(self, method: AnyMethod) -> Callable[..., AsyncIterator[Any]]:
         async def call(request: Any, peer: Peer) -> AsyncGenerator[Any, None]:
             handler = await self._target(method, peer)
             if handler is not None:
@@ -237,14 +237,14 @@ class LeaderProxy:
                 )
             elif method.client_stream:
                 assert self._stub is not None
-                upstream = self._stub.duplex(_name(method), self._resolve_self_in_all(request), origin=peer)
+                upstream = self._stub.duplex(
+                    cast("Any", method), self._resolve_self_in_all(request), origin=peer
+                )
                 stream = until_cut(upstream, self._forwarded_streams, _leader_lost_error)
             else:
                 assert self._stub is not None
-                upstream = self._stub.stream(_name(method), request, origin=peer)
-                stream = until_cut(
-                    cast("AsyncGenerator[Any, None]", upstream), self._forwarded_streams, _leader_lost_error
-                )
+                upstream = self._stub.stream(cast("Any", method), request, origin=peer)
+                stream = until_cut(upstream, self._forwarded_streams, _leader_lost_error)
             async with contextlib.aclosing(stream) as messages:
                 async for message in messages:
                     yield message
@@ -293,15 +293,11 @@ def _leader_lost_error() -> Unavailable:
     return Unavailable(NOT_LEADING)
 
 
-def _is_read_only(method: Method, request: object) -> bool:
+def _is_read_only(method: AnyMethod, request: object) -> bool:
     return method.name in READS or request in READ_ONLY_REQUESTS
 
 
-def forwardable(method: Method) -> bool:
+def forwardable(method: AnyMethod) -> bool:
     """Return whether a call may be forwarded: user requests, and CA and Raft calls (which carry the caller's identity).
     Agents must connect to the leader directly."""
     return method.service in FORWARDED_SERVICES or bool(method.roles & {"admin", "anyone"})
-
-
-def _name(method: Method) -> str:
-    return f"{method.service}.{method.name}"

@@ -12,7 +12,7 @@ import random
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
-from typing import Protocol, cast
+from typing import Protocol
 
 from pyswarm import hostport
 from pyswarm.api import (
@@ -25,7 +25,6 @@ from pyswarm.api import (
     FetchBundleResponse,
     FetchImageRequest,
     HeartbeatRequest,
-    ImagePiece,
     IssueResponse,
     ListenRequest,
     MachineStats,
@@ -34,6 +33,7 @@ from pyswarm.api import (
     SessionRequest,
     SocketPiece,
     UpdateStatusRequest,
+    methods,
 )
 from pyswarm.clock import Clock, in_step
 from pyswarm.concurrency import Background, run_isolated
@@ -317,7 +317,7 @@ class Session:
                 local_addrs=self._local_addrs(),
                 running_tasks=tuple(self._worker.running_tasks()),
             )
-            stream = cast("AsyncGenerator[SessionMessage, None]", stub.stream("Dispatcher.Session", request))
+            stream = stub.stream(methods.SESSION, request)
             async with aclosing(stream) as messages:
                 first = await self._first_message(manager, messages)
                 self._handle_session_message(first)
@@ -365,7 +365,7 @@ class Session:
         """Request a new node certificate. It is issued for the node's desired role, manager or worker. Raises
         Unavailable while no manager is connected."""
         stub, _ = self._connection()
-        return await stub.unary("CA.Renew", RenewRequest(csr=csr))
+        return await stub.unary(methods.RENEW, RenewRequest(csr=csr))
 
     def update_description(self) -> None:
         """Send the managers this node's current description. The session and its streams (exec, logs) continue."""
@@ -382,9 +382,7 @@ class Session:
         node's tasks while the agent is away."""
         try:
             stub, session = self._connection()
-            await stub.unary(
-                "Dispatcher.Heartbeat", HeartbeatRequest(session_id=session, restarting=restarting)
-            )
+            await stub.unary(methods.HEARTBEAT, HeartbeatRequest(session_id=session, restarting=restarting))
         except PyswarmError:
             return False
         return True
@@ -407,7 +405,7 @@ class Session:
         self._shutdown_announced = True
         if self._current is not None:
             with suppress(PyswarmError):
-                await self._current[0].unary("Dispatcher.Leave", Empty())
+                await self._current[0].unary(methods.LEAVE, Empty())
         self.reconnect("this machine is shutting down")
 
     async def _serve(
@@ -446,7 +444,7 @@ class Session:
         """Fetch a bundle's manifest, or some of its chunks. Raises Unavailable while no manager is connected."""
         stub, _ = self._connection()
         request = FetchBundleRequest(bundle=bundle, chunks=tuple(chunks))
-        return await stub.unary("Dispatcher.FetchBundle", request, timeout=120)
+        return await stub.unary(methods.FETCH_BUNDLE, request, timeout=120)
 
     async def fetch_image(
         self, reference: str, have: Sequence[str] = (), token: str = ""
@@ -456,7 +454,7 @@ class Session:
         stub, session = self._connection()
         request = FetchImageRequest(session_id=session, reference=reference, have=tuple(have), token=token)
         # `stream` is typed as an iterator but returns a generator, which must be closed if the reader stops early.
-        pieces = cast("AsyncGenerator[ImagePiece]", stub.stream("Dispatcher.FetchImage", request))
+        pieces = stub.stream(methods.FETCH_IMAGE, request)
         async with aclosing(pieces):
             async for piece in pieces:
                 yield piece.file, piece.data
@@ -466,7 +464,7 @@ class Session:
         and Unavailable while no manager is connected."""
         stub, _ = self._connection()
         requests = (SocketPiece(data=data, task_id=task_id) async for data in pieces)
-        answers = stub.duplex("Dispatcher.DockerSocket", requests)
+        answers = stub.duplex(methods.DOCKER_SOCKET, requests)
         async with aclosing(answers):
             async for piece in answers:
                 yield piece.data
@@ -487,7 +485,7 @@ class Session:
             period = self._period
             await asyncio.sleep(in_step(period) if is_local else period * self._random.uniform(0.9, 1.0))
             sent = self._clock.now()
-            response = await stub.unary("Dispatcher.Heartbeat", HeartbeatRequest(session_id=session))
+            response = await stub.unary(methods.HEARTBEAT, HeartbeatRequest(session_id=session))
             if response.now:  # the manager read its clock between the request and the response
                 self.clock_offset = min(max(response.now, sent), self._clock.now()) - response.now
             self._period = response.period
@@ -495,9 +493,7 @@ class Session:
 
     async def _assignments(self, stub: Stub, session: str) -> None:
         expected = 0
-        stream: AsyncIterator[Assignments] = stub.stream(
-            "Dispatcher.WatchAssignments", AssignmentsRequest(session_id=session)
-        )
+        stream = stub.stream(methods.WATCH_ASSIGNMENTS, AssignmentsRequest(session_id=session))
         async for message in stream:
             if message.sequence != expected:
                 raise Unavailable(
@@ -552,7 +548,7 @@ class Session:
                 await _send_status(stub, UpdateStatusRequest(session_id=session, paths=report))
 
     async def _listen(self, stub: Stub, session: str) -> None:
-        demands: AsyncIterator[Demand] = stub.stream("Dispatcher.Listen", ListenRequest(session_id=session))
+        demands = stub.stream(methods.LISTEN, ListenRequest(session_id=session))
         try:
             async for demand in demands:
                 self._requests.start(self._serve_request(stub, demand), f"request {demand.id}")
@@ -576,7 +572,7 @@ class Session:
                 inputs.close()
 
         try:
-            async for message in stub.duplex("Dispatcher.Answer", answers()):
+            async for message in stub.duplex(methods.ANSWER, answers()):
                 await inputs.put(message)
         except PyswarmError as error:
             log.info(
@@ -593,7 +589,7 @@ async def _send_status(stub: Stub, request: UpdateStatusRequest) -> None:
     and heartbeats detect a lost connection or leader."""
     while True:
         with suppress(Unavailable):
-            await stub.unary("Dispatcher.UpdateStatus", request)
+            await stub.unary(methods.UPDATE_STATUS, request)
             return
         await asyncio.sleep(REPORT_RETRY_DELAY)
 

@@ -81,6 +81,7 @@ from pyswarm.api import (
     UploadBundleResponse,
     UsagePeriod,
     VariablesRequest,
+    methods,
 )
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable, UnknownRequest
 from pyswarm.objects import (
@@ -240,7 +241,7 @@ class Client:
     # ------------------------------------------------------------------------------ objects
 
     async def info(self) -> InfoResponse:
-        return await self._stub.unary("Control.Info", Empty())
+        return await self._stub.unary(methods.INFO, Empty())
 
     async def list(self, kind: Kind, filters: Sequence[tuple[str, str]] = ()) -> ListResponse:
         """List all objects of one kind, sorted by the manager. See ListRequest for the filters."""
@@ -260,7 +261,7 @@ class Client:
         cursor."""
         pairs = tuple(Filter(key=k, value=v) for k, v in filters)
         request = ListRequest(kind=kind, filters=pairs, after=after, counted=counted)
-        return await self._stub.unary("Control.List", request)
+        return await self._stub.unary(methods.LIST, request)
 
     async def counted(
         self, filters: Sequence[tuple[str, str]] = ()
@@ -290,7 +291,7 @@ class Client:
     async def managers(self, *, timeout: float | None = None) -> tuple[Node, ...]:
         """Return the nodes that have the manager role. `timeout` is in seconds."""
         request = ListRequest(kind="node", filters=(Filter(key="role", value="manager"),))
-        return (await self._stub.unary("Control.List", request, timeout=timeout)).nodes
+        return (await self._stub.unary(methods.LIST, request, timeout=timeout)).nodes
 
     async def networks(self, filters: Sequence[tuple[str, str]] = ()) -> tuple[Network, ...]:
         return (await self.list("network", filters)).networks
@@ -306,19 +307,19 @@ class Client:
 
     async def get(self, cls: type[ObjectT], ref: str) -> ObjectT:
         """Get an object by id, name or unique id prefix. Raises NotFound (`no such service: x`)."""
-        answer = await self._stub.unary("Control.Get", GetRequest(kind=_KIND[cls], ref=ref))
+        answer = await self._stub.unary(methods.GET, GetRequest(kind=_KIND[cls], ref=ref))
         return cast("ObjectT", unbox(answer))
 
     async def with_last_run(self, ref: str) -> tuple[Service, Task | None]:
         """Get a service by name or id. If the service represents a standalone container, its latest task is returned
         with it (see `GetRequest.last_run`)."""
-        answer = await self._stub.unary("Control.Get", GetRequest(kind="service", ref=ref, last_run=True))
-        return answer.service, answer.task
+        answer = await self._stub.unary(methods.GET, GetRequest(kind="service", ref=ref, last_run=True))
+        return cast("Service", answer.service), answer.task
 
     async def create(self, spec: Spec, *, resolve_image: str = "always") -> Object:
         """Create an object and return it. Raises Conflict if the name is taken."""
         request = CreateRequest(spec=box(spec), resolve_image=resolve_image)
-        return unbox(await self._stub.unary("Control.Create", request, timeout=120))
+        return unbox(await self._stub.unary(methods.CREATE, request, timeout=120))
 
     async def update(
         self,
@@ -414,7 +415,7 @@ class Client:
         while True:
             try:
                 return cast(
-                    "ObjectT", unbox(await self._stub.unary("Control.Update", request(obj), timeout=120))
+                    "ObjectT", unbox(await self._stub.unary(methods.UPDATE, request(obj), timeout=120))
                 )
             except Conflict:
                 newer = await self.get(type(obj), obj.id)
@@ -430,7 +431,7 @@ class Client:
         request = UpdateRequest(
             kind="volume", id=volume.id, back_up=True, take_over=take_over, new_repository=new_repository
         )
-        return cast("Volume", unbox(await self._stub.unary("Control.Update", request)))
+        return cast("Volume", unbox(await self._stub.unary(methods.UPDATE, request)))
 
     async def back_up_state(
         self, cluster_id: str, *, take_over: bool = False, new_repository: bool = False
@@ -439,7 +440,7 @@ class Client:
         request = UpdateRequest(
             kind="cluster", id=cluster_id, take_over=take_over, new_repository=new_repository
         )
-        await self._stub.unary("Control.Update", request)
+        await self._stub.unary(methods.UPDATE, request)
 
     async def restore(self, volume: Volume, snapshot: str, node: str = "", *, only: bool = False) -> Volume:
         """Start restoring a volume from a backup, on `node` or else on the volume's home node. The other volumes of its
@@ -447,57 +448,57 @@ class Client:
         if not snapshot:  # without a snapshot, the same request would bind the volume to the node
             raise Invalid("no backup specified: give a backup id, or `latest`")
         request = UpdateRequest(kind="volume", id=volume.id, snapshot=snapshot, node=node, only=only)
-        return cast("Volume", unbox(await self._stub.unary("Control.Update", request)))
+        return cast("Volume", unbox(await self._stub.unary(methods.UPDATE, request)))
 
     async def remove(self, kind: Kind, ref: str, *, force: bool = False) -> None:
-        await self._stub.unary("Control.Remove", RemoveRequest(kind=kind, ref=ref, force=force))
+        await self._stub.unary(methods.REMOVE, RemoveRequest(kind=kind, ref=ref, force=force))
 
     # ------------------------------------------------------------------------------ stacks, cluster
 
     async def deploy(self, request: DeployRequest) -> DeployResponse:
-        return await self._stub.unary("Control.Deploy", request, timeout=300)
+        return await self._stub.unary(methods.DEPLOY, request, timeout=300)
 
     async def remove_stack(self, stack: str) -> DeployResponse:
-        return await self._stub.unary("Control.RemoveStack", RemoveStackRequest(stack=stack))
+        return await self._stub.unary(methods.REMOVE_STACK, RemoveStackRequest(stack=stack))
 
     async def stacks(self) -> Mapping[str, int]:
         """Return the number of services of each stack."""
         request = ListRequest(
             kind="service", filters=(Filter(key="label", value=STACK_LABEL),), by_stack=True
         )
-        answer = await self._stub.unary("Control.List", request)
+        answer = await self._stub.unary(methods.LIST, request)
         counted = Counter(each.spec.labels[STACK_LABEL] for each in answer.services)  # from an older manager
         return {**counted, **{each.name: each.services for each in answer.stacks}}
 
     async def revisions(self, stack: str = "") -> tuple[StackRevision, ...]:
         """Return a stack's revisions, oldest first. Without a stack name, return the newest revision of every stack."""
-        return (await self._stub.unary("Control.Revisions", RevisionsRequest(stack=stack))).revisions
+        return (await self._stub.unary(methods.REVISIONS, RevisionsRequest(stack=stack))).revisions
 
     async def revision(self, stack: str, number: int = 0, *, secrets: bool = False) -> GetRevisionResponse:
         """Return one revision of a stack with its content. The number 0 returns the currently deployed state. See
         GetRevisionRequest."""
         request = GetRevisionRequest(stack=stack, number=number, secrets=secrets)
-        return await self._stub.unary("Control.GetRevision", request)
+        return await self._stub.unary(methods.GET_REVISION, request)
 
     async def release_log(self, stack: str, number: int = 0, *, commit: str = "") -> ReleaseLog:
         """Return the build and `pre_deploy` output of a revision or git commit, by default of the newest deploy."""
         request = ReleaseLogRequest(stack=stack, number=number, commit=commit)
-        return await self._stub.unary("Control.GetReleaseLog", request)
+        return await self._stub.unary(methods.GET_RELEASE_LOG, request)
 
     async def deploy_start(self, stack: str) -> DeployStart | None:
         """Return the `Release.start` of a deploy that begins now."""
         try:
-            return (await self._stub.unary("Control.Revisions", RevisionsRequest(stack=stack))).start
+            return (await self._stub.unary(methods.REVISIONS, RevisionsRequest(stack=stack))).start
         except UnknownRequest:
             return None
 
     async def abandon_deploy(self, stack: str) -> None:
         """Report that a deploy failed without a revision, so that a rollback does not undo the release before it."""
-        await self._stub.unary("Control.AbandonDeploy", AbandonDeployRequest(stack=stack))
+        await self._stub.unary(methods.ABANDON_DEPLOY, AbandonDeployRequest(stack=stack))
 
     async def cancel_release(self, stack: str) -> DeployResponse:
         """Fail the stack's revision in progress, and undo its changes. Raises NotFound if there is none."""
-        return await self._stub.unary("Control.CancelRelease", CancelReleaseRequest(stack=stack), timeout=300)
+        return await self._stub.unary(methods.CANCEL_RELEASE, CancelReleaseRequest(stack=stack), timeout=300)
 
     async def rollback_stack(
         self, stack: str, number: int = 0, *, dry_run: bool = False, keep_secrets: bool = False
@@ -505,20 +506,20 @@ class Client:
         """Roll a stack back to a revision, by default the last successful one. The rollback is recorded as a new
         revision."""
         request = RollbackStackRequest(stack=stack, number=number, dry_run=dry_run, keep_secrets=keep_secrets)
-        return await self._stub.unary("Control.RollbackStack", request, timeout=300)
+        return await self._stub.unary(methods.ROLLBACK_STACK, request, timeout=300)
 
     async def builds(self) -> tuple[RunningBuild, ...]:
         """Return the image builds that are running, with their current steps."""
-        return (await self._stub.unary("Control.Builds", Empty())).builds
+        return (await self._stub.unary(methods.BUILDS, Empty())).builds
 
     async def upload_bundle(self, request: UploadBundleRequest) -> UploadBundleResponse:
         """Store chunks of a stack's project files, and report which ones the cluster has."""
-        return await self._stub.unary("Control.UploadBundle", request, timeout=300)
+        return await self._stub.unary(methods.UPLOAD_BUNDLE, request, timeout=300)
 
     async def variables(self, stack: str, *, reveal: bool = False) -> Mapping[str, str]:
         """Return the variables that are stored with a stack. Without `reveal`, their values are empty."""
         request = VariablesRequest(stack=stack, reveal=reveal)
-        return (await self._stub.unary("Control.Variables", request)).values
+        return (await self._stub.unary(methods.VARIABLES, request)).values
 
     async def change_variables(
         self, stack: str, values: Mapping[str, str] | None = None, *, unset: Sequence[str] = ()
@@ -528,35 +529,35 @@ class Client:
             if (name + value).encode(errors="replace").decode() != name + value:
                 raise Invalid(f"variable {name!r} is not UTF-8 text: use a secret for binary data")
         request = ChangeVariablesRequest(stack=stack, values=values or {}, unset=tuple(unset))
-        await self._stub.unary("Control.ChangeVariables", request)
+        await self._stub.unary(methods.CHANGE_VARIABLES, request)
 
     async def git_sources(self) -> tuple[GitSource, ...]:
         """Return the stacks' connections to git repositories."""
-        return (await self._stub.unary("Control.GitSources", Empty())).sources
+        return (await self._stub.unary(methods.GIT_SOURCES, Empty())).sources
 
     async def connect_git(self, request: ConnectGitRequest) -> None:
         """Have the managers deploy a stack from a repository. Raises Invalid if they cannot read it."""
-        await self._stub.unary("Control.ConnectGit", request, timeout=120)
+        await self._stub.unary(methods.CONNECT_GIT, request, timeout=120)
 
     async def plan_git(self, request: PlanGitRequest) -> PlanReport:
         """Have the managers plan a deploy from a repository. Raises Invalid if they cannot load its project."""
-        return await self._stub.unary("Control.PlanGit", request, timeout=300)
+        return await self._stub.unary(methods.PLAN_GIT, request, timeout=300)
 
     async def change_git(self, request: ChangeGitRequest) -> None:
-        await self._stub.unary("Control.ChangeGit", request)
+        await self._stub.unary(methods.CHANGE_GIT, request)
 
     async def git_webhook_key(self, stack: str, *, rotate: bool = False) -> str:
         """Return the key with which a git server signs the stack's webhook."""
         request = GitWebhookKeyRequest(stack=stack, rotate=rotate)
-        return (await self._stub.unary("Control.GitWebhookKey", request)).key
+        return (await self._stub.unary(methods.GIT_WEBHOOK_KEY, request)).key
 
     async def git_webhook(self, request: GitWebhookRequest) -> None:
         """Pass on a git server's webhook. Raises PermissionDenied unless it is signed with the stack's key."""
-        await self._stub.unary("Control.GitWebhook", request)
+        await self._stub.unary(methods.GIT_WEBHOOK, request)
 
     async def join_tokens(self, rotate: RotateRequest | None = None) -> JoinTokensResponse:
         """Return the current join tokens, after rotating those that `rotate` selects."""
-        return await self._stub.unary("Control.JoinTokens", rotate or RotateRequest())
+        return await self._stub.unary(methods.JOIN_TOKENS, rotate or RotateRequest())
 
     async def rotate_ca(
         self,
@@ -570,77 +571,77 @@ class Client:
         request = RotateCARequest(
             cert=cert, key=key, cert_expiry=cert_expiry, external_cas=tuple(external_cas)
         )
-        await self._stub.unary("Control.RotateCA", request)
+        await self._stub.unary(methods.ROTATE_CA, request)
 
     async def unlock_key(self, *, rotate: bool = False) -> str:
         """Return the managers' unlock key, or "" if autolock is disabled."""
-        return (await self._stub.unary("Control.UnlockKey", UnlockKeyRequest(rotate=rotate))).key
+        return (await self._stub.unary(methods.UNLOCK_KEY, UnlockKeyRequest(rotate=rotate))).key
 
     async def unlock(self, key: str) -> None:
         """Unlock this machine's manager with the autolock key. Raises Invalid if the key is malformed, PermissionDenied
         if it is wrong, and Conflict if the manager is not locked."""
-        await self._stub.unary("Lock.Unlock", UnlockRequest(key=key))
+        await self._stub.unary(methods.UNLOCK, UnlockRequest(key=key))
 
     async def issue_client(
         self, name: str, csr: str, user: str = "", lifetime: float | None = None
     ) -> IssueClientResponse:
         """Issue a client certificate for a context on another machine, for `user` or else for the caller."""
         return await self._stub.unary(
-            "Control.IssueClient", IssueClientRequest(name=name, csr=csr, user=user, lifetime=lifetime)
+            methods.ISSUE_CLIENT, IssueClientRequest(name=name, csr=csr, user=user, lifetime=lifetime)
         )
 
     async def paths(self, node_id: str = "") -> PathsResponse:
         """Return the encryption mode and the tunnel paths between all nodes, or those from and to one node."""
-        return await self._stub.unary("Control.Paths", PathsRequest(node_id=node_id))
+        return await self._stub.unary(methods.PATHS, PathsRequest(node_id=node_id))
 
     # ------------------------------------------------------------------------------ domains
 
     async def domains(self) -> tuple[Domain, ...]:
         """Return the status of every domain route that the services declare."""
-        return (await self._stub.unary("Control.Domains", Empty())).domains
+        return (await self._stub.unary(methods.DOMAINS, Empty())).domains
 
     async def domain_ca(self) -> str:
         """Return the root certificate (PEM) of the cluster's own CA for HTTPS. That CA issues the certificates for
         private host names such as `app.internal`."""
-        return (await self._stub.unary("Control.DomainCA", Empty())).root
+        return (await self._stub.unary(methods.DOMAIN_CA, Empty())).root
 
     async def renew_certificate(self, host: str) -> None:
         """Start getting a new certificate for a host, regardless of its renewal time and back-off."""
-        await self._stub.unary("Control.RenewCertificate", RenewCertificateRequest(host=host))
+        await self._stub.unary(methods.RENEW_CERTIFICATE, RenewCertificateRequest(host=host))
 
     # ------------------------------------------------------------------------------ notifications
 
     async def channels(self) -> tuple[Channel, ...]:
         """Return the notification channels, without their URLs."""
-        return (await self._stub.unary("Control.Channels", Empty())).channels
+        return (await self._stub.unary(methods.CHANNELS, Empty())).channels
 
     async def add_channel(self, request: AddChannelRequest) -> None:
-        await self._stub.unary("Control.AddChannel", request, timeout=90)
+        await self._stub.unary(methods.ADD_CHANNEL, request, timeout=90)
 
     async def remove_channel(self, name: str) -> None:
-        await self._stub.unary("Control.RemoveChannel", ChannelRequest(name=name))
+        await self._stub.unary(methods.REMOVE_CHANNEL, ChannelRequest(name=name))
 
     async def test_channel(self, name: str) -> None:
         """Have the leader send a test message to a notification channel. Raises an error if the delivery fails."""
-        await self._stub.unary("Control.TestChannel", ChannelRequest(name=name), timeout=90)
+        await self._stub.unary(methods.TEST_CHANNEL, ChannelRequest(name=name), timeout=90)
 
     # ------------------------------------------------------------------------------ users
 
     async def users(self) -> tuple[User, ...]:
-        return (await self._stub.unary("Control.Users", Empty())).users
+        return (await self._stub.unary(methods.USERS, Empty())).users
 
     async def save_user(self, request: SaveUserRequest) -> User:
         """Create or update a user, and return the result."""
-        return await self._stub.unary("Control.SaveUser", request)
+        return await self._stub.unary(methods.SAVE_USER, request)
 
     async def remove_user(self, name: str) -> None:
-        await self._stub.unary("Control.RemoveUser", RemoveUserRequest(name=name))
+        await self._stub.unary(methods.REMOVE_USER, RemoveUserRequest(name=name))
 
     async def set_password(self, password: str, *, name: str = "", current: str = "") -> None:
         """Set the password of the user `name`, or of the caller. `current` is required unless the caller is an
         administrator. See SetPasswordRequest."""
         request = SetPasswordRequest(name=name, password=password, current=current)
-        await self._stub.unary("Control.SetPassword", request)
+        await self._stub.unary(methods.SET_PASSWORD, request)
 
     async def sign_in(self, name: str, password: str, source: str) -> SignInResponse:
         """Sign a user in and return the new session. Raises PermissionDenied if the sign-in is refused.
@@ -648,27 +649,27 @@ class Client:
         One of the manager's own processes, such as the web UI, calls this. That process then acts for the user with
         `speaking_for(Peer("user", session=...))`."""
         return await self._stub.unary(
-            "Control.SignIn", SignInRequest(name=name, password=password, source=source)
+            methods.SIGN_IN, SignInRequest(name=name, password=password, source=source)
         )
 
     async def renew_session(self) -> None:
         """Restart the idle timeout of the session that this client acts for."""
-        await self._stub.unary("Control.RenewSession", Empty())
+        await self._stub.unary(methods.RENEW_SESSION, Empty())
 
     async def sign_out(self) -> None:
         """End the session that makes this call."""
-        await self._stub.unary("Control.SignOut", Empty())
+        await self._stub.unary(methods.SIGN_OUT, Empty())
 
     async def failures(self, *, service: str = "", task: str = "") -> tuple[Task, ...]:
         """Return the failed tasks of the last 30 days. See FailuresRequest."""
-        return (await self._stub.unary("Control.Failures", FailuresRequest(service=service, task=task))).tasks
+        return (await self._stub.unary(methods.FAILURES, FailuresRequest(service=service, task=task))).tasks
 
     async def past_usage(self, id: str, since: float = 0.0) -> tuple[UsagePeriod, ...]:
         """Return the stored resource usage of a service or node."""
-        return (await self._stub.unary("Control.PastUsage", PastUsageRequest(id=id, since=since))).periods
+        return (await self._stub.unary(methods.PAST_USAGE, PastUsageRequest(id=id, since=since))).periods
 
     async def stats(self, tasks: Sequence[str] = ()) -> tuple[ContainerStats, ...]:
-        return (await self._stub.unary("Control.Stats", StatsRequest(tasks=tuple(tasks)))).stats
+        return (await self._stub.unary(methods.STATS, StatsRequest(tasks=tuple(tasks)))).stats
 
     # ------------------------------------------------------------------------------ streams
 
@@ -695,7 +696,7 @@ class Client:
             since=since,
             until=until,
         )
-        return self._stub.stream("Control.Events", request)
+        return self._stub.stream(methods.EVENTS, request)
 
     async def wait_for_change(self, *filters: tuple[str, str]) -> None:
         """Wait until objects that match these event filters may have changed. See `pyswarm.remote.change_notifier`."""
@@ -711,7 +712,7 @@ class Client:
     def figures(self, services: Sequence[str] = ()) -> AsyncIterator[FiguresResponse]:
         """Stream the tasks' resource usage every few seconds, starting with the last hour's history. See
         FiguresRequest."""
-        return self._stub.stream("Control.Figures", FiguresRequest(services=tuple(services)))
+        return self._stub.stream(methods.FIGURES, FiguresRequest(services=tuple(services)))
 
     def logs(self, request: LogsRequest) -> AsyncIterator[LogMessage]:
         """Stream whole log lines. Each ends with a newline, except a task's unterminated last line and lines over 1
@@ -723,17 +724,17 @@ class Client:
     def log_batches(self, request: LogsRequest) -> AsyncIterator[LogMessage]:
         """Stream logs with many lines per message (`LogMessage.lines`), which is faster than one line per message.
         Managers of older versions ignore this and send single lines."""
-        return self._stub.stream("Control.Logs", replace(request, batches=True))
+        return self._stub.stream(methods.LOGS, replace(request, batches=True))
 
     def exec(self, inputs: AsyncIterator[ExecInputMessage]) -> AsyncGenerator[ExecOutputMessage]:
         """Run a command in a task. The first input message must set the field `start`, and the output stream ends with
         an `exit` message. A caller that stops reading before then must close the returned generator."""
-        return self._stub.duplex("Control.Exec", inputs)
+        return self._stub.duplex(methods.EXEC, inputs)
 
     def command(self, inputs: AsyncIterator[NodeCommand]) -> AsyncGenerator[NodeReply]:
         """Send a request to one node's agent (see NodeCommand). The stream of replies ends with a `result` or an
         `error` reply. A caller that stops reading before then must close the returned generator."""
-        return self._stub.duplex("Control.Command", inputs)
+        return self._stub.duplex(methods.COMMAND, inputs)
 
 
 QUIET = 1.0

@@ -179,7 +179,7 @@ async def _sealer(config: NodeConfig) -> Sealer:
     from manager.keys.lock import Vault
     from manager.keys.sealer import Sealer
     from manager.main import vault_socket
-    from pyswarm.api import Empty, SealKeysResponse
+    from pyswarm.api import Empty, methods
     from pyswarm.host import manager_findings
     from pyswarm.transport.rpc import Stub, channel
 
@@ -192,7 +192,7 @@ async def _sealer(config: NodeConfig) -> Sealer:
         raise Locked
     stub = Stub(channel(f"unix:{vault_socket(config)}"))
     try:
-        response: SealKeysResponse = await stub.unary("Vault.SealKeys", Empty())
+        response = await stub.unary(methods.SEAL_KEYS, Empty())
     except Unavailable:
         raise Locked from None
     finally:

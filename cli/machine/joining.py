@@ -15,13 +15,13 @@ import ssl
 import time
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import cast
 
 from cli.machine import disk, initializing
 from manager.raft.etcd_process import find_etcd
 from manager.raft.versions import version_text
 from pyswarm import hostport
-from pyswarm.api import Empty, IssueRequest, IssueResponse, RootCAResponse
+from pyswarm.api import Empty, IssueRequest, IssueResponse, methods
+from pyswarm.api.methods import RequestT, ResponseT, Unary
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Fatal, Invalid, PermissionDenied, PyswarmError, Unavailable, Untrusted
 from pyswarm.host import addresses, daemons, nodeconfig, tmpfs
@@ -179,9 +179,7 @@ async def _fetch_root_ca(target: str, host: str, port: int) -> tuple[str, str]:
     leaf = await asyncio.to_thread(_certificate_of, host, port)
     while True:
         try:
-            return cast(
-                "RootCAResponse", await _call(target, leaf.encode(), "CA.GetRootCA", Empty())
-            ).cert, leaf
+            return (await _call(target, leaf.encode(), methods.GET_ROOT_CA, Empty())).cert, leaf
         except Unavailable:
             if time.monotonic() > deadline:
                 raise
@@ -206,7 +204,7 @@ async def _request_certificate(target: str, ca: bytes, request: IssueRequest) ->
     deadline = time.monotonic() + TIMEOUT
     while True:
         try:
-            return cast("IssueResponse", await _call(target, ca, "CA.Issue", request))
+            return await _call(target, ca, methods.ISSUE, request)
         except Untrusted:
             raise
         except Unavailable:
@@ -225,7 +223,7 @@ def _certificate_of(host: str, port: int) -> str:
         ) from None
 
 
-async def _call(target: str, ca: bytes, method: str, request: object) -> RootCAResponse | IssueResponse:
+async def _call(target: str, ca: bytes, method: Unary[RequestT, ResponseT], request: RequestT) -> ResponseT:
     """Make one call on a new connection. Raises Unavailable immediately if the connection fails."""
     opened = channel(target, tls=TLS(ca=ca))
     try:

@@ -191,7 +191,7 @@ async def _notify_managers(config: NodeConfig) -> bool:
 
     Always returns False if this node is a manager that has not been demoted.
     """
-    from pyswarm.api import Empty
+    from pyswarm.api import Empty, methods
     from pyswarm.transport.rpc import TLS, Stub, channel
 
     search = LeaderSearch(config.managers)
@@ -202,7 +202,7 @@ async def _notify_managers(config: NodeConfig) -> bool:
             tls = TLS(config.cert("ca.pem"), config.cert("node.pem"), config.cert("node.key"))
             stub = Stub(channel(config.grpc_target(address), tls=tls), NOTIFY_TIMEOUT)
             try:
-                await stub.unary("Dispatcher.Leave", Empty())
+                await stub.unary(methods.LEAVE, Empty())
             finally:
                 await stub.close()
         except PyswarmError as error:

@@ -12,7 +12,7 @@ import logging
 import shutil
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
-from typing import Any
+from typing import Any, Protocol
 
 from manager.raft.addresses import RULE
 from manager.raft.etcd_config import EtcdConfig
@@ -20,7 +20,8 @@ from manager.raft.etcd_process import EtcdProcess, find_etcd
 from manager.raft.liveness import ProbeResult, probe
 from manager.raft.versions import version_text
 from manager.store.etcd_client import EtcdClient
-from pyswarm.api import JoinRaftRequest, JoinRaftResponse
+from pyswarm.api import JoinRaftRequest, JoinRaftResponse, methods
+from pyswarm.api.methods import RequestT, ResponseT, Unary
 from pyswarm.clock import in_step
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, PermissionDenied, Unavailable
@@ -31,8 +32,12 @@ from pyswarm.transport.rpc import TLS
 
 log = logging.getLogger(__name__)
 
-CallManager = Callable[[str, object], Awaitable[Any]]
-"""A function that calls an API method (such as `Raft.Join`) on any other manager. `Any` is that method's response."""
+
+class CallManager(Protocol):
+    """A function that calls an API method, such as `Raft.Join`, on any other manager."""
+
+    async def __call__(self, method: Unary[RequestT, ResponseT], request: RequestT, /) -> ResponseT: ...
+
 
 SPARE_LOGS = "member/wal/*.tmp"
 """The empty log files that etcd allocates in advance, in its data directory."""
@@ -73,8 +78,8 @@ async def join(
             etcd_version=version_text(version),
             schema_version=SCHEMA_VERSION,
         )
-        answer: JoinRaftResponse = await _retry_while_unavailable(
-            lambda: call_manager("Raft.Join", request), progress, timeout
+        answer = await _retry_while_unavailable(
+            lambda: call_manager(methods.JOIN, request), progress, timeout
         )
         await _check_members(config, answer)
         save_response(answer)
@@ -197,7 +202,7 @@ async def watch_membership(
                 peer_url=config.peer_url, member_id=member_id, schema_version=SCHEMA_VERSION
             )
             with contextlib.suppress(Unavailable, Conflict, PermissionDenied):
-                answer: JoinRaftResponse = await call_manager("Raft.Join", request)
+                answer = await call_manager(methods.JOIN, request)
                 if answer.member_id != member_id:
                     return
 

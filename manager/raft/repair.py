@@ -16,7 +16,7 @@ from manager.keys.sealer import Sealer
 from manager.raft import joining
 from manager.raft.voting import etcd_config, has_others, manager_caller
 from manager.state_backups import files
-from pyswarm.api import JoinRaftRequest
+from pyswarm.api import JoinRaftRequest, methods
 from pyswarm.docker import human
 from pyswarm.errors import PyswarmError
 from pyswarm.host import manager_findings
@@ -64,7 +64,7 @@ class Repair:
             async with asyncio.timeout(RETRY):
                 while True:
                     with suppress(PyswarmError):
-                        await manager_caller(self._config)("Raft.Join", request)
+                        await manager_caller(self._config)(methods.JOIN, request)
                         return True
                     await asyncio.sleep(0.5)
         return False

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from typing import Any
 
 from manager import bootstrap
 from manager.keys.identity import node_tls
@@ -14,6 +13,7 @@ from manager.raft.etcd_config import EtcdConfig
 from manager.raft.etcd_errors import damaged
 from manager.raft.etcd_process import EtcdProcess
 from pyswarm.api import JoinRaftResponse
+from pyswarm.api.methods import RequestT, ResponseT, Unary
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.host import nodeconfig
@@ -71,7 +71,7 @@ def manager_caller(config: NodeConfig) -> joining.CallManager:
     """Return a function that sends an API call to the other managers that this node last knew, trying each until one
     responds."""
 
-    async def call(method: str, request: object) -> Any:
+    async def call(method: Unary[RequestT, ResponseT], request: RequestT) -> ResponseT:
         reason = Unavailable("this node does not know the address of any other manager")
         current = nodeconfig.load(config.state)
         for address in other_managers(current):

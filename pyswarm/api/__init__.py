@@ -13,7 +13,10 @@ from pyswarm.api.domains import *
 from pyswarm.api.git import *
 from pyswarm.api.history import *
 from pyswarm.api.membership import *
-from pyswarm.api.methods import *
+from pyswarm.api.methods import METHOD as METHOD
+from pyswarm.api.methods import METHODS as METHODS
+from pyswarm.api.methods import Method as Method
+from pyswarm.api.methods import Role as Role
 from pyswarm.api.notifications import *
 from pyswarm.api.paths import *
 from pyswarm.api.releases import *
@@ -21,3 +24,4 @@ from pyswarm.api.streams import *
 from pyswarm.api.usage import *
 from pyswarm.api.users import *
 from pyswarm.api.variables import *
+from pyswarm.objects import Assignments as Assignments

@@ -1,10 +1,13 @@
-"""The gRPC methods, with the roles that may call them."""
+"""The gRPC methods, as one constant each, with their messages and the roles that may call them.
+
+Callers and handlers name a method by its constant, so that the type checker knows its request and its response:
+`await stub.unary(methods.GET, GetRequest(...))` is an `ObjectBox`."""
 
 from __future__ import annotations
 
 import dataclasses
 from collections.abc import Mapping
-from typing import Literal
+from typing import Any, Generic, Literal, TypeVar
 
 from pyswarm.api.builds import BuildsResponse
 from pyswarm.api.bundles import (
@@ -109,6 +112,9 @@ from pyswarm.objects import (
     User,
 )
 
+RequestT = TypeVar("RequestT")
+ResponseT = TypeVar("ResponseT")
+
 Role = Literal["anyone", "worker", "manager", "admin", "user"]
 """Who may call a gRPC method.
 
@@ -119,18 +125,66 @@ socket, or a remote client with a context's certificate. `user`: a registered us
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Method:
+class Method(Generic[RequestT, ResponseT]):
     service: str
     name: str
-    request: type
-    response: type
+    request: type[RequestT]
+    response: type[ResponseT]
     client_stream: bool = False
     server_stream: bool = False
     roles: frozenset[Role] = frozenset()
 
     @property
+    def full_name(self) -> str:
+        return f"{self.service}.{self.name}"
+
+    @property
     def path(self) -> str:
         return f"/pyswarm.v1.{self.service}/{self.name}"
+
+
+class Unary(Method[RequestT, ResponseT]):
+    """A method with one request and one response."""
+
+    def __init__(
+        self,
+        service: str,
+        name: str,
+        request: type[RequestT],
+        response: type[ResponseT],
+        roles: frozenset[Role],
+    ) -> None:
+        super().__init__(service, name, request, response, roles=roles)
+
+
+class ServerStream(Method[RequestT, ResponseT]):
+    """A method with one request and a stream of responses."""
+
+    def __init__(
+        self,
+        service: str,
+        name: str,
+        request: type[RequestT],
+        response: type[ResponseT],
+        roles: frozenset[Role],
+    ) -> None:
+        super().__init__(service, name, request, response, server_stream=True, roles=roles)
+
+
+class Duplex(Method[RequestT, ResponseT]):
+    """A method with a stream of requests and a stream of responses."""
+
+    def __init__(
+        self,
+        service: str,
+        name: str,
+        request: type[RequestT],
+        response: type[ResponseT],
+        roles: frozenset[Role],
+    ) -> None:
+        super().__init__(
+            service, name, request, response, client_stream=True, server_stream=True, roles=roles
+        )
 
 
 _CONTROL: frozenset[Role] = frozenset({"admin", "manager", "user"})
@@ -139,101 +193,91 @@ _NODE: frozenset[Role] = frozenset({"worker", "manager"})
 _MANAGER: frozenset[Role] = frozenset({"manager"})
 _ANYONE: frozenset[Role] = frozenset({"anyone", "worker", "manager", "admin", "user"})
 
-METHODS: tuple[Method, ...] = (
-    Method("Control", "Info", Empty, InfoResponse, roles=_CONTROL),
-    Method("Control", "List", ListRequest, ListResponse, roles=_CONTROL),
-    Method("Control", "Get", GetRequest, ObjectBox, roles=_CONTROL),
-    Method("Control", "Create", CreateRequest, ObjectBox, roles=_CONTROL),
-    Method("Control", "Update", UpdateRequest, ObjectBox, roles=_CONTROL),
-    Method("Control", "Remove", RemoveRequest, Empty, roles=_CONTROL),
-    Method("Control", "JoinTokens", RotateRequest, JoinTokensResponse, roles=_CONTROL),
-    Method("Control", "RotateCA", RotateCARequest, Empty, roles=_CONTROL),
-    Method("Control", "UnlockKey", UnlockKeyRequest, UnlockKeyResponse, roles=_CONTROL),
-    Method("Control", "IssueClient", IssueClientRequest, IssueClientResponse, roles=_CONTROL),
-    Method("Control", "Deploy", DeployRequest, DeployResponse, roles=_CONTROL),
-    Method("Control", "UploadBundle", UploadBundleRequest, UploadBundleResponse, roles=_CONTROL),
-    Method("Control", "RemoveStack", RemoveStackRequest, DeployResponse, roles=_CONTROL),
-    Method("Control", "CancelRelease", CancelReleaseRequest, DeployResponse, roles=_CONTROL),
-    Method("Control", "AbandonDeploy", AbandonDeployRequest, Empty, roles=_CONTROL),
-    Method("Control", "RollbackStack", RollbackStackRequest, DeployResponse, roles=_CONTROL),
-    Method("Control", "Revisions", RevisionsRequest, RevisionsResponse, roles=_CONTROL),
-    Method("Control", "GetReleaseLog", ReleaseLogRequest, ReleaseLog, roles=_CONTROL),
-    Method("Control", "GetRevision", GetRevisionRequest, GetRevisionResponse, roles=_CONTROL),
-    Method("Control", "Builds", Empty, BuildsResponse, roles=_CONTROL),
-    Method("Control", "GitSources", Empty, GitSourcesResponse, roles=_CONTROL),
-    Method("Control", "ConnectGit", ConnectGitRequest, Empty, roles=_CONTROL),
-    Method("Control", "PlanGit", PlanGitRequest, PlanReport, roles=_CONTROL),
-    Method("Control", "ChangeGit", ChangeGitRequest, Empty, roles=_CONTROL),
-    Method("Control", "GitWebhookKey", GitWebhookKeyRequest, GitWebhookKeyResponse, roles=_CONTROL),
-    Method("Control", "GitWebhook", GitWebhookRequest, Empty, roles=_CONTROL),
-    Method("Control", "Variables", VariablesRequest, VariableValues, roles=_CONTROL),
-    Method("Control", "ChangeVariables", ChangeVariablesRequest, Empty, roles=_CONTROL),
-    Method("Control", "Channels", Empty, ChannelsResponse, roles=_CONTROL),
-    Method("Control", "AddChannel", AddChannelRequest, Empty, roles=_CONTROL),
-    Method("Control", "RemoveChannel", ChannelRequest, Empty, roles=_CONTROL),
-    Method("Control", "TestChannel", ChannelRequest, Empty, roles=_CONTROL),
-    Method("Control", "Events", EventsRequest, EventMessage, server_stream=True, roles=_CONTROL),
-    Method("Control", "Logs", LogsRequest, LogMessage, server_stream=True, roles=_CONTROL),
-    Method(
-        "Control",
-        "Exec",
-        ExecInputMessage,
-        ExecOutputMessage,
-        client_stream=True,
-        server_stream=True,
-        roles=_CONTROL,
-    ),
-    Method(
-        "Control", "Command", NodeCommand, NodeReply, client_stream=True, server_stream=True, roles=_CONTROL
-    ),
-    Method("Control", "Failures", FailuresRequest, FailuresResponse, roles=_CONTROL),
-    Method("Control", "PastUsage", PastUsageRequest, PastUsageResponse, roles=_CONTROL),
-    Method("Control", "Figures", FiguresRequest, FiguresResponse, server_stream=True, roles=_CONTROL),
-    Method("Control", "Stats", StatsRequest, StatsResponse, roles=_CONTROL),
-    Method("Control", "Paths", PathsRequest, PathsResponse, roles=_CONTROL),
-    Method("Control", "Domains", Empty, DomainsResponse, roles=_CONTROL),
-    Method("Control", "DomainCA", Empty, DomainCAResponse, roles=_CONTROL),
-    Method("Control", "RenewCertificate", RenewCertificateRequest, Empty, roles=_CONTROL),
-    Method("Control", "Users", Empty, UsersResponse, roles=_CONTROL),
-    Method("Control", "SaveUser", SaveUserRequest, User, roles=_CONTROL),
-    Method("Control", "RemoveUser", RemoveUserRequest, Empty, roles=_CONTROL),
-    Method("Control", "SetPassword", SetPasswordRequest, Empty, roles=_CONTROL),
-    Method("Control", "SignIn", SignInRequest, SignInResponse, roles=_CONTROL),
-    Method("Control", "SignOut", Empty, Empty, roles=_CONTROL),
-    Method("Control", "RenewSession", Empty, Empty, roles=_CONTROL),
-    Method("Dispatcher", "Session", SessionRequest, SessionMessage, server_stream=True, roles=_NODE),
-    Method("Dispatcher", "Heartbeat", HeartbeatRequest, HeartbeatResponse, roles=_NODE),
-    Method(
-        "Dispatcher", "WatchAssignments", AssignmentsRequest, Assignments, server_stream=True, roles=_NODE
-    ),
-    Method("Dispatcher", "UpdateStatus", UpdateStatusRequest, Empty, roles=_NODE),
-    Method("Dispatcher", "Leave", Empty, Empty, roles=_NODE),
-    Method("Dispatcher", "Listen", ListenRequest, Demand, server_stream=True, roles=_NODE),
-    Method(
-        "Dispatcher",
-        "Answer",
-        AnswerMessage,
-        AnswerInput,
-        client_stream=True,
-        server_stream=True,
-        roles=_NODE,
-    ),
-    Method("Dispatcher", "FetchBundle", FetchBundleRequest, FetchBundleResponse, roles=_NODE),
-    Method("Dispatcher", "FetchImage", FetchImageRequest, ImagePiece, server_stream=True, roles=_NODE),
-    Method(
-        "Dispatcher",
-        "DockerSocket",
-        SocketPiece,
-        SocketPiece,
-        client_stream=True,
-        server_stream=True,
-        roles=_NODE,
-    ),
-    Method("CA", "GetRootCA", Empty, RootCAResponse, roles=_ANYONE),
-    Method("CA", "Issue", IssueRequest, IssueResponse, roles=_ANYONE),
-    Method("CA", "Renew", RenewRequest, IssueResponse, roles=_NODE),
-    Method("Raft", "Join", JoinRaftRequest, JoinRaftResponse, roles=_MANAGER),
-    Method("Lock", "Unlock", UnlockRequest, Empty, roles=_ADMINS),
-    Method("Vault", "SealKeys", Empty, SealKeysResponse, roles=_ADMINS),
-)
-METHOD: Mapping[str, Method] = {f"{m.service}.{m.name}": m for m in METHODS}
+INFO = Unary("Control", "Info", Empty, InfoResponse, _CONTROL)
+LIST = Unary("Control", "List", ListRequest, ListResponse, _CONTROL)
+GET = Unary("Control", "Get", GetRequest, ObjectBox, _CONTROL)
+CREATE = Unary("Control", "Create", CreateRequest, ObjectBox, _CONTROL)
+UPDATE = Unary("Control", "Update", UpdateRequest, ObjectBox, _CONTROL)
+REMOVE = Unary("Control", "Remove", RemoveRequest, Empty, _CONTROL)
+JOIN_TOKENS = Unary("Control", "JoinTokens", RotateRequest, JoinTokensResponse, _CONTROL)
+ROTATE_CA = Unary("Control", "RotateCA", RotateCARequest, Empty, _CONTROL)
+UNLOCK_KEY = Unary("Control", "UnlockKey", UnlockKeyRequest, UnlockKeyResponse, _CONTROL)
+ISSUE_CLIENT = Unary("Control", "IssueClient", IssueClientRequest, IssueClientResponse, _CONTROL)
+DEPLOY = Unary("Control", "Deploy", DeployRequest, DeployResponse, _CONTROL)
+UPLOAD_BUNDLE = Unary("Control", "UploadBundle", UploadBundleRequest, UploadBundleResponse, _CONTROL)
+REMOVE_STACK = Unary("Control", "RemoveStack", RemoveStackRequest, DeployResponse, _CONTROL)
+CANCEL_RELEASE = Unary("Control", "CancelRelease", CancelReleaseRequest, DeployResponse, _CONTROL)
+ABANDON_DEPLOY = Unary("Control", "AbandonDeploy", AbandonDeployRequest, Empty, _CONTROL)
+ROLLBACK_STACK = Unary("Control", "RollbackStack", RollbackStackRequest, DeployResponse, _CONTROL)
+REVISIONS = Unary("Control", "Revisions", RevisionsRequest, RevisionsResponse, _CONTROL)
+GET_RELEASE_LOG = Unary("Control", "GetReleaseLog", ReleaseLogRequest, ReleaseLog, _CONTROL)
+GET_REVISION = Unary("Control", "GetRevision", GetRevisionRequest, GetRevisionResponse, _CONTROL)
+BUILDS = Unary("Control", "Builds", Empty, BuildsResponse, _CONTROL)
+GIT_SOURCES = Unary("Control", "GitSources", Empty, GitSourcesResponse, _CONTROL)
+CONNECT_GIT = Unary("Control", "ConnectGit", ConnectGitRequest, Empty, _CONTROL)
+PLAN_GIT = Unary("Control", "PlanGit", PlanGitRequest, PlanReport, _CONTROL)
+CHANGE_GIT = Unary("Control", "ChangeGit", ChangeGitRequest, Empty, _CONTROL)
+GIT_WEBHOOK_KEY = Unary("Control", "GitWebhookKey", GitWebhookKeyRequest, GitWebhookKeyResponse, _CONTROL)
+GIT_WEBHOOK = Unary("Control", "GitWebhook", GitWebhookRequest, Empty, _CONTROL)
+VARIABLES = Unary("Control", "Variables", VariablesRequest, VariableValues, _CONTROL)
+CHANGE_VARIABLES = Unary("Control", "ChangeVariables", ChangeVariablesRequest, Empty, _CONTROL)
+CHANNELS = Unary("Control", "Channels", Empty, ChannelsResponse, _CONTROL)
+ADD_CHANNEL = Unary("Control", "AddChannel", AddChannelRequest, Empty, _CONTROL)
+REMOVE_CHANNEL = Unary("Control", "RemoveChannel", ChannelRequest, Empty, _CONTROL)
+TEST_CHANNEL = Unary("Control", "TestChannel", ChannelRequest, Empty, _CONTROL)
+EVENTS = ServerStream("Control", "Events", EventsRequest, EventMessage, _CONTROL)
+LOGS = ServerStream("Control", "Logs", LogsRequest, LogMessage, _CONTROL)
+EXEC = Duplex("Control", "Exec", ExecInputMessage, ExecOutputMessage, _CONTROL)
+COMMAND = Duplex("Control", "Command", NodeCommand, NodeReply, _CONTROL)
+FAILURES = Unary("Control", "Failures", FailuresRequest, FailuresResponse, _CONTROL)
+PAST_USAGE = Unary("Control", "PastUsage", PastUsageRequest, PastUsageResponse, _CONTROL)
+FIGURES = ServerStream("Control", "Figures", FiguresRequest, FiguresResponse, _CONTROL)
+STATS = Unary("Control", "Stats", StatsRequest, StatsResponse, _CONTROL)
+PATHS = Unary("Control", "Paths", PathsRequest, PathsResponse, _CONTROL)
+DOMAINS = Unary("Control", "Domains", Empty, DomainsResponse, _CONTROL)
+DOMAIN_CA = Unary("Control", "DomainCA", Empty, DomainCAResponse, _CONTROL)
+RENEW_CERTIFICATE = Unary("Control", "RenewCertificate", RenewCertificateRequest, Empty, _CONTROL)
+USERS = Unary("Control", "Users", Empty, UsersResponse, _CONTROL)
+SAVE_USER = Unary("Control", "SaveUser", SaveUserRequest, User, _CONTROL)
+REMOVE_USER = Unary("Control", "RemoveUser", RemoveUserRequest, Empty, _CONTROL)
+SET_PASSWORD = Unary("Control", "SetPassword", SetPasswordRequest, Empty, _CONTROL)
+SIGN_IN = Unary("Control", "SignIn", SignInRequest, SignInResponse, _CONTROL)
+SIGN_OUT = Unary("Control", "SignOut", Empty, Empty, _CONTROL)
+RENEW_SESSION = Unary("Control", "RenewSession", Empty, Empty, _CONTROL)
+
+SESSION = ServerStream("Dispatcher", "Session", SessionRequest, SessionMessage, _NODE)
+HEARTBEAT = Unary("Dispatcher", "Heartbeat", HeartbeatRequest, HeartbeatResponse, _NODE)
+WATCH_ASSIGNMENTS = ServerStream("Dispatcher", "WatchAssignments", AssignmentsRequest, Assignments, _NODE)
+UPDATE_STATUS = Unary("Dispatcher", "UpdateStatus", UpdateStatusRequest, Empty, _NODE)
+LEAVE = Unary("Dispatcher", "Leave", Empty, Empty, _NODE)
+LISTEN = ServerStream("Dispatcher", "Listen", ListenRequest, Demand, _NODE)
+ANSWER = Duplex("Dispatcher", "Answer", AnswerMessage, AnswerInput, _NODE)
+FETCH_BUNDLE = Unary("Dispatcher", "FetchBundle", FetchBundleRequest, FetchBundleResponse, _NODE)
+FETCH_IMAGE = ServerStream("Dispatcher", "FetchImage", FetchImageRequest, ImagePiece, _NODE)
+DOCKER_SOCKET = Duplex("Dispatcher", "DockerSocket", SocketPiece, SocketPiece, _NODE)
+
+GET_ROOT_CA = Unary("CA", "GetRootCA", Empty, RootCAResponse, _ANYONE)
+ISSUE = Unary("CA", "Issue", IssueRequest, IssueResponse, _ANYONE)
+RENEW = Unary("CA", "Renew", RenewRequest, IssueResponse, _NODE)
+
+JOIN = Unary("Raft", "Join", JoinRaftRequest, JoinRaftResponse, _MANAGER)
+
+UNLOCK = Unary("Lock", "Unlock", UnlockRequest, Empty, _ADMINS)
+
+SEAL_KEYS = Unary("Vault", "SealKeys", Empty, SealKeysResponse, _ADMINS)
+
+AnyMethod = Method[Any, Any]
+"""A method in code that treats all methods alike."""
+
+METHODS: tuple[AnyMethod, ...] = tuple(value for value in globals().values() if isinstance(value, Method))
+"""All methods above, in order."""
+METHOD: Mapping[str, AnyMethod] = {method.full_name: method for method in METHODS}
+
+
+def of_service(service: str) -> tuple[AnyMethod, ...]:
+    return tuple(method for method in METHODS if method.service == service)
+
+
+def resolve(method: AnyMethod | str) -> AnyMethod:
+    """Return the method, which programs written for releases before 0.5.0 pass by its full name."""
+    return METHOD[method] if isinstance(method, str) else method

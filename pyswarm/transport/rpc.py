@@ -30,7 +30,17 @@ import grpc
 import grpc.aio
 from google.protobuf.message import DecodeError
 
-from pyswarm.api import METHOD, METHODS, Method, Role
+from pyswarm.api.methods import (
+    METHODS,
+    AnyMethod,
+    Duplex,
+    RequestT,
+    ResponseT,
+    Role,
+    ServerStream,
+    Unary,
+    resolve,
+)
 from pyswarm.concurrency import within
 from pyswarm.errors import (
     Conflict,
@@ -253,7 +263,7 @@ def snake(name: str) -> str:
     return re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
 
 
-async def _abort(context: grpc.aio.ServicerContext[Any, Any], error: Exception, method: Method) -> None:
+async def _abort(context: grpc.aio.ServicerContext[Any, Any], error: Exception, method: AnyMethod) -> None:
     code, name = grpc.StatusCode.INTERNAL, "PyswarmError"
     for cls, status in CODES:
         if isinstance(error, cls):
@@ -272,13 +282,13 @@ def _truncated(text: str) -> str:
     return f"{text[:MAX_TEXT]} ... (and {len(text) - MAX_TEXT} characters more)"
 
 
-def _check(method: Method, peer: Peer) -> None:
+def _check(method: AnyMethod, peer: Peer) -> None:
     if peer.role not in method.roles:
-        raise PermissionDenied(f"{method.service}.{method.name} is not allowed for the role {peer.role!r}")
+        raise PermissionDenied(f"{method.full_name} is not allowed for the role {peer.role!r}")
 
 
 def _unary(
-    method: Method, call: Callable[..., Awaitable[Any]], identify: Identify
+    method: AnyMethod, call: Callable[..., Awaitable[Any]], identify: Identify
 ) -> grpc.RpcMethodHandler[Any, Any]:
     decode = _decoder(method.request)
 
@@ -296,7 +306,7 @@ def _unary(
 
 
 def _stream(
-    method: Method, call: Callable[..., AsyncIterator[Any]], identify: Identify
+    method: AnyMethod, call: Callable[..., AsyncIterator[Any]], identify: Identify
 ) -> grpc.RpcMethodHandler[Any, Any]:
     decode = _decoder(method.request)
 
@@ -379,7 +389,7 @@ def _translate_errors() -> Generator[None]:
 
 
 class Stub:
-    """Makes calls over a channel: `await stub.unary("Control.Get", request)`."""
+    """Makes calls over a channel: `await stub.unary(methods.GET, request)`."""
 
     def __init__(
         self,
@@ -412,10 +422,10 @@ class Stub:
         caller = origin or self._origin
         return (*self._metadata, *(_caller_metadata(caller) if caller is not None else ())) or None
 
-    def _call(self, name: str) -> Any:
-        call = self._calls.get(name)
+    def _call(self, name: AnyMethod) -> Any:
+        method = resolve(name)
+        call = self._calls.get(method.path)
         if call is None:
-            method = METHOD[name]
             kind = ("stream_" if method.client_stream else "unary_") + (
                 "stream" if method.server_stream else "unary"
             )
@@ -423,18 +433,18 @@ class Stub:
             call = make(
                 method.path, request_serializer=wire.to_bytes, response_deserializer=_decoder(method.response)
             )
-            self._calls[name] = call
+            self._calls[method.path] = call
         return call
 
     async def unary(
         self,
-        name: str,
-        request: object,
+        name: Unary[RequestT, ResponseT],
+        request: RequestT,
         *,
         timeout: float | None = None,
         wait: bool = False,
         origin: Peer | None = None,
-    ) -> Any:
+    ) -> ResponseT:
         """Make a unary call. `timeout` is in seconds, `wait` waits for the connection to come up, and `origin` is the
         caller on whose behalf it is forwarded."""
         metadata = self._call_metadata(origin)
@@ -447,7 +457,9 @@ class Stub:
         """Close the channel. Its calls end immediately, or after `grace` seconds."""
         await self._channel.close(grace)
 
-    async def stream(self, name: str, request: object, *, origin: Peer | None = None) -> AsyncIterator[Any]:
+    async def stream(
+        self, name: ServerStream[RequestT, ResponseT], request: RequestT, *, origin: Peer | None = None
+    ) -> AsyncGenerator[ResponseT]:
         """Make a server-streaming call."""
         call = self._call(name)(request, metadata=self._call_metadata(origin))
         try:
@@ -458,8 +470,12 @@ class Stub:
             call.cancel()
 
     async def duplex(
-        self, name: str, requests: AsyncIterator[Any], *, origin: Peer | None = None
-    ) -> AsyncGenerator[Any]:
+        self,
+        name: Duplex[RequestT, ResponseT],
+        requests: AsyncIterator[RequestT],
+        *,
+        origin: Peer | None = None,
+    ) -> AsyncGenerator[ResponseT]:
         """Make a bidirectional streaming call: send `requests` and yield the responses. Reading from `requests` stops
         when the call ends."""
         sending = _Requests(requests)

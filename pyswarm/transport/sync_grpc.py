@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import unquote
 
-from pyswarm.api import METHOD
+from pyswarm.api.methods import Duplex, Method, RequestT, ResponseT, ServerStream, Unary, resolve
 from pyswarm.errors import DEADLINE_EXCEEDED, Unavailable, Unreachable, of_status
 from pyswarm.transport import error_metadata, wire
 
@@ -45,17 +45,23 @@ class LocalStub:
         self._timeout = timeout
         self._idle: list[_Connection] = []
 
-    async def unary(self, name: str, request: object, *, timeout: float | None = None) -> Any:
+    async def unary(
+        self, name: Unary[RequestT, ResponseT], request: RequestT, *, timeout: float | None = None
+    ) -> ResponseT:
         answers = [*self._call(name, [request], timeout or self._timeout)]
         if len(answers) != 1:
             raise NotUnderstood(f"the manager sent {len(answers)} responses to one request")
         return answers[0]
 
-    async def stream(self, name: str, request: object) -> AsyncIterator[Any]:
+    async def stream(
+        self, name: ServerStream[RequestT, ResponseT], request: RequestT
+    ) -> AsyncGenerator[ResponseT]:
         for message in self._call(name, [request], None):
             yield message
 
-    async def duplex(self, name: str, requests: AsyncIterator[Any]) -> AsyncGenerator[Any]:
+    async def duplex(
+        self, name: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT]
+    ) -> AsyncGenerator[ResponseT]:
         for message in self._call(name, [request async for request in requests], None):
             yield message
 
@@ -78,8 +84,10 @@ class LocalStub:
             raise
         return _Connection(opened)
 
-    def _call(self, name: str, requests: Iterable[object], timeout: float | None) -> Iterator[Any]:
-        method = METHOD[name]
+    def _call(
+        self, name: Method[RequestT, ResponseT], requests: Iterable[RequestT], timeout: float | None
+    ) -> Iterator[ResponseT]:
+        method = resolve(name)
         packed = (wire.to_bytes(request) for request in requests)
         data = b"".join(struct.pack(">BI", 0, len(each)) + each for each in packed)
         if len(data) > LARGEST_REQUEST:

@@ -17,7 +17,8 @@ from manager.control.auth.rbac import REQUIRED_ROLES, Access, access_of
 from manager.control.service import Control
 from manager.controller import Controller
 from manager.state import Changed, View
-from pyswarm.api import METHODS, ExecInputMessage, Method, NodeCommand
+from pyswarm.api import METHODS, ExecInputMessage, NodeCommand
+from pyswarm.api.methods import AnyMethod
 from pyswarm.clock import Clock
 from pyswarm.concurrency import until_cut
 from pyswarm.errors import PermissionDenied, PyswarmError
@@ -44,7 +45,9 @@ class Guard:
                 make = self._streaming if method.server_stream else self._unary
                 setattr(self, snake(method.name), make(method, handler))
 
-    def _unary(self, method: Method, handler: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
+    def _unary(
+        self, method: AnyMethod, handler: Callable[..., Awaitable[Any]]
+    ) -> Callable[..., Awaitable[Any]]:
         async def call(request: Any, peer: Peer) -> Any:
             if peer.role == "user":
                 await self._admit(method, peer)
@@ -53,7 +56,7 @@ class Guard:
         return call
 
     def _streaming(
-        self, method: Method, handler: Callable[..., AsyncIterator[Any]]
+        self, method: AnyMethod, handler: Callable[..., AsyncIterator[Any]]
     ) -> Callable[..., AsyncIterator[Any]]:
         async def call(request: Any, peer: Peer) -> AsyncGenerator[Any, None]:
             if peer.role == "user":
@@ -70,7 +73,7 @@ class Guard:
 
         return call
 
-    async def _admit(self, method: Method, peer: Peer) -> Access:
+    async def _admit(self, method: AnyMethod, peer: Peer) -> Access:
         access = await self._controller.read(lambda view: access_of(view, peer, self._clock.now()))
         try:
             access.need(REQUIRED_ROLES.get(method.name, "admin"), "do this")

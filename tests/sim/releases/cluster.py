@@ -20,7 +20,7 @@ from manager.dispatcher.service import Dispatcher
 from manager.notifications.watcher import Watcher
 from manager.state import State
 from manager.store import Change, Fence, Put
-from pyswarm.api import LogMessage, LogsRequest, NodeCommand, NodeReply
+from pyswarm.api import LogMessage, LogsRequest, Method, NodeCommand, NodeReply
 from pyswarm.client import Client
 from pyswarm.clock import SeededIds
 from pyswarm.errors import Unavailable
@@ -161,14 +161,14 @@ class _Stub:
     async def close(self) -> None:
         """There is no channel to close."""
 
-    async def unary(self, method: str, request: object, timeout: float | None = None) -> object:
+    async def unary(self, method: Method, request: object, timeout: float | None = None) -> object:
         control = await self.cluster.connect()
-        handler = getattr(control, snake(method.removeprefix("Control.")))
+        handler = getattr(control, snake(method.name))
         return await self.cluster.on_leader(control, lambda: handler(request, self.peer))
 
-    async def stream(self, method: str, request: object) -> AsyncIterator[object]:
+    async def stream(self, method: Method, request: object) -> AsyncIterator[object]:
         control = await self.cluster.connect()
-        handler = getattr(control, snake(method.removeprefix("Control.")))
+        handler = getattr(control, snake(method.name))
         async with aclosing(handler(request, self.peer)) as messages:
 
             async def receive() -> object:
