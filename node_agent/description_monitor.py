@@ -12,6 +12,7 @@ from node_agent.health.stalls import StallDetector
 from node_agent.identity import with_trust
 from node_agent.interfaces import Paths
 from node_agent.local.reserve import Reserve
+from node_agent.manager_connection import ManagerConnection
 from node_agent.network.manager import NetworkManager
 from node_agent.node_settings import NodeSettings
 from node_agent.runtime import cdi
@@ -148,14 +149,14 @@ class DescriptionMonitor:
                 ):
                     session.update_description()
 
-    async def follow_health(self, session: Session, reserve: Reserve) -> None:
+    async def follow_health(self, session: Session, connection: ManagerConnection, reserve: Reserve) -> None:
         """Report this machine's health findings when they appear or go away."""
         while True:
             await asyncio.sleep(in_step(HEALTH_PERIOD))
             if reserve.is_lent:  # the free space is not for new tasks
                 continue
             with contextlib.suppress(OSError):  # out of processes or files: the next check comes soon
-                await self._health.check_if_due(session.clock_offset)
+                await self._health.check_if_due(connection.clock_offset)
             if self.stored.overdue:
                 session.update_description()
             found = await asyncio.to_thread(self._health.findings)

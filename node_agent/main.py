@@ -22,6 +22,7 @@ from typing import Any
 from node_agent import address_change, shutdown
 from node_agent.archive.container_rootfs import ContainerFiles
 from node_agent.archive.files import Files
+from node_agent.bundles.cache import BundleCache
 from node_agent.commands.after_cleanup import after_cleanup
 from node_agent.commands.containers import ContainerCommands
 from node_agent.commands.dockerd import DockerCommands
@@ -49,6 +50,7 @@ from node_agent.local.control import LocalControl
 from node_agent.local.reserve import Reserve
 from node_agent.logs.forwarding import Forwarder
 from node_agent.logs.log_files import Logs
+from node_agent.manager_connection import ManagerConnection
 from node_agent.network.manager import NetworkManager
 from node_agent.network.plan.managers import manager_ports
 from node_agent.node_settings import NodeSettings
@@ -126,6 +128,7 @@ class Agent:
         )
         for directory in (self._paths.state, self._paths.run):
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self._connection = ManagerConnection(self._clock)
         self._outbox = Outbox()
         self._stalls = StallDetector(self._paths.state, self._clock)
         self._other_port = asyncio.Event()
@@ -181,9 +184,9 @@ class Agent:
             stalls=self._stalls,
             clock=self._clock,
         )
-        self._current_session: Session | None = None
         self._managers = ManagerLink(
-            self._heartbeat, lambda task_id: self._fence.forbids(task_id) or clones.is_clone(config.run)
+            self._connection.heartbeat,
+            lambda task_id: self._fence.forbids(task_id) or clones.is_clone(config.run),
         )
         self._worker = Worker(
             paths=self._paths,
@@ -191,6 +194,7 @@ class Agent:
             runtime=timed(self._runtime, SPANS),
             images=timed(self._images, SPANS),
             storage=timed(self._storage, SPANS),
+            bundles=BundleCache(self._paths.state / "bundles", self._connection.fetch_bundle),
             network=timed(self._network, SPANS),
             clock=self._clock,
             report=self._report,
@@ -220,9 +224,6 @@ class Agent:
     @property
     def _config(self) -> NodeConfig:
         return self._settings.current
-
-    async def _heartbeat(self) -> bool:
-        return self._current_session is not None and await self._current_session.heartbeat()
 
     def _on_manager_contact(self) -> None:
         self._fence.record_contact()
@@ -291,6 +292,7 @@ class Agent:
             commands=commands,
         )
         session = Session(
+            self._connection,
             worker=self._worker,
             request_handler=streams,
             outbox=self._outbox,
@@ -322,13 +324,12 @@ class Agent:
         self._identity = Identity(
             config=lambda: self._config,
             apply_role=lambda role: self._settings.save(role=role),
-            renew=session.renew,
+            renew=self._connection.renew,
             changed=lambda: self._on_identity_change(session),
             clock=self._clock,
         )
-        self._images.fetch_from(partial(self._direct_images.fetch, session.fetch_image))
-        self._worker.bundles.fetch = session.fetch_bundle
-        self._docker_relay = DockerRelay(self._paths.docker_relay, session.docker_socket)
+        self._images.fetch_from(partial(self._direct_images.fetch, self._connection.fetch_image))
+        self._docker_relay = DockerRelay(self._paths.docker_relay, self._connection.docker_socket)
         return session
 
     def _data_path(self) -> tuple[str, int]:
@@ -474,7 +475,7 @@ class Agent:
                 await self._storage.moves.freezer.recover()
                 await self._storage.moves.recover()
                 self._storage.moves.direct = self._direct
-                session = self._current_session = self._session()
+                session = self._session()
                 async with asyncio.TaskGroup() as group:
                     work = [
                         group.create_task(restart_on_resource_error(part)) for part in self._parts(session)
@@ -517,7 +518,7 @@ class Agent:
             lambda: self._description.renew_wireguard_key(session),
             lambda: self._description.follow_machine(session),
             lambda: self._description.follow_subnets(session),
-            lambda: self._description.follow_health(session, self._reserve),
+            lambda: self._description.follow_health(session, self._connection, self._reserve),
             lambda: reconnect_on_trust_change(session, lambda: self._config),
         ]
         if self._config.service_manager == "supervisor":

@@ -10,28 +10,21 @@ import asyncio
 import logging
 import random
 from collections import deque
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from typing import Protocol
 
+from node_agent.manager_connection import ManagerConnection
 from pyswarm import hostport
 from pyswarm.api import (
     AnswerInput,
     AnswerMessage,
     AssignmentsRequest,
     Demand,
-    Empty,
-    FetchBundleRequest,
-    FetchBundleResponse,
-    FetchImageRequest,
-    HeartbeatRequest,
-    IssueResponse,
     ListenRequest,
     MachineStats,
-    RenewRequest,
     SessionMessage,
     SessionRequest,
-    SocketPiece,
     UpdateStatusRequest,
     methods,
 )
@@ -149,6 +142,7 @@ class Session:
 
     def __init__(
         self,
+        connection: ManagerConnection,
         *,
         worker: AssignmentHandler,
         request_handler: RequestHandler,
@@ -188,6 +182,7 @@ class Session:
         - `on_data_port`: called with the UDP port for overlay traffic between nodes.
         - `endpoints_of`: returns the addresses to try for a manager, which `remember_hosts` has received.
         - `manager_addresses`: returns the join and API addresses of the manager on this node."""
+        self._connection = connection
         self._worker = worker
         self._request_handler = request_handler
         self._outbox = outbox
@@ -216,22 +211,9 @@ class Session:
         self._manager_addresses = manager_addresses
         self._refused = refused
         self._on_contact = on_contact
-        self._current: tuple[Stub, str] | None = None
-        """The connection and the session id, while a session is open."""
         self._accepted_at: float | None = None
         """The monotonic time at which the most recently tried manager accepted this node, or None if it refused."""
-        self._reconnect_reason = ""
-        """The reason for a requested reconnect, or "". A requested session starts without backoff."""
         self._description_changed = asyncio.Event()
-        self._ending: asyncio.Event | None = None
-        """Set this event to end the session that is open or being opened."""
-        self.clock_offset = 0.0
-        """The seconds by which this machine's clock is ahead of the manager's (negative if it is behind), measured at
-        the last heartbeat.
-
-        The heartbeat's round-trip time makes the measurement uncertain, so this is the possible value that is closest
-        to zero.
-        """
         self.reported: NodeDescription | None = None
         """The node description last reported in the current session."""
         self._shutting_down = False
@@ -252,7 +234,7 @@ class Session:
         backoff = BACKOFF_MIN
         while not self._shutdown_announced:
             started = self._clock.monotonic()
-            self._reconnect_reason = ""
+            self._connection.clear_reconnect()
             reasons: list[PyswarmError] = []
             search = LeaderSearch(self._candidate_addresses())
             for manager in search:
@@ -268,15 +250,15 @@ class Session:
                         reasons.clear()
                     reasons.append(_reason(group))
                     search.refused(reasons[-1])
-                    level = logging.INFO if self._reconnect_reason else logging.WARNING
+                    level = logging.INFO if self._connection.reconnect_reason else logging.WARNING
                     log.log(level, "session with manager %s ended: %s", manager, reasons[-1])
-                if self._reconnect_reason or self._shutdown_announced:
+                if self._connection.reconnect_reason or self._shutdown_announced:
                     backoff, started = BACKOFF_MIN, self._clock.monotonic()
                     break
                 if reasons and isinstance(reasons[-1], (Cloned, Contested, NotAdmitted)):
                     del reasons[:-1]
                     break  # the leader has answered, and a clone must not turn to its own copy of a manager
-            if reasons and not self._reconnect_reason and not self._shutdown_announced:
+            if reasons and not self._connection.reconnect_reason and not self._shutdown_announced:
                 self._refused(next((each for each in reasons if isinstance(each, Removed)), reasons[0]))
             if self._clock.monotonic() - started > BACKOFF_MAX:
                 backoff = BACKOFF_MIN
@@ -297,7 +279,6 @@ class Session:
         return [*self._managers, *own_addresses]
 
     async def _connect(self, manager: str) -> None:
-        self._ending = asyncio.Event()  # created first, so that any later change can end this session
         await self._refresh()
         connection = channel(hostport.grpc_target(self._endpoints_of(manager)), tls=self._tls())
         try:
@@ -328,9 +309,9 @@ class Session:
                 self.reported = request.description
                 if request.going_down:
                     self._shutdown_acknowledged.set()
-                await self._serve(stub, first, messages, self._ending, is_local=manager == api_addr)
+                await self._serve(stub, first, messages, is_local=manager == api_addr)
         finally:
-            self.reported = self._ending = None
+            self.reported = None
             self._registered("")
             await connection.close(None)
 
@@ -356,40 +337,16 @@ class Session:
         self._on_node(message.node, message.root_ca)
         self._on_data_port(message.data_path_port)
 
-    def _connection(self) -> tuple[Stub, str]:
-        if self._current is None:
-            raise Unavailable("this node is not connected to a manager")
-        return self._current
-
-    async def renew(self, csr: str) -> IssueResponse:
-        """Request a new node certificate. It is issued for the node's desired role, manager or worker. Raises
-        Unavailable while no manager is connected."""
-        stub, _ = self._connection()
-        return await stub.unary(methods.RENEW, RenewRequest(csr=csr))
-
     def update_description(self) -> None:
         """Send the managers this node's current description. The session and its streams (exec, logs) continue."""
         self._description_changed.set()
 
     def reconnect(self, reason: str = "this node's role or certificate has changed") -> None:
-        """End the session, and with it all its streams, and begin a new one."""
-        self._reconnect_reason = reason
-        if self._ending is not None:
-            self._ending.set()
-
-    async def heartbeat(self, *, restarting: bool = False) -> bool:
-        """Send an extra heartbeat, and return whether a manager answered. `restarting` asks the managers to keep this
-        node's tasks while the agent is away."""
-        try:
-            stub, session = self._connection()
-            await stub.unary(methods.HEARTBEAT, HeartbeatRequest(session_id=session, restarting=restarting))
-        except PyswarmError:
-            return False
-        return True
+        self._connection.reconnect(reason)
 
     async def announce_restart(self) -> None:
         """Tell the managers that the agent is about to exit, but that its containers will keep running."""
-        await _wait_with_timeout(SHUTDOWN_ACK_TIMEOUT, self.heartbeat(restarting=True))
+        await _wait_with_timeout(SHUTDOWN_ACK_TIMEOUT, self._connection.heartbeat(restarting=True))
 
     async def announce_shutdown(self) -> None:
         """Notify the managers that this machine is shutting down, and wait for their response or a timeout."""
@@ -403,9 +360,8 @@ class Session:
         """
         await _wait_with_timeout(SHUTDOWN_ACK_TIMEOUT, self._outbox.confirmed())
         self._shutdown_announced = True
-        if self._current is not None:
-            with suppress(PyswarmError):
-                await self._current[0].unary(methods.LEAVE, Empty())
+        with suppress(PyswarmError):
+            await self._connection.leave()
         self.reconnect("this machine is shutting down")
 
     async def _serve(
@@ -413,19 +369,17 @@ class Session:
         stub: Stub,
         first: SessionMessage,
         messages: AsyncIterator[SessionMessage],
-        ending: asyncio.Event,
         *,
         is_local: bool,
     ) -> None:
         for update in self._worker.statuses():
             self._outbox.put(update)
         session = first.session_id
-        self._current = (stub, session)
-        try:
+        with self._connection.opened(stub, session):
             async with asyncio.TaskGroup() as group:
-                group.create_task(self._until_reconnect(ending))
+                group.create_task(self._connection.fail_on_reconnect())
                 group.create_task(self._watch_session(messages))
-                group.create_task(self._send_heartbeats(stub, session, is_local=is_local))
+                group.create_task(self._send_heartbeats(is_local=is_local))
                 group.create_task(self._assignments(stub, session))
                 group.create_task(self._report(stub, session))
                 group.create_task(self._report_stats(stub, session))
@@ -433,48 +387,13 @@ class Session:
                 group.create_task(self._report_proxy(stub, session))
                 group.create_task(self._report_paths(stub, session))
                 group.create_task(self._listen(stub, session))
-        finally:
-            self._current = None
-
-    async def _until_reconnect(self, requested: asyncio.Event) -> None:
-        await requested.wait()
-        raise Unavailable(self._reconnect_reason)
-
-    async def fetch_bundle(self, bundle: str, chunks: Sequence[str]) -> FetchBundleResponse:
-        """Fetch a bundle's manifest, or some of its chunks. Raises Unavailable while no manager is connected."""
-        stub, _ = self._connection()
-        request = FetchBundleRequest(bundle=bundle, chunks=tuple(chunks))
-        return await stub.unary(methods.FETCH_BUNDLE, request, timeout=120)
-
-    async def fetch_image(
-        self, reference: str, have: Sequence[str] = (), token: str = ""
-    ) -> AsyncGenerator[tuple[str, bytes]]:
-        """Stream an image from another node, as (file name, chunk) pairs. Raises NotFound if no node has it, and
-        Unavailable while no manager is connected."""
-        stub, session = self._connection()
-        request = FetchImageRequest(session_id=session, reference=reference, have=tuple(have), token=token)
-        # `stream` is typed as an iterator but returns a generator, which must be closed if the reader stops early.
-        pieces = stub.stream(methods.FETCH_IMAGE, request)
-        async with aclosing(pieces):
-            async for piece in pieces:
-                yield piece.file, piece.data
-
-    async def docker_socket(self, pieces: AsyncIterator[bytes], task_id: str) -> AsyncGenerator[bytes]:
-        """Relay one connection to the managers' Engine API socket. Raises PermissionDenied if this node may not use it,
-        and Unavailable while no manager is connected."""
-        stub, _ = self._connection()
-        requests = (SocketPiece(data=data, task_id=task_id) async for data in pieces)
-        answers = stub.duplex(methods.DOCKER_SOCKET, requests)
-        async with aclosing(answers):
-            async for piece in answers:
-                yield piece.data
 
     async def _watch_session(self, messages: AsyncIterator[SessionMessage]) -> None:
         async for message in messages:
             self._handle_session_message(message)
         raise Unavailable("the manager ended the session")
 
-    async def _send_heartbeats(self, stub: Stub, session: str, *, is_local: bool) -> None:
+    async def _send_heartbeats(self, *, is_local: bool) -> None:
         """Send heartbeats to the manager.
 
         If the manager is on this machine (`is_local`), the heartbeats are aligned with the manager's timers, so
@@ -484,11 +403,7 @@ class Session:
         while True:
             period = self._period
             await asyncio.sleep(in_step(period) if is_local else period * self._random.uniform(0.9, 1.0))
-            sent = self._clock.now()
-            response = await stub.unary(methods.HEARTBEAT, HeartbeatRequest(session_id=session))
-            if response.now:  # the manager read its clock between the request and the response
-                self.clock_offset = min(max(response.now, sent), self._clock.now()) - response.now
-            self._period = response.period
+            self._period = await self._connection.periodic_heartbeat()
             self._on_contact()
 
     async def _assignments(self, stub: Stub, session: str) -> None:

@@ -75,6 +75,7 @@ class Worker:
         runtime: RuntimePort,
         images: ImagePort,
         storage: StoragePort,
+        bundles: BundleCache,
         network: NetworkPort,
         clock: Clock,
         report: Callable[[TaskStatusUpdate], None],
@@ -99,7 +100,7 @@ class Worker:
         self._dependencies = Dependencies(owner=self._owner)
         self.run_watchers: set[Callable[[str], None]] = set()
         """Called before a container's processes start or resume, with the id of its task or standalone container."""
-        self.bundles = BundleCache(paths.state / "bundles")
+        self.bundles = bundles
         self._context = NodeContext(
             paths=paths,
             node=node,

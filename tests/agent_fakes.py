@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from node_agent.bundles.cache import UnpackedBundle
+from node_agent.bundles.cache import BundleCache, UnpackedBundle
 from node_agent.interfaces import (
     BindMount,
     ExecEvent,
@@ -23,6 +23,8 @@ from node_agent.interfaces import (
     Launch,
     Paths,
 )
+from node_agent.manager_connection import ManagerConnection
+from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import (
     Config,
@@ -342,3 +344,8 @@ class FakeNetwork:
 
     async def stop(self, *, remove: bool) -> None:
         self._machine.journal.append(f"network stop {remove}")
+
+
+def offline_bundles(directory: Path) -> BundleCache:
+    """Return the bundle cache of a node that has no session with a manager."""
+    return BundleCache(directory, ManagerConnection(SystemClock()).fetch_bundle)

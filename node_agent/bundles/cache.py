@@ -23,7 +23,7 @@ from node_agent.bundles.unpacking import unpack
 from pyswarm import bundle_format
 from pyswarm.api import FetchBundleResponse
 from pyswarm.bundle_format import DIGEST, FETCH_BATCH, MAX_CHUNKS, Entry, Part
-from pyswarm.errors import Invalid, Unavailable
+from pyswarm.errors import Invalid
 from pyswarm.host import durable
 from pyswarm.host.boot import boot_id
 
@@ -42,13 +42,9 @@ class UnpackedBundle:
     """Every directory comes before its content."""
 
 
-async def _not_connected(bundle_id: str, chunks: Sequence[str]) -> FetchBundleResponse:
-    raise Unavailable("this node is not connected to a manager")
-
-
 class BundleCache:
-    def __init__(self, directory: Path, fetch: Fetch = _not_connected) -> None:
-        self.fetch = fetch
+    def __init__(self, directory: Path, fetch: Fetch) -> None:
+        self._fetch = fetch
         self._chunks = directory / "chunks"
         self._manifests = directory / "manifests"
         self._trees = directory / "trees"
@@ -87,14 +83,14 @@ class BundleCache:
         """Fetch whatever is missing of a bundle, and return its manifest."""
         manifest = await asyncio.to_thread(self._manifest, bundle_id)
         if manifest is None:
-            response = await self.fetch(bundle_id, ())
+            response = await self._fetch(bundle_id, ())
             manifest = _verified(bundle_id, response.stack, response.manifest)
             data = json.dumps([response.stack, manifest]).encode()
             await asyncio.to_thread(_save, self._manifests / bundle_id, data)
         missing = await asyncio.to_thread(lambda: [id for id in manifest if not self._has_chunk(id)])
         for start in range(0, len(missing), FETCH_BATCH):
             wanted = missing[start : start + FETCH_BATCH]
-            for chunk in (await self.fetch(bundle_id, wanted)).chunks:
+            for chunk in (await self._fetch(bundle_id, wanted)).chunks:
                 if chunk.id in wanted:
                     await asyncio.to_thread(_save, self._chunks / chunk.id, chunk.data)
         return manifest

@@ -50,6 +50,7 @@ from pyswarm.specs import (
     SecretSpec,
     TaskSpec,
 )
+from tests.agent_fakes import offline_bundles
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, built
 
@@ -96,6 +97,7 @@ class Agent:
             runtime=runtime,
             images=Images(self.paths),
             storage=Storage(self.paths, NODE),
+            bundles=offline_bundles(self.paths.state / "bundles"),
             network=self.network,
             clock=SystemClock(),
             report=self._report,

@@ -18,7 +18,7 @@ from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
 from pyswarm.objects import Assignments, Node, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
 from pyswarm.specs import ContainerSpec, TaskSpec
-from tests.agent_fakes import FakeImages, FakeNetwork, FakeRuntime, FakeStorage, Machine
+from tests.agent_fakes import FakeImages, FakeNetwork, FakeRuntime, FakeStorage, Machine, offline_bundles
 from tests.inline_executor import InlineExecutor
 
 IDS = ("t1", "t2", "t3")
@@ -78,6 +78,7 @@ class History:
             runtime=FakeRuntime(self.machine),
             images=FakeImages(self.machine),
             storage=FakeStorage(self.machine, self.paths),
+            bundles=offline_bundles(self.paths.state / "bundles"),
             network=FakeNetwork(self.machine),
             clock=SystemClock(),
             report=self.report,

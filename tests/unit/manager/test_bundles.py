@@ -23,6 +23,7 @@ from pyswarm.objects import Grant, Service, StoredBundle, TaskState, User
 from pyswarm.specs import STACK_LABEL, ContainerSpec, Mount, ServiceSpec, TaskSpec
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
+from tests.agent_fakes import offline_bundles
 from tests.unit.leader import SEAL, Leader, leading, task, unseal
 
 ADMIN = Peer("admin")
@@ -128,7 +129,7 @@ async def test_the_cache_survives_a_power_cut_and_drops_unused_bundles(
     unpacked = await BundleCache(tmp_path / "node", rig.fetch).get("t1", id)
     (unpacked.root / "content").write_bytes(b"")
     monkeypatch.setenv("PYSWARM_BOOT_ID", "next")
-    offline = BundleCache(tmp_path / "node")
+    offline = offline_bundles(tmp_path / "node")
     await offline.collect({id})
     unpacked = await offline.get("t1", id)
     await offline.collect(())

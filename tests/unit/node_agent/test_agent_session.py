@@ -14,6 +14,7 @@ import pytest
 
 from node_agent import session as module
 from node_agent.description import subnets_differ
+from node_agent.manager_connection import ManagerConnection
 from node_agent.session import Inputs, Outbox, Session
 from pyswarm.api import (
     AnswerInput,
@@ -201,6 +202,7 @@ async def agent(
         return ()
 
     session = Session(
+        ManagerConnection(SystemClock()),
         worker=worker,
         request_handler=Answerer(),
         outbox=outbox,
@@ -232,14 +234,14 @@ async def test_the_session_can_be_cancelled_while_its_manager_stops(
 
     errors = [Unavailable("the manager has ended")]
 
-    async def ends_badly(session: Session, asked: asyncio.Event) -> None:
+    async def ends_badly(connection: ManagerConnection) -> None:
         try:
-            await asked.wait()
+            await asyncio.Event().wait()
         finally:
             if errors:
                 raise errors.pop()
 
-    monkeypatch.setattr(Session, "_until_reconnect", ends_badly)
+    monkeypatch.setattr(ManagerConnection, "fail_on_reconnect", ends_badly)
     async with agent(Manager(), tmp_path, monkeypatch) as rig:
         await rig.worker.applied.get()
         rig.run.cancel()

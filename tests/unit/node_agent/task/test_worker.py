@@ -54,7 +54,7 @@ from pyswarm.specs import (
 )
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from tests.agent_fakes import FakeImages, FakeNetwork, FakeRuntime, FakeStorage, Machine
+from tests.agent_fakes import FakeImages, FakeNetwork, FakeRuntime, FakeStorage, Machine, offline_bundles
 from tests.inline_executor import InlineExecutor
 
 S = TaskState
@@ -84,6 +84,7 @@ class Bench:
             runtime=FakeRuntime(machine),
             images=FakeImages(machine),
             storage=FakeStorage(machine, self.paths),
+            bundles=offline_bundles(self.paths.state / "bundles"),
             network=FakeNetwork(machine),
             clock=SystemClock(),
             report=self._report,
