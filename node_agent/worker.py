@@ -15,7 +15,6 @@ import os
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from typing import Any
 
 from node_agent.bundles.cache import BundleCache
@@ -29,11 +28,12 @@ from node_agent.interfaces import (
     StoragePort,
 )
 from node_agent.task import lifecycle, preflight
+from node_agent.task.cleanup import attempt
 from node_agent.task.context import Dependencies, NodeContext, WorkerOptions
-from node_agent.task.lifecycle import StopOverrides
+from node_agent.task.lifecycle import STOP_PER_SPEC, StopOverrides
 from node_agent.task.offline_restart import ManagerLink
 from node_agent.task.records import Records, SavedTask
-from node_agent.task.supervisor import STOP_PER_SPEC, Supervisor, attempt
+from node_agent.task.supervisor import Supervisor
 from node_agent.threads import in_thread
 from pyswarm.clock import Clock
 from pyswarm.concurrency import until_first
@@ -51,6 +51,7 @@ from pyswarm.objects import (
 )
 from pyswarm.specs import Hook
 from pyswarm.status.standalone import is_standalone
+from pyswarm.status.stopping import grace_period
 
 _log = logging.getLogger(__name__)
 CONNECT_TIMEOUT = 10.0
@@ -79,10 +80,10 @@ class Worker:
         network: NetworkPort,
         clock: Clock,
         report: Callable[[TaskStatusUpdate], None],
+        managers: ManagerLink,
+        proxy: ProxyPort,
+        disk_stalled: Callable[[float], Awaitable[bool]],
         options: WorkerOptions | None = None,
-        managers: ManagerLink | None = None,
-        proxy: ProxyPort | None = None,
-        disk_stalled: Callable[[float], Awaitable[bool]] | None = None,
     ) -> None:
         """Create the worker. `report` is called on each change of a task's status, and must not block.
 
@@ -182,7 +183,7 @@ class Worker:
             TaskStatusUpdate(task_id=supervisor.id, status=supervisor.status)
             for _, supervisor in sorted(self._supervisors.items())
             if supervisor.status.state >= TaskState.ACCEPTED
-            and (supervisor.reported or not terminal(supervisor.status.state))
+            and (supervisor.assigned.reported or not terminal(supervisor.status.state))
         ]
 
     def running_tasks(self) -> Sequence[str]:
@@ -192,7 +193,7 @@ class Worker:
     def started(self, task_id: str) -> Supervisor:
         """Return the supervisor of a task whose container is running. Raises NotFound for any other task."""
         supervisor = self._supervisors.get(task_id)
-        if supervisor is None or supervisor.container != "started" or not supervisor.status.pid:
+        if supervisor is None or supervisor.container.state != "started" or not supervisor.status.pid:
             raise NotFound(f"task {task_id} does not run on this node")
         return supervisor
 
@@ -202,19 +203,18 @@ class Worker:
         An unknown task has none.
         """
         supervisor = self._supervisors.get(task_id)
-        return supervisor.added_groups if supervisor is not None else ()
+        return lifecycle.added_groups(supervisor.task) if supervisor is not None else ()
 
     def outcomes(self, task_id: str) -> tuple[int, int]:
         """Return the number of health checks run for a task, and how many of them failed."""
         supervisor = self._supervisors.get(task_id)
-        passed, failed = supervisor.health.outcomes if supervisor is not None else (0, 0)
+        passed, failed = supervisor.monitor.health.outcomes if supervisor is not None else (0, 0)
         return passed + failed, failed
 
     def tasks(self) -> Mapping[str, Task]:
         """Return the assigned tasks with their current status, by id."""
         return {
-            key: replace(supervisor.task, status=supervisor.status)
-            for key, supervisor in sorted(self._supervisors.items())
+            key: supervisor.assigned.with_status() for key, supervisor in sorted(self._supervisors.items())
         }
 
     async def apply(self, assignments: Assignments) -> bool:
@@ -265,7 +265,7 @@ class Worker:
     ) -> None:
         """Stop a task that the managers will reschedule elsewhere, with a grace period of at most `grace` seconds."""
         supervisor = self._supervisors[task_id]
-        configured = supervisor.grace
+        configured = grace_period(supervisor.task.spec)
         supervisor.stop_overrides = StopOverrides(grace=min(grace, configured) if configured >= 0 else grace)
         if supervisor.desired < TaskState.SHUTDOWN:
             _log.warning("stopping task %s: %s", task_id, why)
@@ -317,40 +317,40 @@ class Worker:
         supervisor = self._supervisors.get(task_id)
         if supervisor is None or not supervisor.running:
             raise NotFound(f"task {task_id} does not run on this node")
-        await supervisor.restart(overrides)
+        await supervisor.restarter.request(overrides)
 
     async def pause(self, task_id: str, paused: bool) -> None:
         """Pause or unpause a task's container. Raises NotFound if the task is not running on this node."""
-        await self.started(task_id).pause(paused)
+        await self.started(task_id).pauser.pause(paused)
 
     async def freeze(self, task_id: str, frozen: bool) -> None:
-        """Pause a task's container for a volume snapshot, or end that pause; see `Supervisor.freeze`.
+        """Pause a task's container for a volume snapshot, or end that pause; see `Pauser.freeze`.
 
         Raises NotFound if the task is not running on this node.
         """
         if frozen:
-            await self.started(task_id).freeze()
+            await self.started(task_id).pauser.freeze()
         elif task_id in self._supervisors:  # its container may have been killed during the freeze
-            await self._supervisors[task_id].unfreeze()
+            await self._supervisors[task_id].pauser.unfreeze()
 
     async def thaw(self, task_id: str) -> None:
         """Unpause a task that a previous agent paused for a volume snapshot.
 
         Raises NotFound if the task is not running on this node.
         """
-        await self.started(task_id).thaw()
+        await self.started(task_id).pauser.thaw()
 
     async def hook(self, task_id: str, hook: Hook, where: str) -> str:
         """Run a hook command in a task's container, and return an error message or "". Raises NotFound if the
         task is not running on this node.
         """
-        return await self.started(task_id).hook(hook, where)
+        return await self.started(task_id).hooks.run(hook, where)
 
     async def limit(self, container: Task) -> None:
         """Apply updated resource limits to a standalone (`docker run`) container, if it is running. Raises Invalid if
         the OCI runtime rejects them."""
         if task := self.run_of(container.layer):
-            await self._supervisors[task].limit(container.spec.resources)
+            await self._supervisors[task].container.limit(container.spec.resources)
 
     async def shut_down(self) -> None:
         """Stop every container as its service specifies, for a machine shutdown. No task starts afterwards."""
@@ -364,7 +364,7 @@ class Worker:
     def run_of(self, container: str) -> str:
         """Return the id of the task for the current run of a standalone (`docker run`) container, or "" if it is not
         running."""
-        return next((id for id, each in self._runs(container) if each.container == "started"), "")
+        return next((id for id, each in self._runs(container) if each.container.state == "started"), "")
 
     def _runs(self, container: str) -> list[tuple[str, Supervisor]]:
         return [
@@ -382,8 +382,7 @@ class Worker:
         await asyncio.gather(*running, return_exceptions=True)
         await self._sweep()
         await self._images.release(())
-        if self._proxy is not None:
-            await self._proxy.remove()
+        await self._proxy.remove()
         await self._network.stop(remove=True)
 
     # ------------------------------------------------------------------------------------ assignments
@@ -392,19 +391,24 @@ class Worker:
         """Update the interfaces of running standalone containers whose networks have changed."""
         for id, supervisor in self._supervisors.items():
             networks = frozenset(attachment.network_id for attachment in supervisor.task.networks)
-            if is_standalone(supervisor.task) and supervisor.running and networks != supervisor.connected:
-                await attempt("change its networks", id, supervisor.reconnect())
+            if (
+                is_standalone(supervisor.task)
+                and supervisor.running
+                and networks != supervisor.container.connected
+            ):
+                await attempt("change its networks", id, supervisor.container.reconnect())
         self._assignments_changed.set()
         self._assignments_changed = asyncio.Event()
 
     async def connected(self, container: str, networks: Collection[str]) -> None:
         """Wait until a standalone container, if running, is on exactly these networks. Raises Unavailable on
         timeout."""
+        wanted = frozenset(networks)
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT):
-                while (task := self.run_of(container)) and self._supervisors[task].connected != frozenset(
-                    networks
-                ):
+                while (task := self.run_of(container)) and self._supervisors[
+                    task
+                ].container.connected != wanted:
                     await self._assignments_changed.wait()
         except TimeoutError:
             raise Unavailable(
@@ -428,7 +432,7 @@ class Worker:
         if task.desired_state > supervisor.desired:
             supervisor.desired = task.desired_state
             self._records.save_task(task)
-        supervisor.task = task
+        supervisor.assigned.update(task)
 
     def _run_preflights(self, successors: Sequence[Task]) -> None:
         """Start a preflight check for each replacement task in `successors`, and cancel the checks that are
@@ -444,7 +448,7 @@ class Worker:
             self._images_in_use = None  # The check may have mounted an image that no task uses.
         for successor in successors:
             if (old := preflights.get(successor.id)) is not None and successor.id not in self._preflights:
-                work = preflight.run(self._context, successor, old.report_preflight)
+                work = preflight.run(self._context, successor, old.assigned.report_preflight)
                 self._preflights[successor.id] = self._spawn(work, f"preflight {successor.id}")
 
     def _new(self, task: Task) -> Supervisor:
@@ -502,8 +506,7 @@ class Worker:
         except (PyswarmError, OSError):
             _log.exception("cannot apply the network configuration; will retry")
             return False
-        if self._proxy is not None:
-            self._proxy.take(tables.proxy)
+        self._proxy.take(tables.proxy)
         return True
 
     async def _wait_for_proxy(self, assignments: Assignments) -> bool:
@@ -511,7 +514,7 @@ class Worker:
 
         Returns False if the wait times out."""
         stopping = any(task.desired_state > TaskState.COMPLETE for task in assignments.tasks)
-        if self._proxy is None or assignments.proxy is None or not (stopping or assignments.acknowledge):
+        if assignments.proxy is None or not (stopping or assignments.acknowledge):
             return True
         return await self._proxy.settled()
 
@@ -617,7 +620,11 @@ class Worker:
     async def wait_for_cleanup(self) -> None:
         """Wait until the tasks whose end was reported have released their volumes and images; see CLEANUP_TIMEOUT."""
         for supervisor in list(self._supervisors.values()):
-            if supervisor.reported and supervisor.runner is not None and not supervisor.runner.done():
+            if (
+                supervisor.assigned.reported
+                and supervisor.runner is not None
+                and not supervisor.runner.done()
+            ):
                 age = max(0.0, self._context.clock.now() - supervisor.status.timestamp)
                 await until_first(supervisor.runner, timeout=max(0.0, CLEANUP_TIMEOUT - age))
 
@@ -657,7 +664,9 @@ class Worker:
 
     def tasks_per_image(self) -> Mapping[str, int]:
         """Return how many of this node's tasks use each image, by image id."""
-        return Counter(image for each in self._supervisors.values() for image in set(each.image_ids))
+        return Counter(
+            image for each in self._supervisors.values() for image in set(each.container.image_ids)
+        )
 
     async def release_images(self) -> None:
         """Immediately unmount the images that no task on this node uses."""

@@ -24,6 +24,7 @@ from node_agent.interfaces import (
     Paths,
 )
 from node_agent.manager_connection import ManagerConnection
+from node_agent.task.offline_restart import ManagerLink
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import (
@@ -32,6 +33,7 @@ from pyswarm.objects import (
     IngressPort,
     NetworkTable,
     PeerTable,
+    ProxyTable,
     Reason,
     Secret,
     Task,
@@ -289,6 +291,30 @@ class FakeStorage:
 
     def layer_image(self, owner: str) -> str:
         return ""
+
+
+def reachable_managers() -> ManagerLink:
+    """Return a link to managers that always answer, so that the node never restarts a container itself."""
+
+    async def heartbeat() -> bool:
+        return True
+
+    return ManagerLink(heartbeat, lambda task_id: False)
+
+
+async def never_stalled(since: float) -> bool:
+    return False
+
+
+class FakeProxy:
+    def take(self, table: ProxyTable) -> None:
+        pass
+
+    async def settled(self) -> bool:
+        return True
+
+    async def remove(self) -> None:
+        pass
 
 
 class FakeNetwork:

@@ -100,7 +100,7 @@ class ContainerFiles:
             root=Path(f"/proc/{pid}/root"),
             layered=layer / "merged",
             upper=layer / "upper",
-            image_id=next(iter(supervisor.image_ids), ""),
+            image_id=next(iter(supervisor.container.image_ids), ""),
             mounted={DOCKERENV, *mount_points(pid)},
             task=task,
         )

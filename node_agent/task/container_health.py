@@ -39,7 +39,7 @@ class ContainerHealth:
         runtime: RuntimePort,
         clock: Clock,
         task_id: str,
-        disk_stalled: Callable[[float], Awaitable[bool]] | None,
+        disk_stalled: Callable[[float], Awaitable[bool]],
     ) -> None:
         self._disk_stalled = disk_stalled
         self._runtime, self._clock, self._task_id = runtime, clock, task_id
@@ -78,7 +78,7 @@ class ContainerHealth:
             ended = self._clock.monotonic()
             previous, health = health, lifecycle.observe(policy, health, code, output, began, ended)
             turns_unhealthy = health.state == "unhealthy" and previous.state != "unhealthy"
-            if turns_unhealthy and self._disk_stalled is not None and await self._disk_stalled(began):
+            if turns_unhealthy and await self._disk_stalled(began):
                 _log.warning(
                     "task %s: ignoring failed health checks while the disk is stalled", self._task_id
                 )

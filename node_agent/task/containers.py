@@ -100,7 +100,7 @@ class Containers:
 
     def health(self, task: str) -> Mapping[str, Any]:
         """Return Docker's `FailingStreak` and `Log` fields for the health checks so far."""
-        probes = self._worker.started(task).health.probes
+        probes = self._worker.started(task).monitor.health.probes
         log = [
             {
                 "Start": rfc3339(probe.began),

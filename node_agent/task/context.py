@@ -128,9 +128,7 @@ class NodeContext:
     dependencies: Dependencies
     run_watchers: Collection[Callable[[str], None]]
     """Called before a container's processes start or resume, with the id of its task or standalone container."""
-    disk_stalled: Callable[[float], Awaitable[bool]] | None = None
+    disk_stalled: Callable[[float], Awaitable[bool]]
     """Returns whether a stalled disk may have failed a health check that began at this monotonic time."""
-    managers: ManagerLink | None = None
-    """Reports whether the managers are reachable, so that the node can restart containers itself when they
-    are not. If None, only the managers restart tasks.
-    """
+    managers: ManagerLink
+    """Reports whether the managers are reachable, so that the node can restart containers itself when they are not."""

@@ -3,40 +3,64 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import AsyncIterator
 
-from node_agent.interfaces import ExecInput, ExecRequest, RuntimePort
+from node_agent.interfaces import ExecInput, ExecRequest, Exit, RuntimePort
 from node_agent.task import lifecycle
+from node_agent.task.assigned import AssignedTask
 from pyswarm.errors import PyswarmError
+from pyswarm.objects import Reason
 from pyswarm.specs import Hook
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+
+_log = logging.getLogger(__name__)
 
 
-async def run(
-    runtime: RuntimePort, task_id: str, hook: Hook, where: str, timeout: float, groups: tuple[str, ...] = ()
-) -> str:
-    """Run a lifecycle hook in the container. Returns an error message, or "" on success."""
-    request = ExecRequest(
-        argv=hook.command,
-        env=hook.env,
-        user=hook.user,
-        groups=groups,
-        working_dir=hook.working_dir,
-        privileged=hook.privileged,
-    )
-    output, code = b"", 0
-    try:
-        async with asyncio.timeout(timeout):
-            async for kind, data in await runtime.exec(task_id, request, _no_input()):
-                if kind == "exit":
-                    code = int(data)
-                else:
-                    output = (output + data)[-lifecycle.OUTPUT_LIMIT :]
-    except TimeoutError:
-        return f"{where} took longer than {timeout:g} s"
-    except (PyswarmError, OSError) as error:
-        return f"{where}: {error}"
-    excerpt = " ".join(output.decode(errors="replace").split())[:200]
-    return f"{where} exited with code {code}: {excerpt}" if code else ""
+class Hooks:
+    """Runs hooks in one task's container, each for at most `timeout` seconds."""
+
+    def __init__(self, assigned: AssignedTask, runtime: RuntimePort, timeout: float) -> None:
+        self._assigned, self._runtime, self._timeout = assigned, runtime, timeout
+
+    async def post_start(self) -> Reason | None:
+        """Run the post_start hooks until one fails, and return that failure."""
+        for number, hook in enumerate(self._assigned.task.spec.container.post_start):
+            if error := await self.run(hook, f"post_start[{number}]"):
+                return reason(Code.HOOK_FAILED, detail=error)
+        return None
+
+    async def pre_stop(self, waiter: asyncio.Future[Exit]) -> None:
+        """Run the pre_stop hooks while the container is alive. A failing hook does not prevent the stop."""
+        for number, hook in enumerate(self._assigned.task.spec.container.pre_stop):
+            if not waiter.done() and (error := await self.run(hook, f"pre_stop[{number}]")):
+                _log.warning("task %s: stopping it despite a failed hook: %s", self._assigned.id, error)
+
+    async def run(self, hook: Hook, where: str) -> str:
+        """Run a hook in the container. Returns an error message, or "" on success."""
+        request = ExecRequest(
+            argv=hook.command,
+            env=hook.env,
+            user=hook.user,
+            groups=lifecycle.added_groups(self._assigned.task),
+            working_dir=hook.working_dir,
+            privileged=hook.privileged,
+        )
+        output, code = b"", 0
+        try:
+            async with asyncio.timeout(self._timeout):
+                async for kind, data in await self._runtime.exec(self._assigned.id, request, _no_input()):
+                    if kind == "exit":
+                        code = int(data)
+                    else:
+                        output = (output + data)[-lifecycle.OUTPUT_LIMIT :]
+        except TimeoutError:
+            return f"{where} took longer than {self._timeout:g} s"
+        except (PyswarmError, OSError) as error:
+            return f"{where}: {error}"
+        excerpt = " ".join(output.decode(errors="replace").split())[:200]
+        return f"{where} exited with code {code}: {excerpt}" if code else ""
 
 
 async def _no_input() -> AsyncIterator[ExecInput]:

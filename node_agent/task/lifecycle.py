@@ -60,6 +60,23 @@ class StopOverrides:
     """Seconds from the signal to SIGKILL. None uses the container's own grace period; negative waits forever."""
 
 
+STOP_PER_SPEC = StopOverrides()
+"""The stop options without overrides: the container is stopped as its spec specifies."""
+
+
+class StepFailed(PyswarmError):
+    """A step failed for a known reason."""
+
+    def __init__(self, cause: Reason) -> None:
+        super().__init__(cause.text)
+        self.reason = cause
+
+
+def added_groups(task: Task) -> tuple[str, ...]:
+    """Return the supplementary groups that a task's spec gives to every process in its container."""
+    return (*task.spec.container.groups, *task.spec.container.group_add)
+
+
 def stopping(desired: TaskState) -> bool:
     """Return whether the managers want the task to stop. This is false for the desired state COMPLETE, which tells a
     job's task to run to completion.

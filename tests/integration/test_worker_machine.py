@@ -50,7 +50,7 @@ from pyswarm.specs import (
     SecretSpec,
     TaskSpec,
 )
-from tests.agent_fakes import offline_bundles
+from tests.agent_fakes import FakeProxy, never_stalled, offline_bundles, reachable_managers
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, built
 
@@ -101,6 +101,9 @@ class Agent:
             network=self.network,
             clock=SystemClock(),
             report=self._report,
+            managers=reachable_managers(),
+            proxy=FakeProxy(),
+            disk_stalled=never_stalled,
         )
         try:
             async with worker:

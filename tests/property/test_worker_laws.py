@@ -18,7 +18,17 @@ from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
 from pyswarm.objects import Assignments, Node, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
 from pyswarm.specs import ContainerSpec, TaskSpec
-from tests.agent_fakes import FakeImages, FakeNetwork, FakeRuntime, FakeStorage, Machine, offline_bundles
+from tests.agent_fakes import (
+    FakeImages,
+    FakeNetwork,
+    FakeProxy,
+    FakeRuntime,
+    FakeStorage,
+    Machine,
+    never_stalled,
+    offline_bundles,
+    reachable_managers,
+)
 from tests.inline_executor import InlineExecutor
 
 IDS = ("t1", "t2", "t3")
@@ -82,6 +92,9 @@ class History:
             network=FakeNetwork(self.machine),
             clock=SystemClock(),
             report=self.report,
+            managers=reachable_managers(),
+            proxy=FakeProxy(),
+            disk_stalled=never_stalled,
             options=WorkerOptions(drain_delay=0.0),
         )
 

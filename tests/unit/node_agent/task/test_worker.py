@@ -16,7 +16,6 @@ import pytest
 from node_agent.interfaces import Paths
 from node_agent.task.context import WorkerOptions
 from node_agent.task.lifecycle import StopOverrides
-from node_agent.task.offline_restart import ManagerLink
 from node_agent.task.preparation import generic_resources
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
 from node_agent.worker import CLEANUP_TIMEOUT, Worker
@@ -54,7 +53,16 @@ from pyswarm.specs import (
 )
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from tests.agent_fakes import FakeImages, FakeNetwork, FakeRuntime, FakeStorage, Machine, offline_bundles
+from tests.agent_fakes import (
+    FakeImages,
+    FakeNetwork,
+    FakeProxy,
+    FakeRuntime,
+    FakeStorage,
+    Machine,
+    offline_bundles,
+    reachable_managers,
+)
 from tests.inline_executor import InlineExecutor
 
 S = TaskState
@@ -72,7 +80,7 @@ class Bench:
         self.left_at_end: dict[str, tuple[bool, bool]] = {}
         """Whether container and namespace were still there when a task's end was reported."""
         self._changed = asyncio.Event()
-        self.managers: ManagerLink | None = None
+        self.managers = reachable_managers()
         self.disk_stalled = False
         self.worker = self.make()
 
@@ -90,6 +98,7 @@ class Bench:
             report=self._report,
             options=self.options,
             managers=self.managers,
+            proxy=FakeProxy(),
             disk_stalled=lambda _: asyncio.sleep(0, self.disk_stalled),
         )
         return self.worker

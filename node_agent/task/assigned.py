@@ -1,0 +1,94 @@
+"""Holds a task that is assigned to this node, and saves and reports its status."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Any
+
+from node_agent.interfaces import Exit
+from node_agent.task import lifecycle
+from node_agent.task.records import Records
+from pyswarm.clock import Clock
+from pyswarm.objects import PreflightResult, Reason, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
+
+
+class AssignedTask:
+    """A task as the managers last sent it, and its status on this node. Only this class changes the status."""
+
+    def __init__(
+        self,
+        task: Task,
+        status: TaskStatus,
+        records: Records,
+        report: Callable[[TaskStatusUpdate], None],
+        clock: Clock,
+        *,
+        reported: bool,
+    ) -> None:
+        self.id = task.id
+        self.task = task
+        self.status = status
+        self.reported = reported
+        """Whether the terminal status has been reported to the managers."""
+        self._records, self._report, self._clock = records, report, clock
+
+    def update(self, task: Task) -> None:
+        """Replace the task with a newer version from the managers. The status on this node is kept."""
+        self.task = task
+
+    def with_status(self) -> Task:
+        """Return the task with its status on this node, which the managers may not know yet."""
+        return replace(self.task, status=self.status)
+
+    def set_status(self, state: TaskState, **changes: Any) -> None:
+        """Update the task's status, save it, and report it to the managers. The state never goes backwards.
+
+        A terminal status is saved but not yet reported. Saving it now records the exit code before the container is
+        removed. `report_end` reports it later, once the container, its network namespace and its ports are gone.
+        """
+        continues = state == self.status.state and changes.keys() in ({"paused"}, {"preflight"})
+        since = self.status.timestamp if continues else self._clock.now()
+        change = replace(self.status, state=state, timestamp=since, **changes)
+        self.status = lifecycle.advance(self.status, change)
+        self._records.save_status(self.id, self.status)
+        if not terminal(self.status.state):
+            self._report(TaskStatusUpdate(task_id=self.id, status=self.status))
+
+    def set_status_and_error(self, state: TaskState, error: Reason | None, **changes: Any) -> None:
+        """Update the status like `set_status`, and show `error` in it. None clears the previous error."""
+        cause = error and replace(error, since=self._clock.now())
+        self.set_status(state, reason=cause, err=error.text if error else "", **changes)
+
+    def report_preflight(self, result: PreflightResult) -> None:
+        """Add to the status the result of checking whether the replacement task could start (the preflight)."""
+        if not terminal(self.status.state):
+            self.set_status(self.status.state, preflight=result)
+
+    def fail(self, error: Reason) -> None:
+        """Fail the task: REJECTED before the start, FAILED after it."""
+        finished_at = self._clock.now() if self.status.started_at else 0.0
+        self.set_status_and_error(lifecycle.failure_state(self.status.state), error, finished_at=finished_at)
+
+    def record_exit(self, state: TaskState, error: Reason | None, exit_: Exit) -> None:
+        """End a task whose container has exited without a stop request."""
+        message = "finished" if state == TaskState.COMPLETE else self.status.message
+        self.set_status_and_error(state, error, message=message, paused=False, **self._exit_fields(exit_))
+
+    def record_shutdown(self, exit_: Exit | None) -> None:
+        """End a task that was told to stop. `exit_` is None if its container was not running."""
+        fields = self._exit_fields(exit_) if exit_ else {}
+        self.set_status_and_error(TaskState.SHUTDOWN, None, message="shutdown", **fields)
+
+    def report_end(self) -> None:
+        """Report the terminal status, unless it has been reported already."""
+        if not self.reported:
+            self.reported = True
+            self._report(TaskStatusUpdate(task_id=self.id, status=self.status))
+
+    def _exit_fields(self, exit_: Exit) -> Mapping[str, Any]:
+        return {
+            "exit_code": exit_.code,
+            "oom_killed": exit_.oom_killed,
+            "finished_at": exit_.finished_at or self._clock.now(),
+        }

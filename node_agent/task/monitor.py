@@ -1,0 +1,137 @@
+"""Brings a started container to RUNNING (hooks, readiness, first health check), and keeps checking its health."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from dataclasses import replace
+
+from node_agent.task import lifecycle, readiness, traffic
+from node_agent.task.assigned import AssignedTask
+from node_agent.task.container_health import ContainerHealth
+from node_agent.task.context import NodeContext
+from node_agent.task.hooks import Hooks
+from node_agent.task.lifecycle import Health, HealthPolicy
+from node_agent.task.task_container import TaskContainer
+from pyswarm.concurrency import first_result, run_concurrently, until_first
+from pyswarm.objects import Reason, TaskState
+from pyswarm.status import standalone
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+
+
+class Monitor:
+    """Decides when one started container is ready, and when it must be stopped."""
+
+    def __init__(
+        self,
+        context: NodeContext,
+        assigned: AssignedTask,
+        container: TaskContainer,
+        hooks: Hooks,
+        unpaused: asyncio.Event,
+    ) -> None:
+        """Create the monitor. It runs health checks only while `unpaused` is set."""
+        self._context, self._clock = context, context.clock
+        self._assigned, self._container, self._hooks, self._unpaused = assigned, container, hooks, unpaused
+        self.health = ContainerHealth(context.runtime, context.clock, assigned.id, context.disk_stalled)
+        self._passed_check = asyncio.Event()
+
+    @property
+    def ready_at_start(self) -> bool:
+        """Whether the task has nothing to wait for between its container's start and RUNNING."""
+        task = self._assigned.task
+        return (
+            self._container.health_policy() is None
+            and not task.spec.container.post_start
+            and self._readiness() is None
+            and not task.route_ports
+        )
+
+    @property
+    def awaits_ports(self) -> bool:
+        """Whether the task still has to open the ports of its routes."""
+        return bool(self._assigned.task.route_ports) and self._starting
+
+    @property
+    def _starting(self) -> bool:
+        return self._assigned.status.state < TaskState.RUNNING
+
+    async def run(self) -> Reason:
+        """Return the reason why the container must be stopped. Never returns for a healthy container.
+
+        A container can share another container's network namespace. If that other container exits, this one is left
+        without a network, which is such a reason.
+        """
+        owner = (
+            self._container.network_owner()
+            if standalone.stops_with_network_owner(self._assigned.task)
+            else None
+        )
+        if owner is None:
+            return await self._until_unhealthy()
+        error = await first_result(self._until_unhealthy(), owner.gone.wait())
+        return reason(Code.NETWORK_OWNER_STOPPED, task=owner.task.name) if error is None else error
+
+    async def _until_unhealthy(self) -> Reason:
+        if self._starting and (error := await self._hooks.post_start()):
+            return error
+        policy = self._container.health_policy()
+        if policy is None:
+            if self.awaits_ports:
+                await self._run_once_ports_open()
+            elif self._starting:
+                if probe := self._readiness():
+                    await readiness.opened(self._assigned.status.pid, probe)
+                self._assigned.set_status(
+                    TaskState.RUNNING, message="started", running_since=self._clock.now()
+                )
+            await asyncio.Event().wait()
+        assert policy is not None
+        task = self._assigned.task
+        if task.first_start_deadline is not None and self._starting:
+            policy = replace(policy, first_start_deadline=task.first_start_deadline or math.inf)
+        forever = not standalone.depends_on_health(task)
+        checks = self.health.until_unhealthy(
+            policy, self._assigned.status, self._unpaused, self._show_health, forever=forever
+        )
+        async with run_concurrently(checks) as (unhealthy,):
+            if self.awaits_ports:
+                await first_result(self._run_once_ports_open(), until_first(unhealthy))
+            return await unhealthy
+
+    def _readiness(self) -> readiness.ReadinessProbe | None:
+        image = self._container.image
+        return readiness.readiness(self._assigned.task, image.exposed_ports if image is not None else ())
+
+    async def _run_once_ports_open(self) -> None:
+        """Report the task as RUNNING once it has passed its health check, if any, and its routes' ports are open."""
+        if self._assigned.status.health not in ("", "healthy"):
+            self._passed_check.clear()
+            await self._passed_check.wait()
+        await traffic.wait_for_ports(self._context, self._assigned.with_status(), self._show_closed_port)
+        self._assigned.set_status_and_error(
+            TaskState.RUNNING, None, message="started", running_since=self._clock.now()
+        )
+
+    def _show_closed_port(self, cause: Reason) -> None:
+        if cause.text != self._assigned.status.err:
+            self._assigned.set_status_and_error(self._assigned.status.state, cause)
+
+    def _show_health(self, policy: HealthPolicy, health: Health) -> None:
+        """Report a change in the container's health, or in the reason why it is not healthy yet."""
+        status = self._assigned.status
+        message = status.message
+        if health.state == "healthy" and self.awaits_ports:
+            self._passed_check.set()
+            message = "starting container"
+        elif health.state == "healthy" and self._starting:
+            now = self._clock.now()
+            self._assigned.set_status(
+                TaskState.RUNNING, message="started", health="healthy", running_since=now
+            )
+            return
+        elif self._starting:
+            message = lifecycle.waiting_message(policy, health)
+        if health.state != status.health or message != status.message:
+            self._assigned.set_status(status.state, message=message, health=health.state)

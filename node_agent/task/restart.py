@@ -1,0 +1,141 @@
+"""Restarts a task's process in place, either on request (`docker restart`) or because no manager is reachable."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Generator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+from node_agent.interfaces import Exit
+from node_agent.task.assigned import AssignedTask
+from node_agent.task.context import NodeContext
+from node_agent.task.hooks import Hooks
+from node_agent.task.lifecycle import STOP_PER_SPEC, StepFailed, StopOverrides
+from node_agent.task.offline_restart import restart_delay
+from node_agent.task.pause import Pauser
+from node_agent.task.task_container import TaskContainer
+from pyswarm.concurrency import unbroken
+from pyswarm.errors import NotFound, Unavailable
+from pyswarm.objects import TaskState
+from pyswarm.status import restarts
+
+_log = logging.getLogger(__name__)
+
+
+class Restarter:
+    """Restarts one container, keeping its writable layer, addresses and ports.
+
+    Any caller may `request` a restart. Only the supervisor carries one out, so that it cannot overlap with a stop.
+    """
+
+    def __init__(
+        self,
+        context: NodeContext,
+        assigned: AssignedTask,
+        container: TaskContainer,
+        hooks: Hooks,
+        pauser: Pauser,
+    ) -> None:
+        self._paths, self._clock, self._managers = context.paths, context.clock, context.managers
+        self._assigned, self._container, self._hooks, self._pauser = assigned, container, hooks, pauser
+        self.requested = asyncio.Event()
+        """Set while a request waits for the supervisor."""
+        self._request: asyncio.Future[None] | None = None
+        """The future that the callers of `request` wait for."""
+        self._overrides = STOP_PER_SPEC
+        self._crashes = assigned.task.backoff
+        """The number of consecutive failures, which sets the backoff of `restart_offline`."""
+
+    async def request(self, overrides: StopOverrides) -> None:
+        """Ask the supervisor to stop the container's process and start it again, and wait until it has.
+
+        Raises Unavailable if the task was started before the agent last restarted, because the data needed to create
+        its container again is kept only in memory.
+        """
+        if not self._container.prepared:
+            raise Unavailable(
+                f"task {self._assigned.id} was started before the agent restarted, and cannot be restarted in place: "
+                "replace it with `pyswarm service update --force`"
+            )
+        if self._request is None:
+            self._request = asyncio.get_running_loop().create_future()
+            self._overrides = overrides
+            self.requested.set()
+        await asyncio.shield(self._request)
+
+    async def serve_request(self, waiter: asyncio.Future[Exit]) -> None:
+        """Carry out the pending request. `waiter` finishes when the current process exits."""
+        assert self._container.prepared and self._request is not None
+        request, self._request = self._request, None
+        self.requested.clear()
+        try:
+            with self._marked_restarting():
+                await self._pauser.resume_before_stop()
+                await self._hooks.pre_stop(waiter)
+                exit_ = await self._container.terminate(waiter, self._overrides)
+                await self._run_again(TaskState.RUNNING, exit_, message="restarted")
+            request.set_result(None)
+        except BaseException as error:
+            request.set_exception(
+                Unavailable(f"task {self._assigned.id} could not be started again: {error}")
+            )
+            request.exception()  # the caller may be gone
+            raise
+
+    def fail_request(self) -> None:
+        """Fail the pending request, if any, because the task has already ended."""
+        if self._request is not None:
+            self._request.set_exception(NotFound(f"task {self._assigned.id} has ended"))
+            self._request.exception()
+            self._request = None
+
+    async def restart_offline(self, state: TaskState, exit_: Exit) -> bool:
+        """Restart an exited container locally if no manager is reachable. Returns whether it was restarted.
+
+        Normally the managers replace such a task. `state` is the terminal state that the task would otherwise enter.
+        """
+        assigned = self._assigned
+        stable = self._clock.now() - assigned.status.started_at >= restarts.STABLE
+        self._crashes = 0 if state == TaskState.COMPLETE else 1 if stable else self._crashes + 1
+        delay = restart_delay(assigned.with_status(), state, self._crashes)
+        if delay is None or not await self._managers.may_restart(assigned.id, delay):
+            return False
+        _log.warning(
+            "task %s exited with %s and no manager is reachable: restarting it", assigned.id, exit_.code
+        )
+        if not self._container.prepared:  # it was started by a previous agent
+            await self._container.prepare()
+        message = f"restarted by its node after exit code {exit_.code}, while no manager was reachable"
+        count = assigned.status.offline_restarts + 1
+        with self._marked_restarting():
+            await unbroken(
+                self._run_again(assigned.status.state, exit_, message=message, offline_restarts=count)
+            )
+        return True
+
+    async def _run_again(self, state: TaskState, exit_: Exit, **changes: Any) -> None:
+        pid, started_at = await self._container.start_again()
+        if state == TaskState.RUNNING:  # otherwise the `Monitor` runs the hooks and waits for readiness
+            if error := await self._hooks.post_start():
+                raise StepFailed(error)
+            changes["running_since"] = self._clock.now()
+        health = "" if self._container.health_policy() is None else "starting"
+        self._assigned.set_status(
+            state, pid=pid, started_at=started_at, health=health, previous_exit_code=exit_.code, **changes
+        )
+
+    @contextmanager
+    def _marked_restarting(self) -> Generator[None]:
+        """Create a marker file that exists for the duration of the block, while the container restarts.
+
+        It tells clients that follow the log (`docker logs -f`) that the container's exit does not end the task.
+        """
+        mark = self._paths.restarting(self._assigned.id)
+        with suppress(OSError):
+            mark.touch(0o600)
+        try:
+            yield
+        finally:
+            mark.unlink(missing_ok=True)

@@ -1,0 +1,275 @@
+"""Prepares, creates, starts, signals and removes the container of one task. The supervisor decides when."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from dataclasses import replace
+from typing import NamedTuple
+
+from node_agent.interfaces import Exit, ImageConfig, Launch
+from node_agent.task import cleanup, lifecycle
+from node_agent.task.assigned import AssignedTask
+from node_agent.task.context import NodeContext, RunningTask
+from node_agent.task.lifecycle import STOP_PER_SPEC, HealthPolicy, StepFailed, StopOverrides
+from node_agent.task.preparation import SHARED_MODES, Preparation
+from pyswarm.bundles import is_project_mount
+from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
+from pyswarm.objects import TaskState
+from pyswarm.specs import ContainerSpec, PortConfig, ResourceRequirements
+from pyswarm.status import external, standalone
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+from pyswarm.status.stopping import grace_period
+
+_log = logging.getLogger(__name__)
+
+_SLOW_PULL = 0.3
+"""Seconds after which a task that is waiting for its image reports the pull in its status."""
+
+
+class Started(NamedTuple):
+    """The result of a container's first start."""
+
+    pid: int
+    started_at: float
+    ports: tuple[PortConfig, ...]
+
+
+class TaskContainer:
+    """The container of one task, with its image, mounts and network namespace."""
+
+    def __init__(
+        self,
+        context: NodeContext,
+        assigned: AssignedTask,
+        state: lifecycle.Container,
+        *,
+        torn_down: bool,
+        image_ids: tuple[str, ...],
+        image: ImageConfig | None,
+    ) -> None:
+        self._context, self._runtime, self._assigned = context, context.runtime, assigned
+        self._id = assigned.id
+        self._preparation = Preparation(context)
+        self.state: lifecycle.Container = state
+        self.image = image
+        """The task's image; None until it is known."""
+        self.image_ids = image_ids
+        """Ids of the images that the task has mounted: its own, then those mounted as volumes."""
+        self.connected = frozenset(attachment.network_id for attachment in assigned.task.networks)
+        """The ids of the networks that the container is currently connected to."""
+        self._launch: Launch | None = None
+        self._torn_down = torn_down
+        """Whether the container and its network namespace have been removed."""
+
+    @property
+    def prepared(self) -> bool:
+        """Whether this agent process has everything that it needs to create the container."""
+        return self._launch is not None
+
+    @property
+    def has_project_files(self) -> bool:
+        return any(map(is_project_mount, self._assigned.task.spec.container.mounts))
+
+    def health_policy(self) -> HealthPolicy | None:
+        """Return the health check that the spec and the image define together, if any."""
+        spec = self._assigned.task.spec.container.healthcheck
+        if self.image is None:
+            return lifecycle.health_policy(spec, None)
+        return lifecycle.health_policy(spec, self.image.healthcheck, self.image.shell)
+
+    def network_owner(self) -> RunningTask | None:
+        """Return the task whose network namespace this container shares, if any. Raises Invalid if it is unknown."""
+        mode = self._assigned.task.spec.container.network_mode
+        if not mode.startswith(SHARED_MODES):
+            return None
+        return self._preparation.network_owner or self._context.dependencies.owner(mode)
+
+    # ------------------------------------------------------------------------------------ prepare
+
+    async def prepare(self) -> ImageConfig:
+        """Set up everything needed to create the container, and return its image. Safe to repeat."""
+        task, variables = self._preparation.expanded_task(self._assigned.task)
+        image = await self._ensure_image(
+            await self._preparation.pinned_to_layer_image(task), task.spec.registry_auth
+        )
+        self.image = image
+        self.image_ids = (image.id,)
+        self.health_policy()  # An invalid health check rejects the task before it starts.
+        task = await self._preparation.with_image_mounts(task, self._use_image)
+        self._context.records.save_images(self._id, self.image_ids)
+        await self._preparation.fetch_project_files(task)
+        async with self._context.slots:
+            self._launch = await self._preparation.launch(task, image, variables)
+        return image
+
+    def _use_image(self, image_id: str) -> None:
+        self.image_ids = (*self.image_ids, image_id)
+
+    async def _ensure_image(self, spec: ContainerSpec, auth: str) -> ImageConfig:
+        """Make sure that the image is present. A slow pull is shown in the task's status."""
+        async with run_concurrently(self._context.images.ensure(spec.image, spec.pull_policy, auth)) as (
+            pull,
+        ):
+            await until_first(pull, timeout=_SLOW_PULL)
+            if not pull.done():
+                name = spec.image.partition("@")[0]
+                self._assigned.set_status(TaskState.PREPARING, message=f"pulling image {name}")
+            try:
+                return await pull
+            except PyswarmError as error:
+                raise StepFailed(reason(external.pull_error(str(error)), detail=error)) from error
+
+    # ------------------------------------------------------------------------------------ start
+
+    async def create_ahead(self) -> None:
+        """Create the container before its start. A failure is left for `start` to report."""
+        try:
+            async with self._context.slots:
+                self.state = "present"
+                await self._create()
+        except PyswarmError as error:
+            self.state = "absent"
+            _log.info(
+                "task %s: cannot create its container in advance, will retry at its start: %s",
+                self._id,
+                error,
+            )
+
+    async def start(self) -> Started:
+        """Publish the ports, create the container and start its process."""
+        assert self._launch is not None
+        if self.has_project_files:
+            self.announce_run()  # A volume snapshot that overlaps these writes must be repeated.
+            try:
+                await self._preparation.mount_project_files(self._launch)
+            finally:
+                self.announce_run()
+        async with self._context.slots:
+            self.state = "present"
+            try:
+                ports = await self._context.network.publish(self._launch.task)
+            except Conflict as error:
+                raise StepFailed(reason(Code.PORT_IN_USE, detail=error)) from error
+            pid = await self._create()
+            # Start the container without releasing the start semaphore; otherwise the task would queue behind
+            # the creation of all the other containers.
+            started_at = (
+                None if self._assigned.task.spec.container.attach_first else await self._start_process()
+            )
+        if started_at is None:
+            await self._wait_for_attach()
+            started_at = await self._start_process()
+        return Started(pid, started_at, tuple(ports))
+
+    async def start_again(self) -> tuple[int, float]:
+        """Start a new process in the container that has exited, keeping its writable layer, addresses and ports.
+        Returns the pid and the start time."""
+        self.state = "present"
+        await self._runtime.delete(self._id)
+        pid = await self._create()
+        return pid, await self._start_process()
+
+    async def _create(self) -> int:
+        assert self._launch is not None
+        spec = self._assigned.task.spec.container
+        return await self._runtime.create(self._preparation.with_shared_namespaces(self._launch, spec))
+
+    async def _wait_for_attach(self) -> None:
+        """Wait for the client to attach to the container."""
+        timeout = self._context.options.attach_timeout
+        try:
+            async with asyncio.timeout(timeout):
+                await self._runtime.attached(self._id)
+        except TimeoutError:
+            raise Unavailable(
+                f"the container was not started, because no client attached to it within {timeout:.0f} seconds"
+            ) from None
+
+    async def _start_process(self) -> float:
+        """Start the container's process. Returns the time just before the start, which clients use as `since` for
+        logs."""
+        await self._context.records.on_disk.flush(self._id)  # or a power cut could make the task run twice
+        before = self._context.clock.now()
+        self.announce_run()
+        await self._runtime.start(self._id)
+        self.state = "started"
+        return before
+
+    def announce_run(self) -> None:
+        """Tell the volume snapshots in progress that this container may write to its volumes."""
+        for watcher in self._context.run_watchers:
+            watcher(self._assigned.task.layer or self._id)
+
+    # ------------------------------------------------------------------------------------ update
+
+    async def reconnect(self) -> None:
+        """Connect the running container to the networks that its task now lists."""
+        await self._context.network.reconnect(self._preparation.linked(self._assigned.task)[0])
+        networks = self._assigned.task.networks
+        self.connected = frozenset(attachment.network_id for attachment in networks)
+        if self._launch is not None:
+            self._launch = replace(self._launch, task=replace(self._launch.task, networks=networks))
+
+    async def limit(self, resources: ResourceRequirements) -> None:
+        """Change the resource limits of the running container. Raises Invalid."""
+        task = self._assigned.task
+        await self._runtime.limit(replace(task, spec=replace(task.spec, resources=resources)))
+        if self._launch is not None:
+            spec = replace(self._launch.task.spec, resources=resources)
+            self._launch = replace(self._launch, task=replace(self._launch.task, spec=spec))
+
+    # ------------------------------------------------------------------------------------ stop
+
+    async def terminate(self, waiter: asyncio.Future[Exit], overrides: StopOverrides = STOP_PER_SPEC) -> Exit:
+        """Send the stop signal, then SIGKILL after the grace period, and return the exit status."""
+        spec = self._assigned.task.spec
+        signal = (
+            overrides.signal
+            or spec.container.stop_signal
+            or (self.image.stop_signal if self.image else "")
+            or "SIGTERM"
+        )
+        grace = grace_period(spec) if overrides.grace is None else overrides.grace
+        await self._signal(signal)
+        done, _ = await asyncio.wait((waiter,), timeout=grace if grace >= 0 else None)
+        while not done:
+            await self._signal("SIGKILL")
+            done, _ = await asyncio.wait((waiter,), timeout=5.0)
+        return await waiter
+
+    async def _signal(self, signal: str) -> None:
+        try:
+            await self._runtime.kill(self._id, signal)
+        except NotFound:
+            pass
+        except PyswarmError as error:
+            _log.warning("task %s: cannot send signal %s: %s", self._id, signal, error)
+
+    def mark_ended(self) -> None:
+        """Record that the container, if there is one, will not run again."""
+        if self.state != "absent":
+            self.state = "ended"
+
+    async def tear_down(self) -> None:
+        """Remove the container and its network namespace, which frees its host ports and addresses."""
+        if self._torn_down:
+            return
+        delay = self._context.options.resource_retry_delay
+        await asyncio.gather(
+            cleanup.retry("delete the container", self._id, self._runtime.delete, delay),
+            cleanup.retry("delete its network namespace", self._id, self._context.network.detach, delay),
+        )
+        self._torn_down = True
+
+    async def release(self) -> None:
+        """Release the mounts and images of a container that has been torn down."""
+        storage = self._context.storage
+        await cleanup.attempt("release its storage", self._id, storage.release(self._id, keep_layer=False))
+        self._launch = None
+        self.image = None
+        # A standalone container's writable layer remains, and still needs the image.
+        if not standalone.is_standalone(self._assigned.task):
+            self.image_ids = ()
