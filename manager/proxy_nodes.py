@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 from manager.state import View
+from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import Node
 from pyswarm.validation.constraints import node_matches
-
-
-def supports_domains(node: Node) -> bool:
-    """Return whether the node's pyswarm version supports domains (0.3.0 or later). An older agent runs no reverse
-    proxy. An older manager, if it becomes the leader, sends the agents no routes, which stops all proxies."""
-    return not node.description.engine_version.startswith(("0.1.", "0.2."))
 
 
 def runs_proxy(view: View, node: Node | None) -> bool:
     """Return whether the node should run the reverse proxy, provided that some service has a domain."""
     selector = view.settings.ingress_node_selector
-    return node is not None and supports_domains(node) and node_matches(selector, node)
+    return node is not None and supports(node, Feature.DOMAINS) and node_matches(selector, node)
 
 
 def proxy_nodes(view: View) -> list[Node]:

@@ -9,6 +9,7 @@ from dataclasses import replace
 from manager.proxy_nodes import proxy_nodes
 from manager.state import View
 from pyswarm.api import DomainState
+from pyswarm.compatibility import Feature, supports
 from pyswarm.node_addresses import manager_host
 from pyswarm.objects import Node, ProxyReport, ProxyService, ProxyTable, ProxyTarget, Reason, Service
 from pyswarm.specs import Route, ServiceSpec
@@ -18,10 +19,6 @@ from pyswarm.validation.domains import UI_LINK_PORT, UI_SERVICE_ID, UI_SERVICE_N
 
 _TIMEOUT = 300.0
 """Seconds for which the web UI may be silent, as during a deploy that resolves many images."""
-
-
-def is_supported(node: Node | None) -> bool:
-    return node is not None and not node.description.engine_version.startswith(("0.1.", "0.2.", "0.3."))
 
 
 def service(view: View) -> Service | None:
@@ -38,7 +35,10 @@ def targets(view: View) -> tuple[ProxyTarget, ...]:
     return tuple(
         ProxyTarget(task_id=node.id, address=node.status.addr, port=UI_LINK_PORT)
         for node in sorted(view.nodes(), key=lambda node: node.id)
-        if node.role == "manager" and node.status.addr and is_supported(node) and _is_live(view, node)
+        if node.role == "manager"
+        and node.status.addr
+        and supports(node, Feature.UI_DOMAIN)
+        and _is_live(view, node)
     )
 
 
@@ -64,7 +64,7 @@ def proxy_service(view: View) -> ProxyService | None:
 def for_node(view: View, table: ProxyTable, node_id: str) -> ProxyTable:
     """Return the table with the addresses at which one node reaches the managers."""
     node = view.node(node_id)
-    if node is None or not is_supported(node):
+    if node is None or not supports(node, Feature.UI_DOMAIN):
         return for_old_agent(table)
 
     def reachable(target: ProxyTarget) -> ProxyTarget:
@@ -79,7 +79,7 @@ def for_node(view: View, table: ProxyTable, node_id: str) -> ProxyTable:
 
 
 def for_old_agent(table: ProxyTable) -> ProxyTable:
-    """Return the table without the managers, which a 0.3.0 agent would take for tasks and call without TLS. The route
+    """Return the table without the managers, which an older agent would take for tasks and call without TLS. The route
     stays, so that no wildcard gets the UI's requests."""
     services = (replace(entry, targets=(), link=None) if entry.link else entry for entry in table.services)
     return replace(table, services=tuple(services))
@@ -88,7 +88,7 @@ def for_old_agent(table: ProxyTable) -> ProxyTable:
 def findings(view: View, reports: Mapping[str, ProxyReport]) -> Iterator[tuple[DomainState, Reason]]:
     """Yield what keeps the nodes' proxies from reaching the managers."""
     nodes, managers = proxy_nodes(view), [target.task_id for target in targets(view)]
-    if outdated := sorted(view.hostname(node.id) for node in nodes if not is_supported(node)):
+    if outdated := sorted(view.hostname(node.id) for node in nodes if not supports(node, Feature.UI_DOMAIN)):
         yield "warning", reason(Code.UI_NEEDS_UPGRADE, nodes=", ".join(outdated))
     reached = {
         (node.id, probe.task_id): probe.outcome == "reached"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import lru_cache
 from ipaddress import IPv4Network, ip_address
 
+from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import Node, NodeState, PeerEntry
 from pyswarm.specs import EncryptionMode
 
@@ -48,18 +49,13 @@ def is_private(node: Node) -> bool:
     return is_private_address(node.data_path_addr) and not node.addresses.translated
 
 
-def is_legacy(node: Node) -> bool:
-    """Return whether a node's agent is older than 0.4.0, and so ignores the peer table."""
-    return not node.description.project_files
-
-
 def is_legacy_manager(node: Node) -> bool:
     """Return whether a node could become a leader that sends no peer table."""
     has_registered = bool(node.data_path_addr) and node.status.state != NodeState.UNKNOWN
     return (
         has_registered
         and (node.spec.role == "manager" or node.manager_status is not None)
-        and is_legacy(node)
+        and not supports(node, Feature.PEER_TABLE)
     )
 
 

@@ -9,12 +9,13 @@ if TYPE_CHECKING:
 
 
 async def require_new_leader(client: Client, flag: str) -> None:
-    """Raise Conflict for a leader before 0.4.0, which would accept the request and ignore `flag`."""
-    from pyswarm.data_path import is_legacy
+    """Raise Conflict for a leader without the peer table, which would accept the request and ignore `flag`."""
+    from pyswarm.compatibility import Feature, supports
     from pyswarm.errors import Conflict
 
     for node in await client.nodes():
-        if node.manager_status is not None and node.manager_status.leader and is_legacy(node):
+        is_leader = node.manager_status is not None and node.manager_status.leader
+        if is_leader and not supports(node, Feature.PEER_TABLE):
             raise Conflict(
                 f"manager {node.description.hostname} is too old for {flag}: run `pyswarm upgrade` first"
             )

@@ -10,10 +10,11 @@ from dataclasses import dataclass, replace
 from manager import ui_domain
 from manager.certificates import schedule, sources
 from manager.dispatcher.members import healthy
-from manager.proxy_nodes import proxy_nodes, supports_domains
+from manager.proxy_nodes import proxy_nodes
 from manager.reachability import Reach, Reachability
 from manager.state import View
 from pyswarm.api import Domain, DomainState
+from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import Certificate, ProxyReport, Reason, RouteTraffic, Service
 from pyswarm.specs import STACK_LABEL, ProxySettings, Route
 from pyswarm.status import route_ports
@@ -67,7 +68,7 @@ def _blocks(problem: Reason, route: Route) -> bool:
 
 
 def _newer_options(view: View, route: Route) -> list[str]:
-    """Return the options that the route depends on and that a 0.3.0 proxy lacks."""
+    """Return the options that the route depends on and that need `Feature.PROXY_OPTIONS`."""
     settings = view.settings.proxy or ProxySettings()
     options = {
         "`protocol: https`": route.protocol == "https",
@@ -109,9 +110,8 @@ class _Proxies:
         self._proxies: list[_Proxy] = []
         self._nodes_by_problem: dict[Reason, list[str]] = defaultdict(list)
         self._outdated = sorted(
-            view.hostname(node.id) for node in proxy_nodes(view) if not ui_domain.is_supported(node)
+            view.hostname(node.id) for node in proxy_nodes(view) if not supports(node, Feature.PROXY_OPTIONS)
         )
-        """The names of the nodes whose proxy is that of 0.3.0."""
         for node in proxy_nodes(view):
             name, report = view.hostname(node.id), reports.get(node.id, ProxyReport())
             for each in report.routes:
@@ -121,7 +121,7 @@ class _Proxies:
             routes = {(each.service_id, each.host, each.path) for each in report.routes}
             self._proxies.append(_Proxy(routes, set(report.certificates), report.problems))
         for node in view.nodes():
-            if view.is_ready(node.id) and not supports_domains(node):
+            if view.is_ready(node.id) and not supports(node, Feature.DOMAINS):
                 outdated = reason(Code.PROXY_NEEDS_UPGRADE, version=node.description.engine_version)
                 self._nodes_by_problem[outdated].append(view.hostname(node.id))
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from manager.proxy_nodes import supports_domains
 from manager.state import View
+from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service
 from pyswarm.specs import ServiceSpec
@@ -53,7 +53,7 @@ def _how_to_move(spec: ServiceSpec, owner: ServiceSpec) -> str:
 
 def _check_managers(view: View, spec: ServiceSpec) -> None:
     for node in view.nodes():
-        if node.role == "manager" and not supports_domains(node):
+        if node.role == "manager" and not supports(node, Feature.DOMAINS):
             raise Conflict(
                 f"service {spec.name}: manager {view.hostname(node.id)} runs pyswarm "
                 f"{node.description.engine_version}, which does not support domains; none would be served "

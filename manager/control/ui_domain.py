@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from manager import ui_domain
 from manager.control.domains import check_ui_domain
 from manager.planner import Transaction
 from manager.state import View
+from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict
 from pyswarm.objects import Cluster, UiLink
 from pyswarm.transport import pki
@@ -38,7 +38,7 @@ def new_link(cluster_id: str, now: float, seal: Callable[[bytes], bytes]) -> UiL
 
 def _check(view: View, host: str) -> None:
     for node in view.nodes():
-        if node.role == "manager" and not ui_domain.is_supported(node):
+        if node.role == "manager" and not supports(node, Feature.UI_DOMAIN):
             raise Conflict(
                 f"manager {view.hostname(node.id)} runs pyswarm {node.description.engine_version}, which cannot "
                 "serve the web UI on a domain: run `pyswarm upgrade` first"

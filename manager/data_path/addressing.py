@@ -9,7 +9,8 @@ from ipaddress import ip_address
 from manager.data_path.paths import live_nodes
 from manager.state import View
 from pyswarm.api import SessionRequest
-from pyswarm.data_path import MAX_NODE_NUMBER, is_legacy, is_private_address, tunnel_address
+from pyswarm.compatibility import Feature, supports
+from pyswarm.data_path import MAX_NODE_NUMBER, is_private_address, tunnel_address
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeAddresses, NodeState
 from pyswarm.status.encryption import tunnel_obstacle
@@ -64,7 +65,7 @@ def assign(view: View, stored: Node, node: Node) -> list[Node]:
 
 
 def _inputs(node: Node) -> object:
-    return node.data_path_addr, node.addresses.translated, is_legacy(node)
+    return node.data_path_addr, node.addresses.translated, supports(node, Feature.PEER_TABLE)
 
 
 def _takes_tunnel_address(stored: Node, node: Node, rivals: Sequence[Node], *, usable: bool) -> bool:
@@ -72,7 +73,7 @@ def _takes_tunnel_address(stored: Node, node: Node, rivals: Sequence[Node], *, u
     with one address are a machine that has left and joined again."""
     if node.addresses.translated and rivals:
         return True
-    if is_legacy(node):
+    if not supports(node, Feature.PEER_TABLE):
         return False
     if ":" in node.data_path_addr:
         return True

@@ -1,6 +1,6 @@
-"""Keeps managers before 0.4.0 and encrypted paths out of the same cluster. Does no I/O.
+"""Keeps managers without the peer table and encrypted paths out of the same cluster. Does no I/O.
 
-Such a leader sends no peer table, so old and newly joined agents would send plain text. Whichever of the two comes
+Under such a leader, old and newly joined agents would send plain text. Whichever of the two comes
 second is refused."""
 
 from __future__ import annotations
@@ -9,7 +9,8 @@ from collections.abc import Iterable
 
 from manager.data_path.peers import registered_nodes
 from manager.state import View
-from pyswarm.data_path import is_legacy, is_legacy_manager
+from pyswarm.compatibility import Feature, supports
+from pyswarm.data_path import is_legacy_manager
 from pyswarm.errors import Conflict, NotAdmitted, Unavailable
 from pyswarm.objects import ENCRYPTED_SCHEMA, Node
 from pyswarm.status.encryption import encrypting_nodes, mode_of
@@ -23,14 +24,18 @@ def check_new_node(view: View, node: Node) -> None:
         raise NotAdmitted(_too_old(node))
     if encrypting_nodes(view.cluster, [node]) and (old := list(filter(is_legacy_manager, view.nodes()))):
         raise NotAdmitted(
-            f"the traffic of node {_names([node])} must be encrypted, which a manager older than 0.4.0 "
-            f"({_names(old)}) cannot ensure: run `pyswarm upgrade`, or demote that manager"
+            f"the traffic of node {_names([node])} must be encrypted, which a manager older than "
+            f"{Feature.PEER_TABLE.release} ({_names(old)}) cannot ensure: run `pyswarm upgrade`, or demote that manager"
         )
 
 
 def check_promotion(view: View, node: Node) -> None:
     """Raise Conflict if the node is too old to be a manager of this cluster."""
-    if node.data_path_addr and is_legacy(node) and encrypting_nodes(view.cluster, registered_nodes(view)):
+    if (
+        node.data_path_addr
+        and not supports(node, Feature.PEER_TABLE)
+        and encrypting_nodes(view.cluster, registered_nodes(view))
+    ):
         raise Conflict(_too_old(node))
 
 

@@ -1,4 +1,4 @@
-"""Keeps agents before 0.4.0 from sending plain text where encryption is due. Does no I/O.
+"""Keeps agents without the peer table from sending plain text where encryption is due. Does no I/O.
 
 Such an agent sends plain VXLAN to every node in its tables, so the leader leaves those nodes out."""
 

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from manager.state import Changed, View
-from pyswarm.data_path import is_legacy, is_private, is_private_address, needs_tunnel
+from pyswarm.compatibility import Feature, supports
+from pyswarm.data_path import is_private, is_private_address, needs_tunnel
 from pyswarm.objects import Cluster, Network, Node, NodeState, PathReport, PeerEntry, PeerTable
 
 MAX_CANDIDATES = 8
@@ -106,7 +107,7 @@ def _inputs(obj: object) -> object:
 
 def _relays(node: Node) -> bool:
     is_manager = node.role == node.spec.role == "manager"
-    return is_manager and bool(node.description.wireguard_key) and not is_legacy(node)
+    return is_manager and bool(node.description.wireguard_key) and supports(node, Feature.PEER_TABLE)
 
 
 def _plain_entry(node: Node) -> PeerEntry:
@@ -118,7 +119,7 @@ def _plain_entry(node: Node) -> PeerEntry:
         local_addr=node.data_path_addr,
         number=node.number,
         private=is_private(node),
-        legacy=is_legacy(node),
+        legacy=not supports(node, Feature.PEER_TABLE),
         observed_addr="" if observed == node.data_path_addr or ":" in observed else observed,
     )
 

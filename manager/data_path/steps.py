@@ -12,7 +12,8 @@ from itertools import chain, islice
 from manager.data_path.paths import live_nodes, tunnel_paths
 from manager.data_path.peers import registered_nodes
 from manager.state import View
-from pyswarm.data_path import is_legacy, is_legacy_manager, needs_tunnel
+from pyswarm.compatibility import Feature, supports
+from pyswarm.data_path import is_legacy_manager, needs_tunnel
 from pyswarm.errors import Conflict
 from pyswarm.objects import (
     ENCRYPTED_SCHEMA,
@@ -79,7 +80,9 @@ def waiting_for(view: View, cluster: Cluster, reports: Mapping[str, PathReport])
     behind = (
         reason(Code.ENCRYPTION_NOT_APPLIED, node=view.hostname(node.id))
         for node in live_nodes(view)
-        if serial and not is_legacy(node) and reports.get(node.id, PathReport()).applied != serial
+        if serial
+        and supports(node, Feature.PEER_TABLE)
+        and reports.get(node.id, PathReport()).applied != serial
     )
     unverified = _unverified(view, reports, mode_of(cluster.spec)) if is_verifying(cluster) else ()
     return tuple(islice(chain(unverified, behind), MAX_LISTED))
@@ -116,7 +119,7 @@ def advance(view: View, cluster: Cluster, reports: Mapping[str, PathReport], *, 
 
 
 def _schema(view: View, cluster: Cluster) -> int:
-    """Return the schema number, which locks out managers before 0.4.0 for as long as they would undo encryption."""
+    """Return the schema number, which locks out older managers for as long as they would undo encryption."""
     nodes = registered_nodes(view)
     if not encrypting_nodes(cluster, nodes):
         return 1 if cluster.schema_version == ENCRYPTED_SCHEMA else cluster.schema_version

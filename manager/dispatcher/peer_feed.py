@@ -12,7 +12,8 @@ from dataclasses import replace
 from manager.data_path import legacy
 from manager.data_path.peers import PeerDirectory
 from manager.state import View
-from pyswarm.data_path import is_legacy, needs_tunnel
+from pyswarm.compatibility import Feature, supports
+from pyswarm.data_path import needs_tunnel
 from pyswarm.objects import Assignments, Node, PeerTable
 
 MAX_IMMEDIATE = 50
@@ -28,7 +29,7 @@ class PeerFeed:
         self._send, self._restart = send, restart
         self._sent: dict[str, PeerTable] = {}
         self._hidden: dict[str, frozenset[str]] = {}
-        """For each agent before 0.4.0, the nodes that are left out of its tables."""
+        """For each agent without the peer table, the nodes that are left out of its tables."""
         self._encrypting = False
         self._timer: asyncio.TimerHandle | None = None
 
@@ -37,7 +38,7 @@ class PeerFeed:
         self.close(node_id)
         self.refresh(view)
         self.announce()
-        if (node := view.node(node_id)) is not None and is_legacy(node):
+        if (node := view.node(node_id)) is not None and not supports(node, Feature.PEER_TABLE):
             self._hidden[node_id] = self._hidden_from(node)
             return self.completed(view, node_id, assignments)
         self._sent[node_id] = self.directory.table

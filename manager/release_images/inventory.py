@@ -12,6 +12,7 @@ from manager.controller import Controller
 from manager.planner import Transaction
 from manager.release_images.plan import added_images, refuse_lost_images
 from pyswarm.api.node_commands import DescribeImage, InspectImage, Located, LocateImages, ResolveImage
+from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.specs import ServiceSpec
 
@@ -38,9 +39,8 @@ class Inventory:
         return sorted(node.id for node in view.nodes() if view.is_ready(node.id))
 
     def tracks_images(self, node_id: str) -> bool:
-        """Return whether a node knows `LocateImages` and `CollectImages`, which came with project files in 0.4.0."""
-        node = self._controller.state.view.node(node_id)
-        return node is not None and node.description.project_files
+        """Return whether a node knows `LocateImages` and `CollectImages`."""
+        return supports(self._controller.state.view.node(node_id), Feature.RELEASE_IMAGES)
 
     async def survey(self, images: Collection[str]) -> Survey:
         nodes, references = self.ready_nodes() if images else [], tuple(sorted(images))

@@ -16,7 +16,8 @@ from manager.scheduler.usage import HostPort, Load, Usage, host_ports, volumes_o
 from manager.scheduler.volume_affinity import Homes, exclusive_volume
 from manager.state import Changed, View
 from pyswarm.bundles import is_project_mount
-from pyswarm.data_path import is_legacy, needs_tunnel
+from pyswarm.compatibility import Feature, supports
+from pyswarm.data_path import needs_tunnel
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Reason, Service, Task, TaskState
 from pyswarm.specs import EncryptionMode, GenericResource
@@ -269,7 +270,7 @@ def plugins(static: Static, node: Node) -> Reason | None:
 def wireguard(static: Static, node: Node) -> Reason | None:
     """Require WireGuard on the node if the task is on an encrypted network, or all of the node's paths are."""
     tunnel_only = static.encryption is not None and needs_tunnel(static.encryption, node)
-    if tunnel_only and is_legacy(node):
+    if tunnel_only and not supports(node, Feature.PEER_TABLE):
         return _refusal(Code.ENCRYPTION_UNSUPPORTED)
     if (static.encrypted or tunnel_only) and not node.description.wireguard_key:
         return _refusal(Code.MISSING_WIREGUARD)
@@ -300,7 +301,7 @@ def socket(static: Static, node: Node) -> Reason | None:
 
 def project_files(static: Static, node: Node) -> Reason | None:
     """Require an agent that can mount bundles and project volumes, if the task has any."""
-    if static.project_files and not node.description.project_files:
+    if static.project_files and not supports(node, Feature.PROJECT_FILES):
         return _refusal(Code.PROJECT_FILES_UNSUPPORTED)
     return None
 

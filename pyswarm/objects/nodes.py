@@ -72,9 +72,8 @@ class NodeDescription(Message):
     volume's data if they have no record of which node holds it. That is the case for volumes of removed stacks, and for
     volumes created by pyswarm versions that kept no such record."""
     volume_filesystem: str = ""
-    """The type of the file system that holds the node's volumes. Agents before 0.3.0 report "". The managers also take
-    "" to mean that the agent lacks two features: transferring only the changed blocks of a file, and taking a snapshot
-    of several volumes at once."""
+    """The type of the file system that holds the node's volumes. Never "" from an agent that knows this field, which
+    `pyswarm.compatibility` relies on."""
     volume_reflinks: bool = False
     """Whether the file system that holds the node's volumes can clone files (reflinks). If so, a volume's snapshot
     pauses its containers only briefly."""
@@ -84,10 +83,9 @@ class NodeDescription(Message):
     """The volumes that remain on the machine from an earlier membership in a cluster. Maps each volume's name to the
     node id that the machine had at that time."""
     preflight: bool = False
-    """Whether the agent can run a preflight check for a replacement task (`Task.preflight_for`). Agents before 0.3.0
-    cannot."""
+    """Whether the agent can run a preflight check for a replacement task (`Task.preflight_for`)."""
     project_files: bool = False
-    """Whether the agent supports mounts with a `project_path`. Agents before 0.4.0 do not."""
+    """Whether the agent supports mounts with a `project_path`. `pyswarm.compatibility` infers more from it."""
     mtu: int = 0
     """The MTU of the interface that carries overlay traffic; 0 if unknown."""
 

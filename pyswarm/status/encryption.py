@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from pyswarm.data_path import is_legacy, is_legacy_manager, needs_tunnel
+from pyswarm.compatibility import Feature, supports
+from pyswarm.data_path import is_legacy_manager, needs_tunnel
 from pyswarm.objects import Cluster, Finding, Node, Reason
 from pyswarm.specs import ClusterSpec, EncryptionMode
 from pyswarm.status.codes import Code
@@ -28,7 +29,7 @@ def encrypting_nodes(cluster: Cluster | None, nodes: Iterable[Node]) -> list[Nod
 def tunnel_obstacle(node: Node) -> Reason | None:
     """Return why a node cannot send all of its overlay traffic through the tunnel, or None if it can."""
     name = node.description.hostname or node.id
-    if is_legacy(node):
+    if not supports(node, Feature.PEER_TABLE):
         return reason(Code.NODE_TOO_OLD_TO_ENCRYPT, node=name)
     return None if node.description.wireguard_key else reason(Code.NODE_CANNOT_ENCRYPT, node=name)
 
@@ -57,8 +58,8 @@ def _legacy_manager_finding(nodes: Iterable[Node]) -> Finding | None:
         return None
     return Finding(
         check="encryption",
-        text=f"while a manager older than 0.4.0 ({', '.join(names)}) leads, a node that joins or changes its address "
-        "is not protected by encryption, and may be unreachable",
+        text=f"while a manager older than {Feature.PEER_TABLE.release} ({', '.join(names)}) leads, a node that joins "
+        "or changes its address is not protected by encryption, and may be unreachable",
         remedy="Run `pyswarm upgrade`, or demote it.",
     )
 

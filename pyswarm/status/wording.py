@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
+from pyswarm.compatibility import Feature
 from pyswarm.objects import Reason
 from pyswarm.status.codes import Code
 
@@ -88,7 +89,7 @@ TEXT: dict[str, Template] = {
     Code.ENCRYPTION_UNSUPPORTED: "too old to encrypt traffic between nodes (run `pyswarm upgrade`)",
     Code.MISSING_DEVICE: "without {device}",
     Code.MISSING_DOCKER_SOCKET: "without Docker's socket (managers have it, and workers labelled {label}=true)",
-    Code.PROJECT_FILES_UNSUPPORTED: "too old to mount a project's files (upgrade to 0.4.0)",
+    Code.PROJECT_FILES_UNSUPPORTED: f"too old to mount a project's files (upgrade to {Feature.PROJECT_FILES.release})",
     Code.VOLUME_ELSEWHERE: "not holding the volume {volume}",
     Code.VOLUME_BUSY: "still using the volume {volume} for a removed task",
     Code.PREVIOUS_TASK_STOPPING: "still stopping the previous task",
