@@ -10,6 +10,7 @@ from compose.convert import StackSpecs, convert_stack
 from compose.plan import StackPlan, StackState, Versions, plan_stack, versions_in, with_retries
 from compose.project import Project
 from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse
+from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.references import tagged
 from pyswarm.objects import Config, Network, Secret, Service, Volume
@@ -67,18 +68,17 @@ async def check(managers: Managers, request: DeployRequest, volumes: Sequence[st
         answer = await managers.deploy(replace(request, dry_run=True, resolve_image="never", built_images=()))
     except Invalid as error:
         raise Invalid("\n".join((str(error), *problems))) from None
-    if not answer.keeps_revisions and _needs_revisions(request):
+    if not supports(answer, Feature.RELEASE_OPTIONS) and _needs_revisions(request):
         problems.append(
             "--atomic, x-pyswarm.pre_deploy and secret placeholders from an exported stack need pyswarm "
-            "0.3.0 on the managers: run `pyswarm upgrade` first"
+            f"{Feature.RELEASE_OPTIONS.release} on the managers: run `pyswarm upgrade` first"
         )
     if problems:
         raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
 
 
 def _needs_revisions(request: DeployRequest) -> bool:
-    """Return whether the deploy uses a feature that managers older than 0.3.0 would silently ignore. These features
-    are:
+    """Return whether the deploy uses a feature that older managers would silently ignore. These features are:
 
     - `--atomic`;
     - `pre_deploy` commands;

@@ -61,6 +61,8 @@ def missed_lines(stored: list[str], shown: int, last: str) -> list[str]:
 async def _stored_output(client: Client, revision: StackRevision, service: str) -> str:
     try:
         log = await client.release_log(revision.stack, revision.number)
-    except PyswarmError:  # managers before 0.4.0 keep only the last lines
+    except (
+        PyswarmError
+    ):  # the last lines will do, whether the log is unreadable or Feature.RELEASE_LOGS missing
         return revision.output
     return "".join(s.text for s in log.sections if (s.phase, s.service) == ("pre_deploy", service))

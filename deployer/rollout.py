@@ -65,7 +65,7 @@ class Rollout:
         if response.stack_revision is not None:
             await self.follow(response.stack_revision, response)
         elif ids := await self._service_ids(request.stack, [spec.name for spec in request.services]):
-            wait = Wait(services=ids, timeout=self.timeout)  # managers before 0.3.0 keep no revisions
+            wait = Wait(services=ids, timeout=self.timeout)  # the managers lack Feature.REVISIONS
             await converged(self.client, wait, SystemClock(), _ProgressEvents(self.on_event))
 
     async def follow(self, revision: StackRevision, response: DeployResponse | None = None) -> None:

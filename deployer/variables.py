@@ -14,17 +14,18 @@ from compose.errors import ComposeErrors
 from compose.read import decode
 from deployer.loading import Stack
 from pyswarm.api import GitInputs, SourceFile, StackSources
-from pyswarm.errors import Invalid, PermissionDenied, UnknownRequest
+from pyswarm.compatibility import Feature
+from pyswarm.errors import Invalid, PermissionDenied
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
 
 async def stored(client: Client, stack: str) -> Mapping[str, str]:
-    """Return the stack's stored variables. Managers before 0.4.0 have none, and a viewer's plan does without them."""
+    """Return the stack's stored variables. A viewer's plan does without them."""
     try:
         return await client.variables(stack, reveal=True)
-    except (UnknownRequest, PermissionDenied):
+    except (Feature.STORED_VARIABLES.refusal, PermissionDenied):
         return {}
 
 
@@ -49,7 +50,7 @@ async def refusal(client: Client, stack: Stack) -> str:
         return ""
     try:
         history = await client.revisions(stack.name)
-    except UnknownRequest:
+    except Feature.REVISIONS.refusal:
         return ""
     revision = next((r for r in reversed(history) if r.applied_at and r.has_sources), None)
     if revision is None:

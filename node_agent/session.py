@@ -29,6 +29,7 @@ from pyswarm.api import (
     methods,
 )
 from pyswarm.clock import Clock, in_step
+from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import Background, run_isolated
 from pyswarm.errors import Cloned, Contested, NotAdmitted, PyswarmError, Removed, Unavailable
 from pyswarm.host.telemetry import leaves
@@ -430,7 +431,7 @@ class Session:
     async def _report_description(self, stub: Stub, first: SessionMessage) -> None:
         while True:
             await self._description_changed.wait()
-            if not first.takes_descriptions:
+            if not supports(first, Feature.DESCRIPTION_UPDATES):
                 self.reconnect(
                     "this node's description has changed, and the manager runs an older version that "
                     "accepts a new description only in a new session"

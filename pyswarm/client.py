@@ -83,7 +83,8 @@ from pyswarm.api import (
     VariablesRequest,
     methods,
 )
-from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable, UnknownRequest
+from pyswarm.compatibility import Feature
+from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
 from pyswarm.objects import (
     Channel,
     Cluster,
@@ -489,7 +490,7 @@ class Client:
         """Return the `Release.start` of a deploy that begins now."""
         try:
             return (await self._stub.unary(methods.REVISIONS, RevisionsRequest(stack=stack))).start
-        except UnknownRequest:
+        except Feature.REVISIONS.refusal:
             return None
 
     async def abandon_deploy(self, stack: str) -> None:

@@ -19,6 +19,7 @@ from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from pyswarm import hostport
 from pyswarm.api.node_commands import ForwardPort
+from pyswarm.compatibility import Feature
 from pyswarm.concurrency import Background, first_result
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, PyswarmError
 from pyswarm.objects import Node, Task
@@ -92,18 +93,19 @@ def _listen_error(error: OSError, address: str, local: int, port: int) -> Confli
 
 async def _check_access(client: Client, task: Task) -> None:
     """Fail now, instead of at the first connection, if the user's role or the node's version is insufficient."""
+    release = Feature.PORT_FORWARD.release
     try:
         await node_client.ask(client, ForwardPort(task=task.id), node=task.node_id)
     except PermissionDenied:
         raise PermissionDenied(
             f"you may not forward ports to {task.name}: this requires the operator role for its stack, or the admin "
-            "role if the container has privileges on its node or the managers are older than 0.4.0"
+            f"role if the container has privileges on its node or the managers are older than {release}"
         ) from None
-    except Invalid:  # the node does not know the command
+    except Feature.PORT_FORWARD.refusal:
         node = await client.get(Node, task.node_id)
         raise Conflict(
-            f"port-forward needs pyswarm 0.4.0 or newer on node {node.description.hostname}, where {task.name} runs: "
-            "see `pyswarm upgrade`"
+            f"port-forward needs pyswarm {release} or newer on node {node.description.hostname}, where {task.name} "
+            "runs: see `pyswarm upgrade`"
         ) from None
 
 

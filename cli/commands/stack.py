@@ -23,9 +23,10 @@ from cli.commands.completion import complete_stacks
 from cli.lazy import Entry, LazyGroup
 from cli.output.table import Layout, formatted, row
 from cli.parsing.parameters import DURATION
+from pyswarm.compatibility import Feature
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import NotFound, UnknownRequest
+from pyswarm.errors import NotFound
 from pyswarm.specs import STACK_LABEL
 from pyswarm.validation.stacks import action_line, check_name
 
@@ -156,7 +157,7 @@ async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: 
         for action in response.actions:
             click.echo(action_line(replace(action, action="remove")))
         removed.append(name)
-        with suppress(UnknownRequest):
+        with suppress(Feature.STORED_VARIABLES.refusal):
             if await client.variables(name):
                 warn(f"note: its variables are kept: remove them with `pyswarm stack env unset --all {name}`")
     if not detach:

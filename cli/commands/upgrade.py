@@ -15,9 +15,10 @@ from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.machine import packages
 from cli.machine.status_line import StatusLine
-from cli.machine.upgrading import Step, Upgrade, check_keeps_encryption, downgrade_warning, encrypts_paths
+from cli.machine.upgrading import Step, Upgrade, check_keeps_encryption, downgrade_warning
 from node_agent.self_update.installing import RECONNECT_TIMEOUT
 from pyswarm.client import Client
+from pyswarm.compatibility import Feature
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Unavailable
 from pyswarm.status.encryption import plain_text_warnings
@@ -59,7 +60,7 @@ async def upgrade(
     status = StatusLine(sys.stderr, clock)
     with tempfile.TemporaryDirectory() as name:
         chosen = packages.resolve(what, Path(name))
-        if not encrypts_paths(chosen.version):
+        if not Feature.PEER_TABLE.is_in(chosen.version):
             check_keeps_encryption((await client.info()).cluster, await client.nodes(), chosen.version)
         run = Upgrade(client, chosen, clock, timeout=timeout, scratch=Path(name), show=status.show)
         async with run_concurrently(status.tick()):
@@ -74,7 +75,7 @@ async def upgrade(
             finally:
                 status.clear()
                 await run.clean_up()
-    if encrypts_paths(chosen.version):
+    if Feature.PEER_TABLE.is_in(chosen.version):
         with suppress(Unavailable):  # the upgrade itself has succeeded
             for warning in plain_text_warnings((await client.info()).cluster, await client.nodes()):
                 click.echo(f"Warning: {warning}", err=True)

@@ -68,7 +68,7 @@ async def _fetch_cluster(client: Client, now: float) -> Cluster:
     domains = await client.domains() if has_domains(info.cluster, known.services.values()) else ()
     repositories: Sequence[GitSource] = ()
     revisions: Sequence[StackRevision] = ()
-    with suppress(PyswarmError):  # managers older than 0.3.0 do not have these RPCs
+    with suppress(PyswarmError):  # optional details, and the managers may lack Feature.REVISIONS
         revisions = await client.revisions()
         repositories = await client.git_sources()
     return Cluster(

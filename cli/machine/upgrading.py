@@ -7,7 +7,6 @@ import contextlib
 import dataclasses
 import enum
 import hashlib
-import re
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -19,6 +18,7 @@ from node_agent.self_update import packing
 from pyswarm.api.node_commands import ConfirmUpgrade, DescribeProgram, TakePackage
 from pyswarm.api.node_commands import Upgrade as Install
 from pyswarm.clock import Clock
+from pyswarm.compatibility import Feature, release_numbers
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.objects import Cluster, Node, NodeState, TaskState
@@ -62,7 +62,7 @@ class Step:
     node: Node
     files: Sequence[Path]
     legacy: bool = False
-    """Whether it runs 0.1.0, which has no upgrade command."""
+    """Whether the node has no upgrade command."""
 
     @property
     def name(self) -> str:
@@ -100,7 +100,8 @@ def health_problem(node: Node, nodes: Sequence[Node]) -> str:
 
 def downgrade_warning(nodes: Iterable[Node], version: str) -> str:
     """Return a warning if any of the nodes runs a newer release than `version`, or "". Does no I/O."""
-    newer = [node for node in nodes if _release(node.description.engine_version) > _release(version)]
+    target = release_numbers(version)
+    newer = [node for node in nodes if release_numbers(node.description.engine_version) > target]
     if not newer:
         return ""
     names = ", ".join(f"{name_of(node)} ({node.description.engine_version})" for node in newer)
@@ -108,11 +109,6 @@ def downgrade_warning(nodes: Iterable[Node], version: str) -> str:
         f"Warning: {version} is a downgrade for {names}. An older version ignores newer settings, and its managers "
         "refuse to lead if the stored state has a newer schema. Run `pyswarm backup` first."
     )
-
-
-def encrypts_paths(version: str) -> bool:
-    """Return whether a version follows the cluster's encryption mode."""
-    return _release(version) >= (0, 4)
 
 
 def check_keeps_encryption(cluster: Cluster | None, nodes: Iterable[Node], old_version: str) -> None:
@@ -124,12 +120,6 @@ def check_keeps_encryption(cluster: Cluster | None, nodes: Iterable[Node], old_v
             else "run `pyswarm swarm update --data-path-encryption off`"
         )
         raise Conflict(f"{old_version} cannot encrypt the traffic of {', '.join(names)}: first {fix}")
-
-
-def _release(version: str) -> tuple[int, ...]:
-    """Return the leading numbers of a version: (0, 3, 0) for `0.3.0rc1`."""
-    found = re.match(r"\d+(\.\d+)*", version)
-    return tuple(map(int, found[0].split("."))) if found else ()
 
 
 class Upgrade:
@@ -189,7 +179,7 @@ class Upgrade:
         return [each for each in results if isinstance(each, Step)]
 
     async def clean_up(self) -> None:
-        """Remove the temporary container image that was used to upgrade the nodes that ran pyswarm 0.1.0."""
+        """Remove the temporary container image that was used to upgrade the nodes without an upgrade command."""
         for node in self._legacy_nodes:
             await legacy_upgrade.clean(self._client, node)
 
@@ -232,11 +222,10 @@ class Upgrade:
                 return step
 
     async def _installed(self, node: Node) -> packing.Installed | None:
-        """Ask a node how pyswarm is installed on it. Returns None if the node runs 0.1.0, which does not support this
-        request."""
+        """Ask a node how pyswarm is installed on it. Returns None if it has no upgrade command."""
         try:
             program = await ask(self._client, DescribeProgram(), node=node.id)
-        except Invalid:
+        except Feature.UPGRADE_COMMAND.refusal:
             return None
         return packing.Installed(*(program[field.name] for field in dataclasses.fields(packing.Installed)))
 
@@ -365,7 +354,7 @@ class Upgrade:
         """Return the phase of the node's installer (`node_agent.self_update.installing.Phase`), and its text."""
         try:
             program = await ask(self._client, DescribeProgram(), node=step.node.id)
-        except Invalid:  # the node runs 0.1.0
+        except Feature.UPGRADE_COMMAND.refusal:
             return "none", ""
         return program["upgrade"]["phase"], program["upgrade"]["text"]
 

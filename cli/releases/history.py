@@ -14,6 +14,7 @@ from cli.lazy import GoCommand
 from cli.output.table import Layout, formatted, row
 from cli.parsing.parameters import DURATION
 from pyswarm.api import DeployResponse, RevisionContent
+from pyswarm.compatibility import Feature, supports
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import Invalid, NoSuchObject, NotFound
@@ -163,8 +164,9 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
     revisions = await history_of(client, name)
     keep_secrets = options["keep_secrets"]
     planned = await client.rollback_stack(name, number or 0, dry_run=True, keep_secrets=keep_secrets)
-    if keep_secrets and planned.restored is None:
-        raise Invalid("--keep-secrets needs pyswarm 0.4.0 on the managers: run `pyswarm upgrade` first")
+    if keep_secrets and not supports(planned, Feature.KEEP_SECRETS):
+        release = Feature.KEEP_SECRETS.release
+        raise Invalid(f"--keep-secrets needs pyswarm {release} on the managers: run `pyswarm upgrade` first")
     target = _revision_of(planned).restores
     warn(f"Rolling {name} back to revision {target} on {current_app().cluster_description}")
     if dry_run or not options["quiet"]:

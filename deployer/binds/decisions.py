@@ -13,6 +13,7 @@ from deployer.binds.content import DATABASE_SUFFIXES, Content
 from deployer.binds.declared import Bind, below
 from deployer.binds.deployed import Deployed, Sends
 from deployer.binds.nodes import Presence
+from pyswarm.compatibility import Feature
 from pyswarm.errors import Invalid
 from pyswarm.validation.mount_options import FILE_SUFFIXES
 
@@ -95,7 +96,8 @@ def _on_node(bind: Bind, facts: Facts, parents: Mapping[str, Decision]) -> OnNod
             )
         return OnNode(bind.source, "you chose so")
     if facts.old_nodes and not converted:
-        why = f"sending it needs pyswarm 0.4.0 on {', '.join(facts.old_nodes)} (`pyswarm upgrade`)"
+        release = Feature.PROJECT_FILES.release
+        why = f"sending it needs pyswarm {release} on {', '.join(facts.old_nodes)} (`pyswarm upgrade`)"
         if bind.mode or not facts.is_local:
             raise Invalid(f"{bind.path}: {why}")
         return OnNode(bind.source, why)

@@ -11,6 +11,7 @@ from compose.convert import StackSpecs
 from deployer.binds.placement import Cluster, PathPlacement, node_binds
 from deployer.events import Listener, Notice
 from pyswarm.api.node_commands import PathStatus, ProbePaths
+from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import PermissionDenied, PyswarmError
 from pyswarm.host.path_status import path_status
 from pyswarm.objects import Node, NodeState
@@ -37,7 +38,7 @@ class Presence:
 
 
 async def probe(client: Client, paths: Sequence[str], on_event: Listener) -> Mapping[str, Sequence[Presence]]:
-    """Return the nodes on which each path exists. Only administrators learn anything, and only from 0.4.0 agents."""
+    """Return the nodes on which each path exists. Only administrators learn anything."""
     nodes = sorted(await client.nodes(), key=lambda node: node.description.hostname) if paths else []
     answers = await _ask(client, nodes, paths, on_event)
     local = await asyncio.to_thread(lambda: {path: _local_identity(path) for path in paths})
@@ -67,7 +68,9 @@ async def place(
     if not paths or project is None:
         return specs
     nodes = await client.nodes()
-    upgraded = all(node.description.project_files for node in nodes if node.status.state == NodeState.READY)
+    upgraded = all(
+        supports(node, Feature.BIND_PROBES) for node in nodes if node.status.state == NodeState.READY
+    )
     cluster = Cluster(
         nodes=nodes,
         answers=await _ask(client, nodes, paths, on_event) if upgraded else {},
@@ -107,7 +110,7 @@ async def _ask(
 
     async with asyncio.TaskGroup() as group:
         for node in nodes:
-            if node.id not in failures and node.description.project_files:
+            if node.id not in failures and supports(node, Feature.BIND_PROBES):
                 group.create_task(ask(node))
     for node in nodes:
         if node.id in failures and not denied:

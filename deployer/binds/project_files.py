@@ -17,6 +17,7 @@ from deployer.binds.deployed import Deployed, content_path
 from deployer.binds.mounts import Layout
 from deployer.events import BindDecided, Listener, Notice
 from deployer.loading import Stack
+from pyswarm.compatibility import Feature, supports
 from pyswarm.docker import human
 from pyswarm.objects import NodeState
 from pyswarm.specs import ServiceSpec
@@ -92,13 +93,15 @@ async def _gather(
     undecided = [
         b.source for b in binds if reader.is_local and not b.mode and not deployed.is_converted(b.path)
     ]
-    ready = (node.description for node in await client.nodes() if node.status.state == NodeState.READY)
+    ready = (node for node in await client.nodes() if node.status.state == NodeState.READY)
     return Facts(
         binds=binds,
         contents=await asyncio.to_thread(lambda: {bind.path: read(bind) for bind in binds}),
         deployed=deployed,
         on_nodes=await nodes.probe(client, undecided, on_event),
-        old_nodes=sorted(node.hostname for node in ready if not node.project_files),
+        old_nodes=sorted(
+            node.description.hostname for node in ready if not supports(node, Feature.PROJECT_FILES)
+        ),
         is_local=reader.is_local,
     )
 

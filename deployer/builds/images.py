@@ -13,6 +13,7 @@ from deployer import credentials
 from deployer.builds.parallel import run_builds
 from deployer.builds.submit import build_on, request_for
 from deployer.events import BuildFinished, BuildOutput, BuildStarted, Event, Listener, Notice
+from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import PyswarmError, reworded
 from pyswarm.images.references import tagged
 from pyswarm.specs import ServiceSpec, with_container
@@ -42,8 +43,9 @@ async def build_images(
     if not builds:
         return {}
     auths = credentials.registry_auths(lambda text: on_event(Notice(text))) if logins is None else logins
-    # Nodes learned this argument together with project files. Older ones refuse it.
-    for_deploy = for_deploy and all(manager.description.project_files for manager in await client.managers())
+    for_deploy = for_deploy and all(
+        supports(manager, Feature.RELEASE_IMAGES) for manager in await client.managers()
+    )
     digests: dict[str, str] = {}
     image_ids: dict[str, str] = {}
 

@@ -15,6 +15,7 @@ from typing import IO, TYPE_CHECKING
 from deployer.builds import context_archive
 from deployer.builds.context_sync import LocalContext
 from pyswarm.api.node_commands import BuildImage, Built, build_secret
+from pyswarm.compatibility import Feature
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import PACKED
 from pyswarm.images.dockerignore import dockerfile_text
@@ -100,7 +101,7 @@ async def _build_from_mirror(
     """Build an image from the node's copy of the build context (its mirror), sending only the files that changed.
 
     Returns None if the context must be sent as an archive instead: it contains devices or named pipes, it has too many
-    files, or the node runs a pyswarm older than 0.3.0.
+    files, or the node keeps no mirrors.
     """
     context_dir = Path(request.context)
     context_archive.require_directories(context_dir, extra_contexts)
@@ -114,7 +115,7 @@ async def _build_from_mirror(
     question = replace(request, context="-", dockerfile=name, dockerfile_inline=text, mirror=context.name)
     try:
         return await node_client.converse(client, question, context.dialogue, node=node, say=on_progress)
-    except Invalid:
+    except Feature.BUILD_MIRRORS.refusal:
         if context.accepted:
             raise
         return None

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from pyswarm.errors import UnknownRequest
+from pyswarm.compatibility import Feature
 from pyswarm.objects import Node
 from pyswarm.status.peer_paths import PathMap
 
@@ -15,8 +15,8 @@ if TYPE_CHECKING:
 
 
 async def fetch_paths(client: Client, nodes: Sequence[Node]) -> PathMap:
-    """Return the paths between the cluster's nodes. Managers before 0.4.0 know of no tunnels."""
+    """Return the paths between the cluster's nodes."""
     if len(nodes) > 1:
-        with suppress(UnknownRequest):
+        with suppress(Feature.PATH_REPORTS.refusal):
             return PathMap.of_nodes(nodes, (await client.paths()).reports)
     return PathMap.of_nodes(nodes, ())
