@@ -1,0 +1,72 @@
+"""The features that nodes and managers of each release are found to have."""
+
+import pytest
+
+from pyswarm import __version__
+from pyswarm.api import DeployResponse, RevisionContent, SessionMessage
+from pyswarm.compatibility import OLDEST_PEER, Feature, Introduced, Reported, supports
+from pyswarm.objects import Node, NodeDescription
+
+FEATURES = {name: value for name, value in vars(Feature).items() if isinstance(value, Introduced)}
+IN_RESPONSES = {
+    "DESCRIPTION_UPDATES": (
+        SessionMessage(session_id="s"),
+        SessionMessage(session_id="s", takes_descriptions=True),
+    ),
+    "RELEASE_OPTIONS": (DeployResponse(), DeployResponse(keeps_revisions=True)),
+    "KEEP_SECRETS": (DeployResponse(), DeployResponse(restored=RevisionContent())),
+}
+OF_NODES = {name for name in FEATURES.keys() - IN_RESPONSES.keys() if isinstance(FEATURES[name], Reported)}
+
+FIELDS_0_3 = {"volume_filesystem": "ext4", "preflight": True}
+FIELDS_0_4 = {**FIELDS_0_3, "project_files": True}
+ADDED_IN_0_3 = {
+    "BACKUP_SERIES",
+    "BLOCK_TRANSFER",
+    "DIRECT_IMAGE_TRANSFER",
+    "DOMAINS",
+    "KEPT_REPLICAS",
+    "PORT_RANGES",
+    "PREFLIGHT",
+    "VOLUME_GROUPS",
+}
+
+
+def features_of(node):
+    return {name for name in OF_NODES if supports(node, FEATURES[name])}
+
+
+@pytest.mark.parametrize(
+    ("version", "fields", "expected"),
+    [
+        ("0.1.0", {}, set()),
+        ("0.2.0", {}, set()),
+        ("0.2.0.1", {}, set()),
+        ("0.3.0rc1", FIELDS_0_3, ADDED_IN_0_3),
+        ("0.3.0", FIELDS_0_3, ADDED_IN_0_3),
+        ("0.4.0", FIELDS_0_4, OF_NODES),
+        ("0.5.0.1", FIELDS_0_4, OF_NODES),
+        ("0.10.0", FIELDS_0_4, OF_NODES),
+        ("9.0", FIELDS_0_4, OF_NODES),
+    ],
+)
+def test_a_node_has_the_features_of_its_release(version, fields, expected):
+    assert (
+        features_of(Node(id="n", description=NodeDescription(engine_version=version, **fields))) == expected
+    )
+    assert {name for name in OF_NODES if FEATURES[name].is_in(version)} == expected
+
+
+def test_a_node_without_a_description_blocks_no_domain_and_has_nothing_else():
+    assert features_of(Node(id="n")) == {"DOMAINS", "PROXY_OPTIONS", "UI_DOMAIN"}
+    assert features_of(None) == set()
+
+
+@pytest.mark.parametrize("name", IN_RESPONSES)
+def test_a_response_shows_its_senders_feature(name):
+    assert [supports(response, FEATURES[name]) for response in IN_RESPONSES[name]] == [False, True]
+
+
+def test_this_release_has_every_feature_and_every_fallback_is_still_needed():
+    assert [name for name, feature in FEATURES.items() if not feature.is_in(__version__)] == []
+    assert [name for name, feature in FEATURES.items() if feature.is_in(OLDEST_PEER)] == []
