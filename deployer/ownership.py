@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from deployer import commit
+from deployer import git_queries
 from deployer.events import Listener, Notice
 from deployer.loading import Stack
 from pyswarm.api import StackSources
@@ -37,7 +37,7 @@ async def check(client: Client, stack: Stack, running: Sequence[ServiceSpec], on
     same_project = project.has_own_name and names <= defined
     if previous is not None and not same_project:
         same_project = _contents(previous) == _contents(sources) or await asyncio.to_thread(
-            commit.is_clone, Path(project.directory), _directory(previous), previous_commit
+            git_queries.is_clone, Path(project.directory), _directory(previous), previous_commit
         )
     if not same_project:
         raise name_taken(stack.name, f"runs {', '.join(sorted(names))}, and was deployed {origin}")

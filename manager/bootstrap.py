@@ -10,12 +10,12 @@ import json
 from dataclasses import replace
 from pathlib import Path
 
+from manager.backup_series import as_copy
 from manager.keys import lock, tls_check, trust
 from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer
 from manager.store import Put, Records
 from manager.store.backup import Backup
-from manager.volumes.series import as_copy
 from pyswarm.clock import Clock, IdSource
 from pyswarm.errors import Invalid
 from pyswarm.host import nodeconfig

@@ -12,7 +12,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from dataclasses import replace
 from typing import Any, cast
 
-from manager.control import query
+from manager import query
 from manager.control.service import ManagerInfo
 from manager.raft.liveness import ProbeResult, probe
 from manager.store import NOT_LEADING, Deposed

@@ -14,9 +14,9 @@ from pathlib import Path
 
 from manager.allocator import Allocator, check_network
 from manager.certificates.worker import CertificateWorker
-from manager.control.auth.authorization import Guard
+from manager.changes.factory import ObjectFactory
+from manager.control.authorization import Guard
 from manager.control.service import Control, ManagerInfo
-from manager.control.stacks import Builder
 from manager.controller import Controller
 from manager.data_path.admission import check_raft_join
 from manager.dispatcher.assignments import Tracker
@@ -163,8 +163,8 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
     )
     meter.stats, dispatcher.proxies = dispatcher.stats, proxies
     check = partial(check_network, exclude=context.excluded_subnets)
-    builder = Builder(check, context.sealer.seal, context.sealer.open)
-    control = Control(controller, dispatcher, broker, builder, context.clock, info)
+    factory = ObjectFactory(check, context.sealer.seal, context.sealer.open)
+    control = Control(controller, dispatcher, broker, factory, context.clock, info)
     ca = CAService(ControllerStore(controller), context.authority, context.clock, info.managers)
     certificates = CertificateWorker(
         controller, context.clock, dispatcher.proxies, context.sealer.seal, context.sealer.open

@@ -28,7 +28,6 @@ from manager.keys.ca import Authority
 from manager.keys.external_ca import Cfssl
 from manager.keys.identity import CERTIFICATE_CHECK, follow_certificate, node_tls, served_certificate
 from manager.keys.lock import Vault
-from manager.keys.locked import NotLocked, VaultService, inner_socket, local_server, unlocked
 from manager.keys.sealer import Sealer
 from manager.keys.trust import trust_of
 from manager.leader_proxy import LeaderProxy
@@ -39,9 +38,10 @@ from manager.raft.etcd_errors import DataDamaged, MemberRemoved
 from manager.raft.etcd_process import EtcdProcess, find_etcd
 from manager.raft.liveness import until_gone
 from manager.raft.membership import Membership
-from manager.raft.repair import Repair
 from manager.raft.versions import version_text
-from manager.raft.voting import etcd_config, has_others, joined, manager_caller, other_managers
+from manager.startup.locked import NotLocked, VaultService, inner_socket, local_server, unlocked
+from manager.startup.repair import Repair
+from manager.startup.voting import etcd_config, has_others, joined, manager_caller, other_managers
 from manager.state_backups import files as backup_files
 from manager.state_backups.keeper import BackupKeeper
 from manager.store import Compacted, Put, StaleWrite

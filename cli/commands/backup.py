@@ -155,7 +155,7 @@ def _passphrase(file: Path) -> str:
 async def _save_state(config: NodeConfig, file: Path, passphrase: str) -> int:
     from cli.backups import state
     from manager.keys.identity import node_tls
-    from manager.raft.voting import etcd_config
+    from manager.startup.voting import etcd_config
     from manager.store import backup
     from manager.store.etcd import EtcdStore
     from pyswarm.clock import SystemClock

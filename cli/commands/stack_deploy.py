@@ -229,7 +229,7 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
 
 
 def _release(stack: Stack, options: Mapping[str, Any]) -> Release:
-    from deployer.commit import checked_out
+    from deployer.git_queries import checked_out
 
     assert stack.project is not None
     commit, subject = checked_out(Path(stack.project.directory))

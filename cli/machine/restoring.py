@@ -14,8 +14,8 @@ from manager.keys.identity import node_tls
 from manager.keys.lock import Vault
 from manager.keys.sealer import Sealer
 from manager.raft import joining
-from manager.raft.repair import lacking_space
-from manager.raft.voting import etcd_config, other_managers
+from manager.startup.repair import lacking_space
+from manager.startup.voting import etcd_config, other_managers
 from manager.store.etcd_client import EtcdClient
 from pyswarm import hostport
 from pyswarm.client import Client

@@ -9,7 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Literal, Protocol
 
-from deployer import commit
+from deployer import git_queries
 from deployer.binds.bundles import Source
 from deployer.binds.declared import Bind
 from deployer.checkout import Checkout
@@ -135,13 +135,13 @@ class DiskReader:
     @cached_property
     def _ignored(self) -> frozenset[str]:
         """The paths that git ignores; none if it ignores the whole project, which is then not in that repository."""
-        paths = commit.ignored_paths(self._directory) if self.is_local else frozenset[str]()
+        paths = git_queries.ignored_paths(self._directory) if self.is_local else frozenset[str]()
         unrelated = any(str(path) in paths for path in (self._directory, *self._directory.parents))
         return frozenset() if unrelated else paths
 
     @cached_property
     def _tracked(self) -> frozenset[str]:
-        return commit.tracked_paths(self._directory)
+        return git_queries.tracked_paths(self._directory)
 
 
 def _walk(top: str, without: Collection[str], closed: Collection[str]) -> Iterator[tuple[str, bool]]:

@@ -8,12 +8,11 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from manager.auth.rbac import access_of
 from manager.bundles.references import check_limits, unused_bundles
-from manager.control.auth.rbac import access_of
 from manager.controller import Controller
 from manager.planner import Transaction
 from manager.raft.log_settings import snapshot_count
-from manager.releases.history import trim_histories
 from manager.state import View
 from manager.store import Compacted, Delete, Put
 from manager.store.layout import in_parts
@@ -50,10 +49,18 @@ class _StoreFull(Conflict):
 class BundleStorage:
     """Handles uploads on the leader. `run` collects unused bundles."""
 
-    def __init__(self, controller: Controller, seal: Callable[[bytes], bytes], clock: Clock) -> None:
+    def __init__(
+        self,
+        controller: Controller,
+        seal: Callable[[bytes], bytes],
+        clock: Clock,
+        trim_histories: Callable[[Transaction], None],
+    ) -> None:
+        """`trim_histories` deletes surplus revisions when the store is full, which frees their bundles."""
         self._controller = controller
         self._seal = seal
         self._clock = clock
+        self._trim_histories = trim_histories
         self._writing = asyncio.Lock()
         """Held across store writes, so that an upload cannot rely on a chunk that is being deleted."""
         self._deleted_bytes = 0
@@ -72,7 +79,7 @@ class BundleStorage:
         try:
             return await self._store(request, received)
         except _StoreFull:
-            await self._controller.submit(trim_histories)
+            await self._controller.submit(self._trim_histories)
             await self.collect()
             return await self._store(request, received)
 

@@ -1,12 +1,11 @@
 """Obtains and renews the TLS certificates for the domains at which the nodes' reverse proxies serve services.
 
 A certificate comes from an ACME CA such as Let's Encrypt, from the cluster's own CA, or from a user's secret. An
-*order* is one attempt to obtain it.
+*order* is one attempt to obtain it. `manager.routing.certificate_sources` decides which hosts need a certificate, and
+`manager.orchestrator.certificates` opens an order when one is due.
 
 These modules do no I/O:
-- `sources` decides which hosts need a certificate, and where it comes from.
 - `schedule` computes renewal times and the back-off after failures.
-- `reconciler` opens an order when a certificate is due.
 - `served` selects the certificates and challenges for the proxies.
 - `status` computes the status that users see.
 

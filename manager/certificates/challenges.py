@@ -13,7 +13,7 @@ from typing import Literal
 
 from manager.certificates.schedule import AttemptFailed
 from manager.controller import Controller
-from manager.proxy_nodes import proxy_nodes
+from manager.routing.proxy_nodes import proxy_nodes
 from manager.state import View
 from pyswarm.concurrency import within
 from pyswarm.host.subprocesses import spawn

@@ -42,15 +42,6 @@ class Issued:
     not_after: float
 
 
-def due_at(certificate: Certificate) -> float | None:
-    """Return the earliest time at which to request or renew this certificate, or None if no new request is needed."""
-    if certificate.unused or certificate.order is not None:
-        return None
-    if certificate.issued_by != certificate.source or not certificate.renew_at:
-        return certificate.retry_at
-    return None if certificate.source.kind == "secret" else max(certificate.renew_at, certificate.retry_at)
-
-
 def renewal_time(not_before: float, not_after: float) -> float:
     """Return the time at which to renew a certificate: when a third of its lifetime is left. A certificate that is
     valid for less than ten days is renewed when half is left."""

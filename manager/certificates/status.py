@@ -7,11 +7,12 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from manager import ui_domain
-from manager.certificates import schedule, sources
-from manager.dispatcher.members import healthy
-from manager.proxy_nodes import proxy_nodes
-from manager.reachability import Reach, Reachability
+from manager.certificates import schedule
+from manager.orchestrator.certificates import due_at
+from manager.routing import certificate_sources, ui_domain
+from manager.routing.members import healthy
+from manager.routing.proxy_nodes import proxy_nodes
+from manager.routing.reachability import Reach, Reachability
 from manager.state import View
 from pyswarm.api import Domain, DomainState
 from pyswarm.compatibility import Feature, supports
@@ -40,7 +41,7 @@ def domains(
     proxies = _Proxies(view, reports)
     found = (
         _domain(view, service, route, proxies, now)
-        for service, route in sources.routes(view)
+        for service, route in certificate_sources.routes(view)
         if may_view(service)
     )
     return tuple(sorted(found, key=lambda each: (each.host, each.path)))
@@ -201,7 +202,7 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         issuer=record.issuer,
         not_before=record.not_before,
         not_after=record.not_after,
-        renew_at=schedule.due_at(record) or 0.0,
+        renew_at=due_at(record) or 0.0,
         attempt_failed=record.reason is not None,
     )
 

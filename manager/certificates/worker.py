@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING
 from manager.certificates import challenges, dns, pem, schedule
 from manager.certificates.acme_order import AcmeOrder
 from manager.certificates.schedule import AttemptFailed, Issued
-from manager.certificates.sources import LETS_ENCRYPT
 from manager.controller import Controller
 from manager.planner import Transaction
+from manager.routing.certificate_sources import LETS_ENCRYPT
 from manager.state import Changed, View
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within

@@ -9,7 +9,7 @@ from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 
-from manager.control.auth.rbac import access_of
+from manager.auth.rbac import access_of
 from manager.controller import Controller
 from pyswarm.api import BuildsResponse, Empty, NodeCommand, NodeReply, RunningBuild
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, BuildSubject, read

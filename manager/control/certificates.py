@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from manager.certificates import pem, schedule, sources, status
-from manager.control.auth.rbac import access_of
+from manager.auth.rbac import access_of
+from manager.certificates import pem, schedule, status
 from manager.controller import Controller
 from manager.planner import Transaction
+from manager.routing import certificate_sources
 from manager.state import View
 from pyswarm.api import DomainCAResponse, DomainsResponse, Empty, RenewCertificateRequest
 from pyswarm.clock import Clock
@@ -45,7 +46,11 @@ class DomainService:
 
         def renew(tx: Transaction) -> None:
             access = access_of(tx.view, peer, tx.now)
-            seen = {route.host: service for service, route in sources.routes(tx.view) if access.sees(service)}
+            seen = {
+                route.host: service
+                for service, route in certificate_sources.routes(tx.view)
+                if access.sees(service)
+            }
             if request.host not in seen:
                 raise NoSuchObject("domain", request.host, did_you_mean(request.host, seen))
             access.authorize_owner(seen[request.host])

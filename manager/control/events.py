@@ -12,9 +12,9 @@ from dataclasses import replace
 from functools import partial
 from itertools import islice
 
-from manager.control import query
-from manager.control.auth.rbac import Access, access_of
-from manager.control.auth.redaction import box, redacted
+from manager import query
+from manager.auth.rbac import Access, access_of
+from manager.auth.redaction import box, redacted
 from manager.controller import Controller
 from manager.history.events import EventHistory
 from manager.state import Changed, View

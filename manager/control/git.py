@@ -7,9 +7,9 @@ import secrets
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+from manager.auth.rbac import access_of
+from manager.changes.factory import ObjectFactory
 from manager.control import variables
-from manager.control.auth.rbac import access_of
-from manager.control.stacks import Builder
 from manager.controller import Controller
 from manager.git import sources
 from manager.git.follower import GitFollower
@@ -42,7 +42,7 @@ MAX_INPUTS = 256 * 1024
 @dataclass(frozen=True, slots=True)
 class GitService:
     controller: Controller
-    builder: Builder
+    factory: ObjectFactory
     clock: Clock
     follower: GitFollower
 
@@ -69,7 +69,7 @@ class GitService:
         def write(tx: Transaction) -> None:
             # The stored inputs may have changed while the repository was read.
             latest = self._new_source(tx.view, request, peer)
-            variables.attach(tx, self.builder, replace(latest, host_keys=host_keys))
+            variables.attach(tx, self.factory, replace(latest, host_keys=host_keys))
 
         await self.controller.submit(write)
         self.follower.check_soon(request.stack)
@@ -96,7 +96,7 @@ class GitService:
         for stack in (*connected, *granted):
             with suppress(PermissionDenied, NotFound):
                 source = self._new_source(view, replace(request, stack=stack), peer)
-                sources.credentials(view, self.builder, source, now)
+                sources.credentials(view, self.factory, source, now)
                 return source
         return self._new_source(view, request, peer)
 
@@ -106,7 +106,7 @@ class GitService:
         if request.settings.privileged:
             access.need("admin", "give a repository access to the nodes")
         previous = view.get(GitSource, request.stack)
-        stored = variables.inputs_of(view, self.builder, request.stack)
+        stored = variables.inputs_of(view, self.factory, request.stack)
         if previous and previous.settings.url != request.settings.url:
             # An operator must not gain another user's logins for a repository of their own.
             trusted = access.everything or access.user_id == previous.author_id
@@ -118,7 +118,7 @@ class GitService:
             settings=request.settings,
             author=access.name,
             author_id=access.user_id,
-            inputs=self.builder.seal(to_bytes(inputs)),
+            inputs=self.factory.seal(to_bytes(inputs)),
             webhook_key=self._new_key(),
             requested=True,
         )
@@ -129,7 +129,7 @@ class GitService:
         )
 
     def _new_key(self) -> bytes:
-        return self.builder.seal(secrets.token_hex(32).encode())
+        return self.factory.seal(secrets.token_hex(32).encode())
 
     def _own_source(self, tx: Transaction, stack: str, peer: Peer) -> GitSource:
         access_of(tx.view, peer, tx.now).authorize_stack(tx.view, DeployRequest(stack=stack))
@@ -144,7 +144,7 @@ class GitService:
         def write(tx: Transaction) -> None:
             source = self._own_source(tx, request.stack, peer)
             if request.action == "disconnect":
-                variables.detach(tx, self.builder, request.stack)
+                variables.detach(tx, self.factory, request.stack)
                 tx.delete(source)
             elif request.action == "deploy":
                 tx.put(replace(source, requested=True, trouble=""))
@@ -170,13 +170,13 @@ class GitService:
             return source.webhook_key
 
         sealed = await self.controller.submit(read_or_rotate)
-        return GitWebhookKeyResponse(key=self.builder.unseal(sealed).decode())
+        return GitWebhookKeyResponse(key=self.factory.unseal(sealed).decode())
 
     async def webhook(self, request: GitWebhookRequest, peer: Peer) -> Empty:
         """Verify a webhook's signature and poll the repository now. The payload is ignored, so a replayed request
         cannot choose what is deployed."""
         source = await self.controller.read(lambda view: view.get(GitSource, request.stack))
-        if source is None or not _signed(request, self.builder.unseal(source.webhook_key)):
+        if source is None or not _signed(request, self.factory.unseal(source.webhook_key)):
             raise PermissionDenied(
                 "the webhook's signature is wrong, or this stack has no repository: sign the request with the "
                 "secret that `pyswarm stack git webhook STACK` prints"

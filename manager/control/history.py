@@ -6,10 +6,10 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 
-from manager.control import query
-from manager.control.auth.rbac import Access, access_of
+from manager import query
+from manager.auth.rbac import Access, access_of
+from manager.changes.factory import ObjectFactory
 from manager.control.events import events_of_change
-from manager.control.stacks import Builder
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.usage_history import UsageHistory
@@ -39,10 +39,15 @@ MAX_FAILURES = 100
 
 class HistoryService:
     def __init__(
-        self, controller: Controller, broker: LogBroker, builder: Builder, clock: Clock, usage: UsageHistory
+        self,
+        controller: Controller,
+        broker: LogBroker,
+        factory: ObjectFactory,
+        clock: Clock,
+        usage: UsageHistory,
     ) -> None:
         self._controller, self._clock = controller, clock
-        self.archive = Archive(controller.store.history, clock, builder.seal, builder.unseal)
+        self.archive = Archive(controller.store.history, clock, factory.seal, factory.unseal)
         self.events = EventHistory(self.archive, events_of_change)
         self.releases = ReleaseHistory(self.archive, clock)
         self.usage = UsageRecorder(self.archive, clock, usage.now)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, replace
 
-from manager.control.stacks import Builder
+from manager.changes.factory import ObjectFactory
 from manager.controller import Controller
 from manager.notifications import delivery, heartbeat
 from manager.planner import Transaction
@@ -23,7 +23,7 @@ _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
 @dataclass(frozen=True, slots=True)
 class ChannelService:
     controller: Controller
-    builder: Builder
+    factory: ObjectFactory
 
     async def channels(self, request: Empty, peer: Peer) -> ChannelsResponse:
         found = await self.controller.read_latest(
@@ -53,7 +53,7 @@ class ChannelService:
             id=request.name,
             heartbeat=request.heartbeat or 0.0,
             service=heartbeat.SERVICE if request.heartbeat else await delivery.send(request.url, None),
-            url=self.builder.seal(request.url.encode()),
+            url=self.factory.seal(request.url.encode()),
             topics=tuple(dict.fromkeys(request.topics)),
             stacks=request.stacks,
         )
@@ -86,14 +86,14 @@ class ChannelService:
         """Send a test message immediately, without queueing it behind the channel's waiting messages."""
         channel = await self.controller.read_latest(lambda view: _named(view, request.name))
         if channel.heartbeat:
-            if failure := await heartbeat.ping(self.builder.unseal(channel.url)):
+            if failure := await heartbeat.ping(self.factory.unseal(channel.url)):
                 raise Invalid(f"cannot deliver to notification channel {channel.id}: {failure}")
             return Empty()
         notice = Notice(
             level="info", title="Test from pyswarm", body=f"The notification channel {channel.id} works."
         )
         try:
-            await delivery.send(self.builder.unseal(channel.url).decode(), notice)
+            await delivery.send(self.factory.unseal(channel.url).decode(), notice)
         except delivery.NotDelivered as error:
             raise Invalid(f"cannot deliver to notification channel {channel.id}: {error}") from None
         return Empty()

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from manager.control.auth.rbac import access_of
-from manager.control.stacks import Builder
+from manager.auth.rbac import access_of
+from manager.changes.factory import ObjectFactory
 from manager.controller import Controller
 from manager.git.follower import GitFollower
 from manager.history.releases import ReleaseHistory
@@ -23,7 +23,7 @@ from pyswarm.transport.rpc import Peer
 @dataclass(frozen=True, slots=True)
 class ReleaseLogService:
     controller: Controller
-    builder: Builder
+    factory: ObjectFactory
     clock: Clock
     supervisor: RevisionSupervisor
     follower: GitFollower
@@ -47,8 +47,8 @@ class ReleaseLogService:
             if (release := await self.dropped.find(request)) is None:
                 raise
             number, commit, packed = release
-            return ReleaseLog(number=number, commit=commit, sections=logs.unpack(self.builder, packed))
-        sections = logs.unpack(self.builder, revision.log)
+            return ReleaseLog(number=number, commit=commit, sections=logs.unpack(self.factory, packed))
+        sections = logs.unpack(self.factory, revision.log)
         if revision.state == "pre_deploy":
             sections = (*sections, await self.supervisor.command_log(revision))
         return ReleaseLog(

@@ -15,44 +15,47 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar, cast
 
+from manager import query
+from manager.auth import command_permissions, contexts
+from manager.auth.rbac import Access, access_of, stack_of
+from manager.auth.redaction import box, redacted
+from manager.backup_series import request_state_backup
 from manager.bundles.references import claim_bundles
 from manager.bundles.storage import BundleStorage
-from manager.control import desired, nodes, query, removal, stacks, variables, volumes
-from manager.control.auth import command_permissions, contexts
-from manager.control.auth.rbac import Access, access_of, stack_of
-from manager.control.auth.redaction import box, redacted
-from manager.control.auth.users import UserService, redacted_user, users_of
-from manager.control.auth.users import named as named_user
+from manager.changes import desired, nodes, removal, stacks, volumes
+from manager.changes.desired import RemovalPending
+from manager.changes.factory import ObjectFactory
+from manager.changes.ui_certificate import with_ui_key
+from manager.changes.ui_domain import new_link, with_ui_link
+from manager.control import variables
 from manager.control.builds import BuildTracker
 from manager.control.certificates import DomainService
-from manager.control.desired import RemovalPending
 from manager.control.events import Events
 from manager.control.git import GitService
 from manager.control.history import HistoryService
-from manager.control.images import Images, marked_as_built
-from manager.control.logs import stream_logs
 from manager.control.notifications import ChannelService
 from manager.control.release_logs import ReleaseLogService
-from manager.control.stacks import Builder
-from manager.control.ui_certificate import with_ui_key
-from manager.control.ui_domain import new_link, with_ui_link
+from manager.control.users import UserService, redacted_user, users_of
+from manager.control.users import named as named_user
 from manager.controller import Controller
 from manager.data_path import steps as encryption_steps
-from manager.data_path.service import DataPathService
 from manager.dispatcher.broker import Conversation, LogBroker
+from manager.dispatcher.logs import stream_logs
 from manager.dispatcher.service import Dispatcher
+from manager.encryption_switch import DataPathService
 from manager.git import builds as git_builds
 from manager.git import sources as git_sources
 from manager.git.follower import GitFollower, Workspace
+from manager.image_lookup import Images, marked_as_built
 from manager.planner import Transaction
 from manager.release_images.inventory import Inventory
 from manager.release_images.keeper import ImageKeeper
 from manager.releases import deploys, edits, order, reading, rollbacks, steps
 from manager.releases.auto_update import ImageUpdater
+from manager.releases.history import trim_histories
 from manager.releases.supervisor import RevisionSupervisor
 from manager.state import View
 from manager.volumes.backups import REPOSITORY_VERBS, notes_on_existing_backups, with_repository
-from manager.volumes.series import request_state_backup
 from pyswarm.api import (
     AbandonDeployRequest,
     AnswerInput,
@@ -178,7 +181,7 @@ class Control:
         controller: Controller,
         dispatcher: Dispatcher,
         broker: LogBroker,
-        builder: Builder,
+        factory: ObjectFactory,
         clock: Clock,
         info: ManagerInfo,
     ) -> None:
@@ -188,15 +191,15 @@ class Control:
         self._images = Images(controller, self.command)
         self._inventory = Inventory(controller, self._images)
         self.image_keeper = ImageKeeper(controller, self._inventory, dispatcher.image_relay)
-        self._builder = builder
+        self._factory = factory
         self._clock = clock
         self._manager_info = info
-        domains = DomainService(controller, clock, dispatcher.proxies, builder.seal)
+        domains = DomainService(controller, clock, dispatcher.proxies, factory.seal)
         self.domains, self.domain_ca = domains.domains, domains.domain_ca
         self.renew_certificate = domains.renew_certificate
         self.data_path = DataPathService(controller, clock, dispatcher.peers.reports)
         self.paths = self.data_path.paths
-        user_service = UserService(controller, clock, builder.seal, builder.unseal)
+        user_service = UserService(controller, clock, factory.seal, factory.unseal)
         self.users, self.save_user, self.remove_user = (
             user_service.users,
             user_service.save_user,
@@ -208,29 +211,29 @@ class Control:
             user_service.sign_out,
         )
         self.renew_session = user_service.renew_session
-        self.history = HistoryService(controller, broker, builder, clock, dispatcher.usage_history)
+        self.history = HistoryService(controller, broker, factory, clock, dispatcher.usage_history)
         self.failures, self.past_usage = self.history.failures, self.history.past_usage
         self.events = Events(controller, clock, self.history.events).stream
-        self.supervisor = RevisionSupervisor(controller, builder, clock, self.logs, self._inventory)
+        self.supervisor = RevisionSupervisor(controller, factory, clock, self.logs, self._inventory)
         workspace = Workspace(
             Path(info.state_dir, "manager", "git"), Path(info.run_dir, "manager", "git"), info.inner_socket
         )
-        self.follower = GitFollower(controller, builder, clock, workspace)
-        git = GitService(controller, builder, clock, self.follower)
+        self.follower = GitFollower(controller, factory, clock, workspace)
+        git = GitService(controller, factory, clock, self.follower)
         self.git_sources, self.connect_git, self.change_git = git.sources, git.connect, git.change
-        variable_service = variables.VariableService(controller, builder, clock, self.follower.check_soon)
+        variable_service = variables.VariableService(controller, factory, clock, self.follower.check_soon)
         self.variables, self.change_variables = variable_service.variables, variable_service.change
         self.get_release_log = ReleaseLogService(
-            controller, builder, clock, self.supervisor, self.follower, self.history.releases
+            controller, factory, clock, self.supervisor, self.follower, self.history.releases
         ).read
         self.plan_git = git.plan
         self.git_webhook_key, self.git_webhook = git.webhook_key, git.webhook
-        self.updater = ImageUpdater(controller, builder, clock, self._images)
+        self.updater = ImageUpdater(controller, factory, clock, self._images)
         self._builds = BuildTracker(controller, clock)
         self.builds = self._builds.builds
-        self.bundles = BundleStorage(controller, builder.seal, clock)
+        self.bundles = BundleStorage(controller, factory.seal, clock, trim_histories)
         self.upload_bundle = self.bundles.upload
-        channels = ChannelService(controller, builder)
+        channels = ChannelService(controller, factory)
         self.channels, self.add_channel = channels.channels, channels.add
         self.remove_channel, self.test_channel = channels.remove, channels.test
 
@@ -264,7 +267,7 @@ class Control:
         def recorded(tx: Transaction) -> T:
             result = self._authorized(peer, mutation)(tx)
             claim_bundles(tx)
-            edits.record_changes(tx, self._builder)
+            edits.record_changes(tx, self._factory)
             return result
 
         return recorded
@@ -389,13 +392,13 @@ class Control:
             service = desired.with_private_output(desired.with_one_off_login(tx.view, spec.service))
             return desired.create_service(tx, service, id)
         if spec.network is not None:
-            return self._builder.network(tx, spec.network, id)
+            return self._factory.network(tx, spec.network, id)
         if spec.volume is not None:
-            return self._builder.volume(tx, spec.volume, id)
+            return self._factory.volume(tx, spec.volume, id)
         if spec.secret is not None:
-            return self._builder.secret(tx, spec.secret, id)
+            return self._factory.secret(tx, spec.secret, id)
         if spec.config is not None:
-            return self._builder.config(tx, spec.config, id)
+            return self._factory.config(tx, spec.config, id)
         raise Invalid("a create request needs the spec of a service, network, volume, secret or config")
 
     async def update(self, request: UpdateRequest, peer: Peer) -> ObjectBox:
@@ -452,7 +455,7 @@ class Control:
                 return volumes.bind_volume(tx, obj, request.node)
             case Secret() if spec.secret is not None:
                 wanted = replace(spec.secret, labels=obj.spec.labels, data=obj.spec.data)
-                same = wanted == obj.spec and spec.secret.data in (b"", self._builder.content(obj))
+                same = wanted == obj.spec and spec.secret.data in (b"", self._factory.content(obj))
                 return desired.update_labels(tx, obj, spec.secret.labels, same)
             case Config() if spec.config is not None:
                 data = spec.config.data or obj.spec.data
@@ -462,13 +465,13 @@ class Control:
                 raise Invalid(f"a {request.kind} cannot be updated")
 
     def _update_cluster(self, tx: Transaction, cluster: Cluster, spec: ClusterSpec) -> Cluster:
-        spec = with_ui_key(cluster.spec, spec, self._builder.seal)
+        spec = with_ui_key(cluster.spec, spec, self._factory.seal)
         host = cluster.spec.ui_domain if spec.ui_domain is None else spec.ui_domain
         spec = replace(spec, proxy=spec.proxy or cluster.spec.proxy, ui_domain=host)
         if spec.data_path_encryption is None:
             spec = replace(spec, data_path_encryption=cluster.spec.data_path_encryption)
         cluster = encryption_steps.begin(tx.view, cluster, spec.data_path_encryption)
-        cluster = with_ui_link(tx, cluster, host, self._builder.seal)
+        cluster = with_ui_link(tx, cluster, host, self._factory.seal)
         return desired.update_cluster(tx, cluster, spec, lambda c: self._manager_info.locked(c, False))
 
     def _update_service(self, tx: Transaction, service: Service, request: UpdateRequest) -> Service:
@@ -502,7 +505,7 @@ class Control:
         existing = await notes_on_existing_backups(
             self._controller,
             self._broker,
-            self._builder.unseal,
+            self._factory.unseal,
             created if backed_up else (),
             self._manager_info.node_id,
         )
@@ -535,9 +538,9 @@ class Control:
         access = self._access(tx.view, peer)
         access.authorize_stack(tx.view, request)
         if request.release.git_attempt:
-            return git_sources.deploy(tx, self._builder, request, access)
+            return git_sources.deploy(tx, self._factory, request, access)
         return git_sources.with_note(
-            tx.view, request.stack, deploys.deploy(tx, self._builder, request, access)
+            tx.view, request.stack, deploys.deploy(tx, self._factory, request, access)
         )
 
     async def rollback_stack(self, request: RollbackStackRequest, peer: Peer) -> DeployResponse:
@@ -545,12 +548,12 @@ class Control:
             access = self._access(tx.view, peer)
             access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
             response = rollbacks.rollback(
-                tx, self._builder, request.stack, request.number, access, keep_secrets=request.keep_secrets
+                tx, self._factory, request.stack, request.number, access, keep_secrets=request.keep_secrets
             )
             if request.dry_run and response.stack_revision is not None:
                 staged = GetRevisionRequest(stack=request.stack, number=response.stack_revision.number)
                 response = replace(
-                    response, restored=reading.revision(tx.view, self._builder, staged, access).content
+                    response, restored=reading.revision(tx.view, self._factory, staged, access).content
                 )
             return git_sources.pause_after_rollback(tx, request.stack, response)
 
@@ -566,7 +569,7 @@ class Control:
             if not has_revision and self.follower.cancel(tx, request.stack, access.name):
                 return DeployResponse()
             keep_output(tx)
-            return steps.cancel(tx, self._builder, request.stack, access, lost_images)
+            return steps.cancel(tx, self._factory, request.stack, access, lost_images)
 
         await self._controller.read(
             lambda view: self._access(view, peer).authorize_stack(view, DeployRequest(stack=request.stack))
@@ -574,7 +577,7 @@ class Control:
         await self.supervisor.advance(request.stack)
         keep_output = await self.supervisor.output_keeper(request.stack)
         lost_images = await self._inventory.lost_images(
-            lambda tx: steps.cancel(tx, self._builder, request.stack, self._access(tx.view, peer))
+            lambda tx: steps.cancel(tx, self._factory, request.stack, self._access(tx.view, peer))
         )
         return await self._when_free(self._authorized(peer, cancel))
 
@@ -601,12 +604,12 @@ class Control:
 
     async def get_revision(self, request: GetRevisionRequest, peer: Peer) -> GetRevisionResponse:
         return await self._controller.read_latest(
-            lambda view: reading.revision(view, self._builder, request, self._access(view, peer))
+            lambda view: reading.revision(view, self._factory, request, self._access(view, peer))
         )
 
     async def remove_stack(self, request: RemoveStackRequest, peer: Peer) -> DeployResponse:
         def remove(tx: Transaction) -> DeployResponse:
-            variables.detach(tx, self._builder, request.stack)
+            variables.detach(tx, self._factory, request.stack)
             response = stacks.remove_stack(tx, request.stack)
             order.note_removal(tx, request.stack)
             return response
@@ -663,7 +666,7 @@ class Control:
             if tx.view.cluster is None or tx.view.cluster.meta.version != cluster.meta.version:
                 raise Conflict("the cluster's settings were changed meanwhile by another request: try again")
             # Removed nodes still have the keys of the web UI's link.
-            link = changed.ui_link and new_link(changed.id, tx.now, self._builder.seal)
+            link = changed.ui_link and new_link(changed.id, tx.now, self._factory.seal)
             tx.put(replace(changed, ui_link=link))
 
         await self._controller.submit(self._authorized(peer, write))
@@ -733,7 +736,7 @@ class Control:
             raise Invalid("a node command must start with a message that names the command")
         if first.verb in REPOSITORY_VERBS:
             first = await self._controller.read(
-                partial(with_repository, command=first, unseal=self._builder.unseal)
+                partial(with_repository, command=first, unseal=self._factory.unseal)
             )
         if first.verb == PruneImages.verb:
             first = await self._controller.read(partial(reading.keeping_images, command=first))

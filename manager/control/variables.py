@@ -9,8 +9,8 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 
-from manager.control.auth.rbac import Access, access_of
-from manager.control.stacks import Builder
+from manager.auth.rbac import Access, access_of
+from manager.changes.factory import ObjectFactory
 from manager.controller import Controller
 from manager.planner import Transaction
 from manager.state import View
@@ -30,7 +30,7 @@ _STACK_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
 @dataclass(frozen=True, slots=True)
 class VariableService:
     controller: Controller
-    builder: Builder
+    factory: ObjectFactory
     clock: Clock
     check_repository: Callable[[str], None]
 
@@ -38,7 +38,7 @@ class VariableService:
         def read(view: View) -> VariableValues:
             access = access_of(view, peer, self.clock.now())
             _require(access, "operator" if request.reveal else "viewer", "read", request.stack)
-            values = inputs_of(view, self.builder, request.stack).variables
+            values = inputs_of(view, self.factory, request.stack).variables
             return VariableValues(values=values if request.reveal else dict.fromkeys(values, ""))
 
         return await self.controller.read_latest(read)
@@ -48,47 +48,47 @@ class VariableService:
 
         def write(tx: Transaction) -> None:
             _require(access_of(tx.view, peer, tx.now), "operator", "change", stack)
-            inputs = _changed(inputs_of(tx.view, self.builder, stack), request)
+            inputs = _changed(inputs_of(tx.view, self.factory, stack), request)
             source = tx.view.get(GitSource, stack)
             if source is None:
-                _put_record(tx, self.builder, stack, inputs.variables)
+                _put_record(tx, self.factory, stack, inputs.variables)
                 return
-            sealed = self.builder.seal(to_bytes(inputs))
-            attach(tx, self.builder, replace(source, inputs=sealed, attempt="", preparing=""))
+            sealed = self.factory.seal(to_bytes(inputs))
+            attach(tx, self.factory, replace(source, inputs=sealed, attempt="", preparing=""))
 
         await self.controller.submit(write)
         self.check_repository(stack)  # a commit that was being built with the old values starts over
         return Empty()
 
 
-def inputs_of(view: View, builder: Builder, stack: str) -> GitInputs:
+def inputs_of(view: View, factory: ObjectFactory, stack: str) -> GitInputs:
     """Return the stack's variables, with the other inputs of its git connection if it has one."""
     source, record = view.get(GitSource, stack), view.get(StackVariables, stack)
-    inputs = from_bytes(GitInputs, builder.unseal(source.inputs)) if source else GitInputs()
+    inputs = from_bytes(GitInputs, factory.unseal(source.inputs)) if source else GitInputs()
     if record is None:
         return inputs
-    values = from_bytes(VariableValues, builder.unseal(record.values)).values
+    values = from_bytes(VariableValues, factory.unseal(record.values)).values
     return replace(
         inputs, variables={**values, **inputs.variables}, edited=tuple(sorted({*values, *inputs.edited}))
     )
 
 
-def attach(tx: Transaction, builder: Builder, source: GitSource) -> None:
+def attach(tx: Transaction, factory: ObjectFactory, source: GitSource) -> None:
     """Store a git connection whose inputs hold all the stack's variables."""
     tx.put(source)
-    _put_record(tx, builder, source.id, {})
+    _put_record(tx, factory, source.id, {})
 
 
-def detach(tx: Transaction, builder: Builder, stack: str) -> None:
+def detach(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
     """Save the variables of a git connection that this transaction is about to delete."""
     if tx.view.get(GitSource, stack) is not None:
-        _put_record(tx, builder, stack, inputs_of(tx.view, builder, stack).variables)
+        _put_record(tx, factory, stack, inputs_of(tx.view, factory, stack).variables)
 
 
-def _put_record(tx: Transaction, builder: Builder, stack: str, values: Mapping[str, str]) -> None:
+def _put_record(tx: Transaction, factory: ObjectFactory, stack: str, values: Mapping[str, str]) -> None:
     record = tx.view.get(StackVariables, stack)
     if values:
-        sealed = builder.seal(to_bytes(VariableValues(values=values)))
+        sealed = factory.seal(to_bytes(VariableValues(values=values)))
         tx.put(replace(record or StackVariables(id=stack), values=sealed))
     elif record is not None:
         tx.delete(record)

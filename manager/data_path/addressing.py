@@ -8,10 +8,12 @@ from ipaddress import ip_address
 
 from manager.data_path.paths import live_nodes
 from manager.state import View
+from pyswarm import hostport
 from pyswarm.api import SessionRequest
 from pyswarm.compatibility import Feature, supports
 from pyswarm.data_path import MAX_NODE_NUMBER, is_private_address, tunnel_address
 from pyswarm.errors import Conflict
+from pyswarm.node_addresses import transfer_host
 from pyswarm.objects import Node, NodeAddresses, NodeState
 from pyswarm.status.encryption import tunnel_obstacle
 
@@ -97,3 +99,12 @@ def probe_address(node: Node) -> str:
     """Return the address at which only the node's machine can answer, or "" if there is none. Behind NAT, the answer
     could come from the router, or from another machine with the same private address."""
     return "" if node.addresses.translated else node.status.addr
+
+
+def transfer_address(view: View, source_id: str, target_id: str) -> str:
+    """Return the address and port at which one node reaches another, or "" if the managers must relay the data."""
+    source, target, cluster = view.node(source_id), view.node(target_id), view.cluster
+    if source is None or target is None or cluster is None:
+        return ""
+    host = transfer_host(source, target)
+    return host and hostport.join(host, cluster.spec.data_path_port)

@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from manager.dispatcher.members import ingress_network
+from manager.routing.members import ingress_network
 from manager.state import View
 from pyswarm.data_path import encrypts
 from pyswarm.objects import Assignments, IngressPort, Network, NetworkChange, NetworkTable, Node, PeerTable

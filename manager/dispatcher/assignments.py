@@ -14,7 +14,6 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from manager.dispatcher.members import ingress_network, serves_ingress
 from manager.dispatcher.tables import IngressTable, Tables
 from manager.dispatcher.task_dependencies import (
     Dependencies,
@@ -22,7 +21,8 @@ from manager.dispatcher.task_dependencies import (
     is_dispatched,
     preflight_successors,
 )
-from manager.proxy_nodes import runs_proxy
+from manager.routing.members import ingress_network, serves_ingress
+from manager.routing.proxy_nodes import runs_proxy
 from manager.state import Changed, View
 from pyswarm.objects import (
     Assignments,

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from manager.dispatcher.members import healthy
+from manager.routing.members import healthy
 from manager.state import Changed
 from pyswarm.objects import Assignments, Task, TaskState
 

@@ -17,11 +17,11 @@ from collections.abc import AsyncGenerator, Generator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from manager.controller import Controller
+from manager.data_path.addressing import transfer_address
 from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.task_dependencies import preflight_successors
 from manager.orchestrator.volume_migration import users
 from manager.state import View
-from manager.volumes.copy import transfer_address
 from pyswarm.api import Demand, ImagePiece
 from pyswarm.api.node_commands import CopyImage, SendImage
 from pyswarm.compatibility import Feature, supports

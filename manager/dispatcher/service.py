@@ -16,7 +16,6 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
-from manager import ui_domain
 from manager.bundles.fetching import read_bundle
 from manager.controller import Controller
 from manager.data_path.addressing import probe_address
@@ -40,6 +39,7 @@ from manager.dispatcher.records import (
 from manager.dispatcher.tables import with_single_ports
 from manager.dispatcher.usage_history import UsageHistory
 from manager.keys.trust import trust_of
+from manager.routing import ui_domain
 from manager.state import Changed, View
 from pyswarm import node_addresses
 from pyswarm.api import (

@@ -11,14 +11,14 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from manager.data_path.peers import registered_nodes
-from manager.dispatcher.members import (
+from manager.dispatcher.proxy_table import ProxyTracker
+from manager.routing.members import (
     ingress_network,
     ingress_target,
     member_of,
     node_addresses,
     service_entries,
 )
-from manager.dispatcher.proxy_table import ProxyTracker
 from manager.state import View
 from pyswarm.objects import (
     Assignments,

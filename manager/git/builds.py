@@ -6,8 +6,8 @@ import hashlib
 import json
 from dataclasses import replace
 
-from manager.control.auth import privileges
-from manager.control.auth.rbac import stack_of
+from manager.auth import privileges
+from manager.auth.rbac import stack_of
 from manager.state import View
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, BuildSubject, read
@@ -22,7 +22,7 @@ def confined(view: View, command: NodeCommand) -> NodeCommand:
     Each stack has its own sandbox. Other builds are returned unchanged, and so are builds from a repository that was
     connected with --privileged.
 
-    This handles only builds requested with administrator rights. `manager.control.auth.builds` sandboxes the builds of
+    This handles only builds requested with administrator rights. `manager.auth.builds` sandboxes the builds of
     other users.
     """
     stack = read(BuildSubject, command.args).stack

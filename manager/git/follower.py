@@ -21,7 +21,7 @@ from functools import partial
 from pathlib import Path
 
 from manager import child_process
-from manager.control.stacks import Builder
+from manager.changes.factory import ObjectFactory
 from manager.controller import Controller
 from manager.git import remote, sources
 from manager.git.remote import GitFailed, Remote
@@ -72,9 +72,11 @@ class Preparation:
 
 
 class GitFollower:
-    def __init__(self, controller: Controller, builder: Builder, clock: Clock, workspace: Workspace) -> None:
+    def __init__(
+        self, controller: Controller, factory: ObjectFactory, clock: Clock, workspace: Workspace
+    ) -> None:
         self._controller = controller
-        self._builder = builder
+        self._factory = factory
         self._clock = clock
         self._workspace = workspace
         self._changed = asyncio.Event()
@@ -150,7 +152,7 @@ class GitFollower:
         credentials.
         """
         secret = await self._controller.read(
-            lambda view: sources.credentials(view, self._builder, source, self._clock.now())
+            lambda view: sources.credentials(view, self._factory, source, self._clock.now())
         )
         with remote.opened(source.settings, secret, source.host_keys, self._workspace.private) as repository:
             yield repository
@@ -278,7 +280,7 @@ class GitFollower:
     def _recorder(
         self, attempt: str, pending: Preparation, result: GitJobResult
     ) -> Callable[[GitSource, Transaction], GitSource]:
-        output = logs.pack_build(self._builder, pending.log.text) if result.outcome == "broken" else b""
+        output = logs.pack_build(self._factory, pending.log.text) if result.outcome == "broken" else b""
         return partial(_with_result, attempt, pending.subject, result, author=pending.author, output=output)
 
     async def _run_job(
@@ -286,7 +288,7 @@ class GitFollower:
     ) -> GitJobResult:
         job = GitJob(
             source=sources.without_content(source),
-            inputs=from_bytes(GitInputs, self._builder.unseal(source.inputs)),
+            inputs=from_bytes(GitInputs, self._factory.unseal(source.inputs)),
             subject=pending.subject,
             commit_author=pending.author,
             checkout=str(checkout),

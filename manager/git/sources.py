@@ -5,8 +5,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from manager.control.auth.rbac import Access, access_of
-from manager.control.stacks import Builder
+from manager.auth.rbac import Access, access_of
+from manager.changes.factory import ObjectFactory
 from manager.planner import Transaction
 from manager.releases import deploys
 from manager.state import View
@@ -50,7 +50,7 @@ def without_content(source: GitSource) -> GitSource:
     return replace(source, inputs=b"", webhook_key=b"", broken=broken)
 
 
-def credentials(view: View, builder: Builder, source: GitSource, now: float) -> bytes:
+def credentials(view: View, factory: ObjectFactory, source: GitSource, now: float) -> bytes:
     """Return the token or SSH key for a stack's git repository, read from the secret configured for that repository.
 
     The permissions of the user who connected the repository apply. Raises PermissionDenied if that user may no longer
@@ -72,10 +72,10 @@ def credentials(view: View, builder: Builder, source: GitSource, now: float) -> 
         raise NotFound(
             f"stack {stack} has no secret {name} for its repository: create it, or share it with the stack"
         )
-    return builder.content(secret)
+    return factory.content(secret)
 
 
-def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Access) -> DeployResponse:
+def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, access: Access) -> DeployResponse:
     """Deploy a stack from a git commit, and mark the commit as deployed in the stack's `GitSource` record.
 
     The commit is the one in the record's `preparing` field. Both changes are in one store transaction, so a commit is
@@ -83,11 +83,11 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
     """
     attempt = request.release.git_attempt
     if request.dry_run and attempt in (PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT):
-        return _deploy(tx, builder, request, access, privileged=attempt == PRIVILEGED_PLAN_ATTEMPT)
+        return _deploy(tx, factory, request, access, privileged=attempt == PRIVILEGED_PLAN_ATTEMPT)
     source = tx.view.get(GitSource, request.stack)
     if source is None or source.attempt != attempt:
         raise Conflict(f"stack {request.stack}: the deploy of this commit was cancelled")
-    response = _deploy(tx, builder, request, access, privileged=source.settings.privileged)
+    response = _deploy(tx, factory, request, access, privileged=source.settings.privileged)
     notes = tuple(line[:MAX_NOTE_LENGTH] for line in request.release.git_notes[:MAX_NOTES])
     number = response.stack_revision.number if response.stack_revision is not None else 0
     tx.put(
@@ -105,14 +105,14 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
 
 
 def _deploy(
-    tx: Transaction, builder: Builder, request: DeployRequest, access: Access, *, privileged: bool
+    tx: Transaction, factory: ObjectFactory, request: DeployRequest, access: Access, *, privileged: bool
 ) -> DeployResponse:
     """Deploy with the user's permissions, or with at most an operator's unless the repository is `privileged`."""
     limited = access.everything and not privileged
     if limited:
         access = replace(access, grants=(Grant(role="operator"),))
     try:
-        response = deploys.deploy(tx, builder, request, access)
+        response = deploys.deploy(tx, factory, request, access)
         access.authorize(tx.view, tx.changes)
     except PermissionDenied as error:
         hint = (

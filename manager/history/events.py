@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
 
-from manager.control.auth.redaction import box
+from manager.auth.redaction import box
 from manager.history.archive import Archive
 from manager.history.failures import new_failure
 from manager.history.index import Record

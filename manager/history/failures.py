@@ -9,9 +9,9 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing
 from typing import NamedTuple
 
-from manager.control.logs import Source
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
+from manager.dispatcher.logs import Source
 from manager.history.archive import Archive
 from manager.history.index import Record
 from manager.history.owners import owner_of

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from manager.certificates import status as certificates
-from manager.reachability import UNREACHABLE
+from manager.routing.reachability import UNREACHABLE
 from manager.state import View
 from pyswarm.api import Domain
 from pyswarm.objects import (

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from manager.certificates.reconciler import CertificateReconciler
 from manager.orchestrator.autoscale import Autoscaler, Meter, TaskUse
 from manager.orchestrator.canary import CanaryReconciler
+from manager.orchestrator.certificates import CertificateReconciler
 from manager.orchestrator.clock_skew import ClockSkewReconciler
 from manager.orchestrator.config_gc import VersionCollector
 from manager.orchestrator.constraints import ConstraintEnforcer

@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from manager.orchestrator.update import rolled_back
-from manager.proxy_nodes import proxy_nodes
+from manager.routing.proxy_nodes import proxy_nodes
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import ProxyReport, Reason, Service, Task
 from pyswarm.status import canary

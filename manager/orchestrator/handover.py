@@ -1,11 +1,11 @@
-"""Ends the moves of domains that `manager.control.handover` starts. Does no I/O."""
+"""Ends the moves of domains that `manager.changes.handover` starts. Does no I/O."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 
-from manager.reachability import Reach, Reachability
+from manager.routing.reachability import Reach, Reachability
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import ProxyReport, Service
 from pyswarm.specs import Route

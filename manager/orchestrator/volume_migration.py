@@ -23,12 +23,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
+from manager.backup_series import after_restore
 from manager.orchestrator.tasks import blank_task
 from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.usage import Usage, volumes_of
 from manager.scheduler.volume_affinity import is_unbound
 from manager.state import Changed, Key, Plan, View
-from manager.volumes.series import after_restore
 from pyswarm.objects import (
     SLOT_OF_LABEL,
     MovePhase,

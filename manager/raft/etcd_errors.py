@@ -21,7 +21,7 @@ class MemberRemoved(Fatal):
 
 
 class DataDamaged(Fatal):
-    """Raised when etcd's log, database or snapshot is corrupt or missing. See `manager.raft.repair`."""
+    """Raised when etcd's log, database or snapshot is corrupt or missing. See `manager.startup.repair`."""
 
 
 class PeersUnreachable(Unavailable):

@@ -7,8 +7,8 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from manager.control.images import BUILT_TIMEOUT, RESOLVE_TIMEOUT, Images
 from manager.controller import Controller
+from manager.image_lookup import BUILT_TIMEOUT, RESOLVE_TIMEOUT, Images
 from manager.planner import Transaction
 from manager.release_images.plan import added_images, refuse_lost_images
 from pyswarm.api.node_commands import DescribeImage, InspectImage, Located, LocateImages, ResolveImage

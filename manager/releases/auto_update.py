@@ -13,10 +13,10 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import pairwise
 
-from manager.control.auth.rbac import Access
-from manager.control.images import Images
-from manager.control.stacks import Builder
+from manager.auth.rbac import Access
+from manager.changes.factory import ObjectFactory
 from manager.controller import Controller
+from manager.image_lookup import Images
 from manager.planner import Transaction
 from manager.releases import deploys
 from manager.state import Changed, View
@@ -102,7 +102,7 @@ def _checkable(view: View) -> list[Service]:
 @dataclass(eq=False)
 class ImageUpdater:
     controller: Controller
-    builder: Builder
+    factory: ObjectFactory
     clock: Clock
     images: Images
     _changed: asyncio.Event = field(init=False, default_factory=asyncio.Event)
@@ -216,7 +216,7 @@ class ImageUpdater:
                 services=tuple(specs),
                 release=Release(trigger="image", message=message, atomic=True),
             )
-            deploys.deploy(tx, self.builder, request, Access())
+            deploys.deploy(tx, self.factory, request, Access())
 
 
 def _record_error(id: str, error: str, tx: Transaction) -> None:

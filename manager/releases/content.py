@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
-from manager.control.stacks import Builder
+from manager.changes.factory import ObjectFactory
 from manager.state import View
 from pyswarm.api import DeployAction, DeployRequest, RevisionContent, SourceFile, StackSources
 from pyswarm.errors import Invalid
@@ -158,9 +158,9 @@ def images(content: RevisionContent) -> tuple[str, ...]:
     return tuple(sorted(mounted | {each.image for each in containers}))
 
 
-def pack(builder: Builder, content: RevisionContent) -> bytes:
-    return builder.seal(zlib.compress(to_bytes(content)))
+def pack(factory: ObjectFactory, content: RevisionContent) -> bytes:
+    return factory.seal(zlib.compress(to_bytes(content)))
 
 
-def unpack(builder: Builder, data: bytes) -> RevisionContent:
-    return from_bytes(RevisionContent, zlib.decompress(builder.unseal(data)))
+def unpack(factory: ObjectFactory, data: bytes) -> RevisionContent:
+    return from_bytes(RevisionContent, zlib.decompress(factory.unseal(data)))

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence, Set
 from dataclasses import replace
 
-from manager.control import leftovers
-from manager.control.auth.rbac import Access, stack_of
-from manager.control.stacks import Builder
+from manager.auth.rbac import Access, stack_of
+from manager.changes import leftovers, stacks
+from manager.changes.factory import ObjectFactory
 from manager.orchestrator.config_gc import versions
 from manager.planner import Transaction
 from manager.releases import content as contents
@@ -30,33 +30,33 @@ MAX_MESSAGE = 200
 """The maximum length of a revision's commit id and of its description."""
 
 
-def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Access) -> DeployResponse:
+def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, access: Access) -> DeployResponse:
     """Deploy a stack, and record the deploy as a revision in the stack's history.
 
     Some services may have `pre_deploy` commands that must run first. In that case the whole deploy is validated and
     authorized now, but the services change only after the commands have succeeded."""
     stack, release = request.stack, request.release
     names = tuple(spec.name for spec in request.services if recorded_stack(spec) == stack)
-    request = replace(request, secrets=tuple(_with_kept_value(tx.view, builder, s) for s in request.secrets))
+    request = replace(request, secrets=tuple(_with_kept_value(tx.view, factory, s) for s in request.secrets))
     if not names and not (request.prune and tx.view.revisions(stack)):
-        return builder.deploy(tx, request)
+        return stacks.deploy(tx, factory, request)
     order.check(order.of_stack(tx.view, stack), release)
     order.refuse_during_pre_deploy(tx.view, stack)
     if release.sources is not None:
         contents.check_names(release.sources)
     if not request.dry_run and not tx.view.revisions(stack):
-        history.adopt(tx, builder, stack)
-    before = history.baseline(tx, builder, stack)
+        history.adopt(tx, factory, stack)
+    before = history.baseline(tx, factory, stack)
     mark = len(tx.changes)
-    response = _stage(tx, builder, request, before)
-    content, response = _deployed(tx.view, builder, request, response)
+    response = _stage(tx, factory, request, before)
+    content, response = _deployed(tx.view, factory, request, response)
     commands = pre_deploy.due(tx.changes[mark:], content.services)
     response = _with_warnings(response, _check_leftovers(request, before, commands))
     if request.dry_run:
         return response
-    revision = _new_revision(tx.view, builder, request, access)
+    revision = _new_revision(tx.view, factory, request, access)
     revision = replace(revision, services=scope.retried(tx.view.revisions(stack), contents.digest(content)))
-    if (same := _repeated(builder, before, release, response, content)) is not None:
+    if (same := _repeated(factory, before, release, response, content)) is not None:
         same = replace(same, declared_replicas=revision.declared_replicas)
         tx.put(same)
         order.note_change(tx, replace(revision, number=same.number))
@@ -67,15 +67,17 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
         _keep_only_new_resources(tx, mark)
         revision = replace(revision, state="pre_deploy", pre_deploy=commands)
         revision = pre_deploy.start(
-            tx, history.record(tx, builder, revision, before, content), content.services
+            tx, history.record(tx, factory, revision, before, content), content.services
         )
         tx.put(revision)
     else:
-        revision = history.record(tx, builder, replace(revision, applied_at=tx.now), before, content)
+        revision = history.record(tx, factory, replace(revision, applied_at=tx.now), before, content)
     return _with_warnings(replace(response, stack_revision=history.summary(revision)), warnings(revision))
 
 
-def _new_revision(view: View, builder: Builder, request: DeployRequest, access: Access) -> StackRevision:
+def _new_revision(
+    view: View, factory: ObjectFactory, request: DeployRequest, access: Access
+) -> StackRevision:
     release = request.release
     return StackRevision(
         id="",
@@ -86,7 +88,7 @@ def _new_revision(view: View, builder: Builder, request: DeployRequest, access: 
         commit=one_line(release.commit),
         message=one_line(release.message),
         commit_author=one_line(release.commit_author),
-        log=logs.pack_build(builder, release.build_log),
+        log=logs.pack_build(factory, release.build_log),
         min_wait=max(0.0, release.min_wait),
         atomic=release.atomic,
         timeout=max(0.0, release.timeout),
@@ -95,7 +97,9 @@ def _new_revision(view: View, builder: Builder, request: DeployRequest, access: 
     )
 
 
-def _stage(tx: Transaction, builder: Builder, request: DeployRequest, before: Baseline) -> DeployResponse:
+def _stage(
+    tx: Transaction, factory: ObjectFactory, request: DeployRequest, before: Baseline
+) -> DeployResponse:
     """Stage the deploy's changes. Manual scaling stays if it followed the deploy's start, or if the deploy is a commit
     that changes nothing else."""
     live, mark = before.revision, len(tx.changes)
@@ -106,7 +110,7 @@ def _stage(tx: Transaction, builder: Builder, request: DeployRequest, before: Ba
         and _is_new_commit(request.release, live)
         and live.declared_replicas == contents.replica_counts(request.services)
     ):
-        response = builder.deploy(tx, replace(request, services=as_scaled))
+        response = stacks.deploy(tx, factory, replace(request, services=as_scaled))
         if _changes_nothing(before, response, contents.snapshot(tx.view, request.stack)):
             return response
         tx.undo(mark)
@@ -117,7 +121,7 @@ def _stage(tx: Transaction, builder: Builder, request: DeployRequest, before: Ba
         for kept, requested in zip(services, request.services, strict=True)
         if kept != requested
     )
-    return _with_warnings(builder.deploy(tx, replace(request, services=services)), notes)
+    return _with_warnings(stacks.deploy(tx, factory, replace(request, services=services)), notes)
 
 
 def _check_leftovers(request: DeployRequest, before: Baseline, commands: Sequence[str]) -> list[str]:
@@ -164,7 +168,11 @@ def _changes_nothing(before: Baseline, response: DeployResponse, content: Revisi
 
 
 def _repeated(
-    builder: Builder, before: Baseline, release: Release, response: DeployResponse, content: RevisionContent
+    factory: ObjectFactory,
+    before: Baseline,
+    release: Release,
+    response: DeployResponse,
+    content: RevisionContent,
 ) -> StackRevision | None:
     """If the deploy is no new release, return the current revision with the deploy's commit and files noted."""
     live = before.revision
@@ -175,9 +183,9 @@ def _repeated(
     same_wait = (live.state, live.atomic, live.timeout) == ("deploying", release.atomic, release.timeout)
     if live.state != "succeeded" and not same_wait:
         return None
-    recorded, sources = contents.unpack(builder, live.content), content.sources
+    recorded, sources = contents.unpack(factory, live.content), content.sources
     if _is_new_commit(release, live):
-        live = history.with_content(builder, live, replace(recorded, sources=sources or recorded.sources))
+        live = history.with_content(factory, live, replace(recorded, sources=sources or recorded.sources))
     elif sources and (not recorded.sources or replace(recorded.sources, root=sources.root) != sources):
         return None
     return replace(live, live_commit=one_line(release.commit) or live.live_commit)
@@ -192,7 +200,7 @@ def _with_warnings(response: DeployResponse, notes: Iterable[str]) -> DeployResp
     return replace(response, warnings=(*response.warnings, *notes))
 
 
-def _with_kept_value(view: View, builder: Builder, spec: SecretSpec) -> SecretSpec:
+def _with_kept_value(view: View, factory: ObjectFactory, spec: SecretSpec) -> SecretSpec:
     """If the secret's data is a placeholder from `stack export`, return the spec with the real value filled in.
 
     `stack export` does not write a secret's value, only a placeholder with the secret's id. A user could put another
@@ -203,18 +211,18 @@ def _with_kept_value(view: View, builder: Builder, spec: SecretSpec) -> SecretSp
     kept = view.get(Secret, spec.data.removeprefix(KEPT_SECRET).strip().decode(errors="replace"))
     stack = spec.labels.get(STACK_LABEL)
     past_values = (
-        builder.content(each) for each in versions(view, Secret, spec.name) if stack_of(each) == stack
+        factory.content(each) for each in versions(view, Secret, spec.name) if stack_of(each) == stack
     )
-    if kept is None or stack_of(kept) != stack or builder.content(kept) not in past_values:
+    if kept is None or stack_of(kept) != stack or factory.content(kept) not in past_values:
         raise Invalid(
             f"secret {spec.name}: its file contains a placeholder from `stack export` instead of a value, and "
             "this stack has no such secret to take the value from: put the secret's value in the file"
         )
-    return replace(spec, data=builder.content(kept))
+    return replace(spec, data=factory.content(kept))
 
 
 def _deployed(
-    view: View, builder: Builder, request: DeployRequest, response: DeployResponse
+    view: View, factory: ObjectFactory, request: DeployRequest, response: DeployResponse
 ) -> tuple[RevisionContent, DeployResponse]:
     """Take a snapshot of the stack for its revision history, after a deploy's changes have been staged. Returns the
     snapshot and the response for the client.
@@ -226,7 +234,7 @@ def _deployed(
         contents.stored_sources(request, response.actions),
     )
     if request.release.trigger == "image" and (last := current(view.revisions(request.stack))) is not None:
-        sources = contents.unpack(builder, last.content).sources  # the files name tags, so they still apply
+        sources = contents.unpack(factory, last.content).sources  # the files name tags, so they still apply
     if sources is None or contents.size_of(sources) <= contents.MAX_SOURCES:
         return replace(content, sources=sources), response
     warning = (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from manager.control.stacks import Builder
+from manager.changes.factory import ObjectFactory
 from manager.planner import Transaction
 from manager.releases import content as contents
 from manager.releases import history, order, scope
@@ -23,7 +23,7 @@ SAME_DEPLOY_WINDOW = 30.0
 seconds apart. This is needed because Docker's client deploys a stack one service at a time."""
 
 
-def record_changes(tx: Transaction, builder: Builder) -> None:
+def record_changes(tx: Transaction, factory: ObjectFactory) -> None:
     """Record the transaction's changes to services. Scaling, stopping and restarting make no revision."""
     originals: dict[str, Service | None] = {}
     edited: set[str] = set()
@@ -44,26 +44,28 @@ def record_changes(tx: Transaction, builder: Builder) -> None:
         touched = [
             service for service in originals.values() if service and recorded_stack(service.spec) == stack
         ]
-        _record_edit(tx, builder, stack, [*untouched, *touched])
+        _record_edit(tx, factory, stack, [*untouched, *touched])
 
 
-def _record_edit(tx: Transaction, builder: Builder, stack: str, services_before: Sequence[Service]) -> None:
+def _record_edit(
+    tx: Transaction, factory: ObjectFactory, stack: str, services_before: Sequence[Service]
+) -> None:
     order.refuse_during_pre_deploy(tx.view, stack)
     content = contents.snapshot(tx.view, stack)
     if not content.services:
         _record_removal(tx, stack)
         return
-    before = history.baseline(tx, builder, stack, services_before)
+    before = history.baseline(tx, factory, stack, services_before)
     changed = scope.changed_services(before.running, contents.specs_by_name(content))
     revision = StackRevision(
         id="", stack=stack, trigger="service", author=tx.by, changed=tuple(changed), applied_at=tx.now
     )
     revisions = tx.view.revisions(stack)
     if not revisions or not _continues(revisions[-1], revision):
-        history.record(tx, builder, revision, before, content)
+        history.record(tx, factory, revision, before, content)
         return
     revision = _merged(revisions[-1], history.successor(tx, revision, before, content))
-    tx.put(history.with_content(builder, revision, content))
+    tx.put(history.with_content(factory, revision, content))
     order.note_change(tx, revision)
 
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from manager.bundles.references import mounted_bundles
-from manager.control.stacks import Builder
+from manager.changes.factory import ObjectFactory
 from manager.planner import Transaction
 from manager.releases import content as contents
 from manager.releases import order, scope
@@ -38,15 +38,15 @@ def summary(revision: StackRevision) -> StackRevision:
 
 
 def baseline(
-    tx: Transaction, builder: Builder, stack: str, services: Sequence[Service] | None = None
+    tx: Transaction, factory: ObjectFactory, stack: str, services: Sequence[Service] | None = None
 ) -> Baseline:
     """Return the stack as it is before a change. If the change is already staged, pass the earlier `services`."""
-    complete_old_revisions(tx, builder, stack)
+    complete_old_revisions(tx, factory, stack)
     services = contents.services_of(tx.view, stack) if services is None else services
     revision = current(tx.view.revisions(stack))
     return Baseline(
         revision=revision,
-        recorded=contents.specs_by_name(contents.unpack(builder, revision.content)) if revision else {},
+        recorded=contents.specs_by_name(contents.unpack(factory, revision.content)) if revision else {},
         running={
             service.spec.name: contents.with_network_names(tx.view, service.spec) for service in services
         },
@@ -73,14 +73,18 @@ def successor(
 
 
 def record(
-    tx: Transaction, builder: Builder, revision: StackRevision, before: Baseline, content: RevisionContent
+    tx: Transaction,
+    factory: ObjectFactory,
+    revision: StackRevision,
+    before: Baseline,
+    content: RevisionContent,
 ) -> StackRevision:
     """Add the revision and its content to the stack's history, under the next revision number."""
     revision = successor(tx, revision, before, content)
     history = tx.view.revisions(revision.stack)
     number = history[-1].number + 1 if history else 1
     id = f"{hashlib.sha256(revision.stack.encode()).hexdigest()[:24]}-{number}"
-    revision = with_content(builder, replace(revision, id=id, number=number, started_at=tx.now), content)
+    revision = with_content(factory, replace(revision, id=id, number=number, started_at=tx.now), content)
     tx.put(revision)
     if not revision.automatic and revision.trigger != "existing":
         order.note_change(tx, revision)
@@ -88,7 +92,7 @@ def record(
     return revision
 
 
-def complete_old_revisions(tx: Transaction, builder: Builder, stack: str) -> None:
+def complete_old_revisions(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
     """Derive the fields that 0.3.0 did not record from the revisions' content."""
     history = tx.view.revisions(stack)
     if all(revision.digest for revision in history):
@@ -97,7 +101,7 @@ def complete_old_revisions(tx: Transaction, builder: Builder, stack: str) -> Non
     before: Specs = {}
     declared: tuple[ServiceCount, ...] = ()
     for revision in history:
-        content = contents.unpack(builder, revision.content)
+        content = contents.unpack(factory, revision.content)
         after = contents.specs_by_name(content)
         if revision.applied_at and revision.trigger not in ("service", "image"):
             declared = contents.replica_counts(content.services)
@@ -118,10 +122,10 @@ def complete_old_revisions(tx: Transaction, builder: Builder, stack: str) -> Non
         before = after if revision.applied_at else before
 
 
-def with_content(builder: Builder, revision: StackRevision, content: RevisionContent) -> StackRevision:
+def with_content(factory: ObjectFactory, revision: StackRevision, content: RevisionContent) -> StackRevision:
     return replace(
         revision,
-        content=contents.pack(builder, content),
+        content=contents.pack(factory, content),
         digest=contents.digest(content),
         images=contents.images(content),
         files=contents.file_ids(content),
@@ -160,7 +164,7 @@ def _needed(history: Sequence[StackRevision]) -> Iterable[StackRevision | None]:
         yield last_good(earlier, name)
 
 
-def unrecorded(builder: Builder, history: list[StackRevision], running: RevisionContent) -> bool:
+def unrecorded(factory: ObjectFactory, history: list[StackRevision], running: RevisionContent) -> bool:
     """Return whether the stack's services as they are now (`running`) differ from the newest revision in its `history`.
     That happens if a manager with an older pyswarm version, which records no revisions, created or changed them.
 
@@ -170,17 +174,17 @@ def unrecorded(builder: Builder, history: list[StackRevision], running: Revision
         return bool(running.services)
     if history[-1].state != "succeeded":
         return False
-    recorded = contents.unpack(builder, history[-1].content).services
+    recorded = contents.unpack(factory, history[-1].content).services
     return list(map(contents.comparable_spec, recorded)) != list(
         map(contents.comparable_spec, running.services)
     )
 
 
-def adopt(tx: Transaction, builder: Builder, stack: str) -> None:
+def adopt(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
     """Record the stack's current services as a new revision if they differ from the newest revision in its history.
 
     See `unrecorded` for when that happens."""
     running = contents.snapshot(tx.view, stack)
-    if unrecorded(builder, tx.view.revisions(stack), running):
+    if unrecorded(factory, tx.view.revisions(stack), running):
         revision = StackRevision(id="", stack=stack, trigger="existing", applied_at=tx.now)
-        record(tx, builder, revision, baseline(tx, builder, stack), running)
+        record(tx, factory, revision, baseline(tx, factory, stack), running)

@@ -8,7 +8,7 @@ import zlib
 from collections.abc import Sequence
 from dataclasses import replace
 
-from manager.control.stacks import Builder
+from manager.changes.factory import ObjectFactory
 from pyswarm.api import LogSection, ReleaseLog
 from pyswarm.logs.bounded import GAP, MAX_BYTES, shortened
 from pyswarm.objects import StackRevision
@@ -19,7 +19,7 @@ MAX_STORED = 128 << 10
 EXCERPT_LINES, EXCERPT_LENGTH = 30, 4096
 
 
-def pack(builder: Builder, sections: Sequence[LogSection]) -> bytes:
+def pack(factory: ObjectFactory, sections: Sequence[LogSection]) -> bytes:
     """Return the stored form. The longest sections are shortened until it fits."""
     limit = MAX_BYTES
     while True:
@@ -29,20 +29,20 @@ def pack(builder: Builder, sections: Sequence[LogSection]) -> bytes:
         )
         data = zlib.compress(to_bytes(ReleaseLog(sections=kept)), 3)
         if len(data) <= MAX_STORED or limit < len(GAP):
-            return builder.seal(data)
+            return factory.seal(data)
         limit //= 2
 
 
-def unpack(builder: Builder, data: bytes) -> tuple[LogSection, ...]:
-    return from_bytes(ReleaseLog, zlib.decompress(builder.unseal(data))).sections if data else ()
+def unpack(factory: ObjectFactory, data: bytes) -> tuple[LogSection, ...]:
+    return from_bytes(ReleaseLog, zlib.decompress(factory.unseal(data))).sections if data else ()
 
 
-def pack_build(builder: Builder, text: str) -> bytes:
-    return pack(builder, [LogSection(phase="build", text=text)]) if text else b""
+def pack_build(factory: ObjectFactory, text: str) -> bytes:
+    return pack(factory, [LogSection(phase="build", text=text)]) if text else b""
 
 
-def with_section(builder: Builder, revision: StackRevision, section: LogSection) -> StackRevision:
+def with_section(factory: ObjectFactory, revision: StackRevision, section: LogSection) -> StackRevision:
     """Add a task's output to the revision's log. Its last lines become the revision's `output`."""
     excerpt = "".join(section.text[-EXCERPT_LENGTH:].splitlines(keepends=True)[-EXCERPT_LINES:])
-    log = pack(builder, (*unpack(builder, revision.log), section)) if section.text else revision.log
+    log = pack(factory, (*unpack(factory, revision.log), section)) if section.text else revision.log
     return replace(revision, log=log, output=excerpt)

@@ -6,8 +6,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from manager.control import leftovers
-from manager.control.desired import new_service
+from manager.changes import leftovers
+from manager.changes.desired import new_service
 from manager.planner import Transaction
 from manager.state import Changed
 from pyswarm.objects import Service, StackRevision

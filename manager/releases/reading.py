@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from manager.control.auth.rbac import Access
-from manager.control.auth.redaction import without_auth
-from manager.control.stacks import Builder
+from manager.auth.rbac import Access
+from manager.auth.redaction import without_auth
+from manager.changes.factory import ObjectFactory
 from manager.release_images.plan import needed_images
 from manager.releases import content as contents
 from manager.releases.history import find
@@ -42,7 +42,7 @@ def revisions(view: View, stack: str, access: Access) -> tuple[StackRevision, ..
 
 
 def revision(
-    view: View, builder: Builder, request: GetRevisionRequest, access: Access
+    view: View, factory: ObjectFactory, request: GetRevisionRequest, access: Access
 ) -> GetRevisionResponse:
     """Return one revision of a stack, with its content.
 
@@ -57,10 +57,10 @@ def revision(
             f"{access.name} may not read the values of secrets: this requires the admin role"
         )
     found = find(view, stack, request.number) if request.number else None
-    content = contents.unpack(builder, found.content) if found else contents.snapshot(view, stack)
+    content = contents.unpack(factory, found.content) if found else contents.snapshot(view, stack)
     sources = content.sources if access.may("operator", stack) else None
     if sources is not None:
-        sources = _with_payloads(view, builder, sources, request.secrets)
+        sources = _with_payloads(view, factory, sources, request.secrets)
     configs = ((each, view.get(Config, each.id)) for each in content.configs)
     content = replace(
         content,
@@ -74,7 +74,7 @@ def revision(
     return GetRevisionResponse(revision=found and replace(found, content=b"", log=b""), content=content)
 
 
-def _with_payloads(view: View, builder: Builder, sources: StackSources, secrets: bool) -> StackSources:
+def _with_payloads(view: View, factory: ObjectFactory, sources: StackSources, secrets: bool) -> StackSources:
     """Return a revision's source files, with the data of config files and secret files filled in from the store.
 
     If `secrets` is false, each secret's value is replaced with a placeholder. Nothing is filled in for a secret or
@@ -85,7 +85,7 @@ def _with_payloads(view: View, builder: Builder, sources: StackSources, secrets:
         found = view.get(Secret, id) or view.get(Config, id)
         if isinstance(found, Secret) and not secrets:
             return KEPT_SECRET + id.encode()
-        return found and builder.content(found)
+        return found and factory.content(found)
 
     def filled(file: SourceFile) -> SourceFile:
         data = file.data if file.kind == "file" else payload(file.source)

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 
-from manager.control.auth.rbac import Access
-from manager.control.desired import with_login
-from manager.control.handover import with_domains
-from manager.control.stacks import Builder, remove_unused_networks
+from manager.auth.rbac import Access
+from manager.changes import stacks
+from manager.changes.desired import with_login
+from manager.changes.factory import ObjectFactory
+from manager.changes.handover import with_domains
+from manager.changes.stacks import remove_unused_networks
 from manager.planner import Transaction
 from manager.releases import content as contents
 from manager.releases import history, order, rotated_secrets, scope
@@ -33,11 +35,17 @@ from pyswarm.status.revisions import (
 
 
 def rollback(
-    tx: Transaction, builder: Builder, stack: str, number: int, access: Access, *, keep_secrets: bool = False
+    tx: Transaction,
+    factory: ObjectFactory,
+    stack: str,
+    number: int,
+    access: Access,
+    *,
+    keep_secrets: bool = False,
 ) -> DeployResponse:
     """Return the whole stack to the revision `number`, or by default to the last one that worked."""
     order.refuse_during_pre_deploy(tx.view, stack)
-    before = history.baseline(tx, builder, stack)
+    before = history.baseline(tx, factory, stack)
     target = history.find(tx.view, stack, number) if number else _default_target(tx.view, stack)
     if not target.applied_at:
         raise Invalid(
@@ -45,22 +53,22 @@ def rollback(
             "files again, or choose another revision"
         )
     earlier, undone = _split(tx.view.revisions(stack), target.number + 1)
-    recorded = contents.specs_by_name(contents.unpack(builder, target.content))
+    recorded = contents.specs_by_name(contents.unpack(factory, target.content))
     origins = dict.fromkeys(recorded, target)
     if target.state == "succeeded":  # it may have succeeded beside a service that never worked
         working = scope.same_versions(recorded, before.running) & before.health.proven
         for name in recorded.keys() - good_services(target) - working:
             origins[name] = last_good(earlier, name) or last_good(undone, name) or target
     plan = _Plan(target, origins, before.running.keys() - recorded.keys(), undone, keep_secrets=keep_secrets)
-    return _restore(tx, builder, plan, before, access)
+    return _restore(tx, factory, plan, before, access)
 
 
 def undo(
-    tx: Transaction, builder: Builder, failed: StackRevision, names: Set[str], access: Access
+    tx: Transaction, factory: ObjectFactory, failed: StackRevision, names: Set[str], access: Access
 ) -> DeployResponse:
     """Return the named services of a failed revision to their last good versions, and remove those that it created."""
     tx.put(replace(failed, rolled_back_by=tx.view.revisions(failed.stack)[-1].number + 1))
-    before, guard = history.baseline(tx, builder, failed.stack), failed.guard
+    before, guard = history.baseline(tx, factory, failed.stack), failed.guard
     since = guard.since if guard and names & set(guard.services) else failed.number
     earlier, undone = _split(tx.view.revisions(failed.stack), since)
     created = {name for name in names if _was_created(name, undone)}
@@ -69,7 +77,7 @@ def undo(
     if not candidates or not (origins or created):
         raise _nothing_worked(failed.stack)
     target = max(candidates, key=lambda revision: revision.number)
-    return _restore(tx, builder, _Plan(target, origins, created, undone, automatic=True), before, access)
+    return _restore(tx, factory, _Plan(target, origins, created, undone, automatic=True), before, access)
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,11 +134,11 @@ def _nothing_worked(stack: str) -> Invalid:
 
 
 def _restore(
-    tx: Transaction, builder: Builder, plan: _Plan, before: Baseline, access: Access
+    tx: Transaction, factory: ObjectFactory, plan: _Plan, before: Baseline, access: Access
 ) -> DeployResponse:
     target, stack = plan.target, plan.target.stack
-    content, notes = _planned_content(tx.view, builder, plan, before.running)
-    response = apply_stored(tx, builder, stack, content, plan.removed)
+    content, notes = _planned_content(tx.view, factory, plan, before.running)
+    response = apply_stored(tx, factory, stack, content, plan.removed)
     restored = replace(contents.snapshot(tx.view, stack), sources=content.sources)
     revision = StackRevision(
         id="",
@@ -138,7 +146,7 @@ def _restore(
         author=access.name,
         author_id=access.user_id,
         trigger="rollback",
-        commit=_restored_commit(builder, plan, tx.view.revisions(stack), contents.specs_by_name(restored)),
+        commit=_restored_commit(factory, plan, tx.view.revisions(stack), contents.specs_by_name(restored)),
         restores=target.number,
         applied_at=tx.now,
         worked=tuple(
@@ -150,7 +158,7 @@ def _restore(
         automatic=plan.automatic,
         reported=plan.automatic,  # the failed revision's notification covers it
     )
-    revision = history.record(tx, builder, revision, before, restored)
+    revision = history.record(tx, factory, revision, before, restored)
     _skip_canaries(tx, scope.changed_services(before.running, contents.specs_by_name(restored)))
     return replace(
         response,
@@ -160,10 +168,10 @@ def _restore(
 
 
 def _restored_commit(
-    builder: Builder, plan: _Plan, revisions: Sequence[StackRevision], restored: Specs
+    factory: ObjectFactory, plan: _Plan, revisions: Sequence[StackRevision], restored: Specs
 ) -> str:
     """Return the target's commit, or "" if a service has its version from another commit's or deploy's files."""
-    recorded = contents.specs_by_name(contents.unpack(builder, plan.target.content))
+    recorded = contents.specs_by_name(contents.unpack(factory, plan.target.content))
     _, later = _split(revisions, plan.target.number + 1)
     origins = {
         name: revision
@@ -179,11 +187,11 @@ def _restored_commit(
 
 
 def _planned_content(
-    view: View, builder: Builder, plan: _Plan, running: Specs
+    view: View, factory: ObjectFactory, plan: _Plan, running: Specs
 ) -> tuple[RevisionContent, list[str]]:
     """Return the specs to deploy, and warnings about them."""
     revisions = {revision.number: revision for revision in (*plan.origins.values(), plan.target)}
-    stored = {number: contents.unpack(builder, revisions[number].content) for number in sorted(revisions)}
+    stored = {number: contents.unpack(factory, revisions[number].content) for number in sorted(revisions)}
     in_use = contents.snapshot(view, plan.target.stack).secrets
     services: list[ServiceSpec] = []
     notes: set[str] = set()
@@ -277,7 +285,7 @@ def _with_current_login(view: View, spec: ServiceSpec) -> ServiceSpec:
 
 
 def apply_stored(
-    tx: Transaction, builder: Builder, stack: str, content: RevisionContent, surplus: Collection[str]
+    tx: Transaction, factory: ObjectFactory, stack: str, content: RevisionContent, surplus: Collection[str]
 ) -> DeployResponse:
     """Deploy a revision's stored specs, and remove the `surplus` services."""
     removed: list[DeployAction] = []
@@ -287,6 +295,6 @@ def apply_stored(
     request = DeployRequest(
         stack=stack, services=content.services, networks=content.networks, volumes=content.volumes
     )
-    response = builder.deploy(tx, request)
+    response = stacks.deploy(tx, factory, request)
     removed += remove_unused_networks(tx, stack, {each.name for each in content.networks})
     return replace(response, actions=(*response.actions, *removed))

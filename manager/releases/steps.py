@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from dataclasses import replace
 
-from manager.control.auth.rbac import Access
-from manager.control.desired import RemovalPending
-from manager.control.stacks import Builder
+from manager.auth.rbac import Access
+from manager.changes.desired import RemovalPending
+from manager.changes.factory import ObjectFactory
 from manager.planner import Transaction
 from manager.release_images.plan import refuse_lost_images
 from manager.releases import content as contents
@@ -24,21 +24,21 @@ from pyswarm.status.revisions import (
 
 
 def cancel(
-    tx: Transaction, builder: Builder, stack: str, access: Access, lost_images: Collection[str] = ()
+    tx: Transaction, factory: ObjectFactory, stack: str, access: Access, lost_images: Collection[str] = ()
 ) -> DeployResponse:
     """Fail the stack's revision in progress and, unless it is a rollback, undo its changes."""
     revision = next(filter(in_progress, tx.view.revisions(stack)), None)
     if revision is None:
         raise NotFound(f"stack {stack} has no release in progress")
     outcome = Outcome(reason(Code.RELEASE_CANCELLED, user=access.name))
-    conclude(tx, builder, revision, outcome, lambda: access, lost_images)
+    conclude(tx, factory, revision, outcome, lambda: access, lost_images)
     cancelled = tx.view.get(StackRevision, revision.id)
     return DeployResponse(stack_revision=cancelled and history.summary(cancelled))
 
 
 def conclude(
     tx: Transaction,
-    builder: Builder,
+    factory: ObjectFactory,
     revision: StackRevision,
     outcome: Outcome,
     author: Callable[[], Access],
@@ -55,7 +55,7 @@ def conclude(
     if revision.state == "pre_deploy":
         pre_deploy.remove(tx, [revision.job])
         revision = replace(revision, job="")
-        failure = outcome.failure or _attempt(tx, author, lambda _: _continue(tx, builder, revision))
+        failure = outcome.failure or _attempt(tx, author, lambda _: _continue(tx, factory, revision))
         if failure is not None:
             pre_deploy.remove(tx, revision.started_early)
             tx.put(replace(revision, state="failed", reason=failure, finished_at=tx.now))
@@ -66,7 +66,7 @@ def conclude(
     if outcome.failure is not None and (names := scope.undone(ended, outcome.failure)):
 
         def undo(access: Access) -> None:
-            rollbacks.undo(tx, builder, ended, names, access)
+            rollbacks.undo(tx, factory, ended, names, access)
             refuse_lost_images(tx.changes, lost_images)
 
         refusal = _attempt(tx, author, undo)
@@ -74,9 +74,9 @@ def conclude(
             tx.put(replace(ended, rollback_refusal=refusal))
 
 
-def _continue(tx: Transaction, builder: Builder, revision: StackRevision) -> None:
+def _continue(tx: Transaction, factory: ObjectFactory, revision: StackRevision) -> None:
     """Start the revision's next `pre_deploy` command or, after the last one, update its services."""
-    content = contents.unpack(builder, revision.content)
+    content = contents.unpack(factory, revision.content)
     revision = replace(revision, pre_deploy=revision.pre_deploy[1:])
     if revision.pre_deploy:
         tx.put(pre_deploy.start(tx, revision, content.services))
@@ -86,10 +86,10 @@ def _continue(tx: Transaction, builder: Builder, revision: StackRevision) -> Non
     deployed = contents.with_current_scale(tx.view, specs, scaled)
     rescaled = tuple(change for change in revision.rescaled if change.service not in scaled)
     pruned = set(revision.changed) - set(revision.services)
-    rollbacks.apply_stored(tx, builder, revision.stack, replace(content, services=deployed), pruned)
+    rollbacks.apply_stored(tx, factory, revision.stack, replace(content, services=deployed), pruned)
     revision = replace(revision, state="deploying", applied_at=tx.now, started_early=(), rescaled=rescaled)
     content = replace(contents.snapshot(tx.view, revision.stack), sources=content.sources)
-    tx.put(history.with_content(builder, revision, content))
+    tx.put(history.with_content(factory, revision, content))
 
 
 def _attempt(

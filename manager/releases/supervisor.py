@@ -14,9 +14,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 
-from manager.control.auth.rbac import access_of
-from manager.control.desired import RemovalPending
-from manager.control.stacks import Builder
+from manager.auth.rbac import access_of
+from manager.changes.desired import RemovalPending
+from manager.changes.factory import ObjectFactory
 from manager.controller import Controller
 from manager.planner import Transaction
 from manager.release_images.inventory import Inventory
@@ -64,14 +64,14 @@ class RevisionSupervisor:
     def __init__(
         self,
         controller: Controller,
-        builder: Builder,
+        factory: ObjectFactory,
         clock: Clock,
         logs: Logs,
         inventory: Inventory | None = None,
     ) -> None:
         self._inventory = inventory
         self._controller = controller
-        self._builder = builder
+        self._factory = factory
         self._clock = clock
         self._logs = logs
         self._leading_since = clock.now()
@@ -116,10 +116,10 @@ class RevisionSupervisor:
 
     async def _adopt(self, stack: str) -> None:
         def needed(view: View) -> bool:
-            return history.unrecorded(self._builder, view.revisions(stack), content.snapshot(view, stack))
+            return history.unrecorded(self._factory, view.revisions(stack), content.snapshot(view, stack))
 
         if await self._controller.read(needed):
-            await self._controller.submit(lambda tx: history.adopt(tx, self._builder, stack))
+            await self._controller.submit(lambda tx: history.adopt(tx, self._factory, stack))
         await asyncio.sleep(0)  # a read does not yield, and there may be hundreds of stacks
 
     async def advance(self, stack: str) -> None:
@@ -164,9 +164,9 @@ class RevisionSupervisor:
         owner = revision.guard if revision.guard and not revision.atomic else revision
         author = Peer("user", owner.author_id) if owner.author_id else Peer("admin", by=owner.author)
         for section in output:
-            revision = release_logs.with_section(self._builder, revision, section)
+            revision = release_logs.with_section(self._factory, revision, section)
         steps.conclude(
-            tx, self._builder, revision, outcome, lambda: access_of(tx.view, author, tx.now), lost_images
+            tx, self._factory, revision, outcome, lambda: access_of(tx.view, author, tx.now), lost_images
         )
 
     async def _step_log(self, revision: StackRevision, outcome: Outcome) -> list[LogSection]:
@@ -188,7 +188,7 @@ class RevisionSupervisor:
         def keep(tx: Transaction) -> None:
             for revision in tx.view.revisions(stack):
                 if revision.job in by_job:
-                    tx.put(release_logs.with_section(self._builder, revision, by_job[revision.job]))
+                    tx.put(release_logs.with_section(self._factory, revision, by_job[revision.job]))
 
         return keep
 

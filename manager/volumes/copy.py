@@ -14,10 +14,10 @@ from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import Any
 
+from manager.data_path.addressing import transfer_address
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.orchestrator.volume_replication import backup_secret
 from manager.state import View
-from pyswarm import hostport, node_addresses
 from pyswarm.api import AnswerInput, Demand, NodeCommand, NodeReply
 from pyswarm.api.node_commands import (
     Answer,
@@ -101,15 +101,6 @@ def non_credential_variable(secret: str) -> str:
     "" if there is none. Other variables are unsafe, because they could name a program or file on the node."""
     names = (re.match(r"[\s\ufeff]*(\w+)=", line) for line in secret.splitlines())
     return next((each[1] for each in names if each and not _LOGIN.fullmatch(each[1])), "")
-
-
-def transfer_address(view: View, source_id: str, target_id: str) -> str:
-    """Return the address and port at which one node reaches another, or "" if the managers must relay the data."""
-    source, target, cluster = view.node(source_id), view.node(target_id), view.cluster
-    if source is None or target is None or cluster is None:
-        return ""
-    host = node_addresses.transfer_host(source, target)
-    return host and hostport.join(host, cluster.spec.data_path_port)
 
 
 def copy_between(view: View, broker: LogBroker, volume: Volume, target: str) -> Copy:

@@ -14,13 +14,13 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
 
+from manager.backup_series import series_of
 from manager.orchestrator.volume_migration import users
 from manager.orchestrator.volume_replication import copy_on
 from manager.planner import Transaction
 from manager.state import Changed, View
 from manager.volumes.backups import list_request
 from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, kept_volume
-from manager.volumes.series import series_of
 from manager.volumes.work import VolumeWork
 from pyswarm.api.node_commands import KeepReplica, ListBackups
 from pyswarm.compatibility import Feature, supports

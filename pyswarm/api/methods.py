@@ -121,7 +121,7 @@ Role = Literal["anyone", "worker", "manager", "admin", "user"]
 `anyone`: any caller, even without a certificate, as on the port through which new nodes join. `worker`: any node of the
 cluster, acting only for itself. `manager`: a manager node. `admin`: a member of the Unix group that owns the local
 socket, or a remote client with a context's certificate. `user`: a registered user, whose permissions
-`manager.control.auth.rbac` defines."""
+`manager.auth.rbac` defines."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -107,7 +107,7 @@ class User(Message):
     name: str
     grants: tuple[Grant, ...] = ()
     password: bytes = b""
-    """The password hash (see `manager.control.auth.passwords`), encrypted at rest; empty if the user cannot sign in to
+    """The password hash (see `manager.auth.passwords`), encrypted at rest; empty if the user cannot sign in to
     the web UI."""
     sessions: tuple[SignedIn, ...] = ()
     created_at: float = 0.0

@@ -21,7 +21,7 @@ from cli.commands.trust import progress
 from cli.machine.lab import Lab, Machine
 from manager.keys.identity import node_tls
 from manager.raft.membership import Membership
-from manager.raft.voting import etcd_config
+from manager.startup.voting import etcd_config
 from manager.store.etcd import EtcdStore
 from pyswarm.api import RotateRequest
 from pyswarm.client import Client

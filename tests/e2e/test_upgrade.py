@@ -15,7 +15,7 @@ import pytest
 
 from manager.keys.identity import node_tls
 from manager.keys.sealer import Sealer
-from manager.raft.voting import etcd_config
+from manager.startup.voting import etcd_config
 from manager.store import Put
 from manager.store.etcd import EtcdStore
 from pyswarm.host import nodeconfig, supervisor

@@ -13,9 +13,9 @@ from functools import partial
 
 from manager.allocator import Allocator
 from manager.bootstrap import INGRESS
-from manager.control.desired import create_service, promote_service, rollback_service, update_service
-from manager.control.retry import retry_failed
-from manager.control.volumes import bind_volume, restore_volume
+from manager.changes.desired import create_service, promote_service, rollback_service, update_service
+from manager.changes.retry import retry_failed
+from manager.changes.volumes import bind_volume, restore_volume
 from manager.dispatcher.records import register
 from manager.dispatcher.task_dependencies import preflight_successors
 from manager.orchestrator import TaskUse, reconcilers

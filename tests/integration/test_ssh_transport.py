@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from manager.keys.locked import LockedControl, NotLocked, local_server
+from manager.startup.locked import LockedControl, NotLocked, local_server
 from pyswarm.objects import Cluster, ManagerStatus, Node, NodeDescription
 from pyswarm.specs import NodeSpec
 from tests import ssh_connections

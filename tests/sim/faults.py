@@ -8,8 +8,8 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from typing import Literal
 
-from manager.control.desired import create_service, rollback_service, update_service
-from manager.control.volumes import bind_volume
+from manager.changes.desired import create_service, rollback_service, update_service
+from manager.changes.volumes import bind_volume
 from manager.planner import Transaction
 from manager.store import StaleWrite
 from pyswarm.objects import Network, Node, Service, TaskState, Volume

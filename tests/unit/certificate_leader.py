@@ -7,12 +7,12 @@ from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 
-from manager.certificates.reconciler import CertificateReconciler
 from manager.certificates.served import proxy_certificates, proxy_challenges
-from manager.certificates.sources import routes
 from manager.certificates.worker import CertificateWorker
 from manager.controller import Controller
+from manager.orchestrator.certificates import CertificateReconciler
 from manager.planner import Transaction
+from manager.routing.certificate_sources import routes
 from manager.state import State
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_concurrently

@@ -19,9 +19,9 @@ from click.testing import CliRunner, Result
 from cli.app import App
 from cli.main import run
 from manager.allocator import Allocator, check_network
-from manager.control.auth.authorization import Guard
+from manager.changes.factory import ObjectFactory
+from manager.control.authorization import Guard
 from manager.control.service import Control, ManagerInfo
-from manager.control.stacks import Builder
 from manager.controller import Controller
 from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.broker import LogBroker
@@ -177,7 +177,12 @@ class CliManager:
             controller, Tracker(), broker, clock, ids, lambda: (), _same
         )
         control = ScriptedControl(
-            controller, dispatcher, broker, Builder(check_network, _same, _same), clock, _facts(self._node_id)
+            controller,
+            dispatcher,
+            broker,
+            ObjectFactory(check_network, _same, _same),
+            clock,
+            _facts(self._node_id),
         )
         control.played = self.played
         self.control = control

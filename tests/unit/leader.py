@@ -7,8 +7,8 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 
+from manager.changes.factory import ObjectFactory
 from manager.control.service import Control, ManagerInfo
-from manager.control.stacks import Builder
 from manager.controller import Controller
 from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.broker import LogBroker
@@ -84,8 +84,8 @@ async def leading(
     controller = Controller(store, State(ids), reconcilers, clock, one_member=lambda: True, publish=publish)
     broker = LogBroker(ids)
     dispatcher = Dispatcher(controller, Tracker(), broker, clock, ids, lambda: ("10.0.0.1:2378",), unseal)
-    builder = Builder(lambda view, spec: None, lambda data: SEAL + data, unseal)
-    control = Control(controller, dispatcher, broker, builder, clock, FACTS)
+    factory = ObjectFactory(lambda view, spec: None, lambda data: SEAL + data, unseal)
+    control = Control(controller, dispatcher, broker, factory, clock, FACTS)
     leader = Leader(store, controller, dispatcher, broker, control, asyncio.ensure_future(controller.run()))
     try:
         async with asyncio.timeout(15):

@@ -100,7 +100,7 @@ _TESTED_IN = {
         "Platform": "architecture os",
     },
     "tests/unit/manager/dispatcher/test_assignments.py": {"NetworkAttachmentSpec": "target aliases"},
-    "tests/unit/manager/control/test_query.py": {"ServiceSpec": "name labels"},
+    "tests/unit/manager/test_query.py": {"ServiceSpec": "name labels"},
     "tests/integration/test_network_ports.py": {"PortConfig": "target_port published_port"},
     "tests/golden": {"ServiceMode": "kind", "UpdateConfig": "parallelism delay monitor max_failure_ratio"},
 }

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from manager.allocator import check_network
+from manager.changes.factory import ObjectFactory
 from manager.control.service import Control
-from manager.control.stacks import Builder
 from manager.controller import Controller, Mutation
 from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.broker import LogBroker
@@ -99,8 +99,8 @@ class ReleaseCluster:
         controller = Controller(MemoryStore(self.server), State(ids), all_reconcilers({}), clock)
         broker = LogBroker(ids)
         dispatcher = Dispatcher(controller, Tracker(), broker, clock, ids, tuple, bytes)
-        builder = Builder(check_network, bytes, bytes)
-        control = _Control(controller, dispatcher, broker, builder, clock, self._info)
+        factory = ObjectFactory(check_network, bytes, bytes)
+        control = _Control(controller, dispatcher, broker, factory, clock, self._info)
         control.node_images = self._images
         watcher = Watcher(controller, clock, dispatcher.proxies, control.supervisor.last_lines)
         parts = (controller, control.supervisor, control.follower, control.updater, watcher)

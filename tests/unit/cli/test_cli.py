@@ -25,7 +25,7 @@ from cli.output import rows
 from cli.parsing.service_flags import apply
 from deployer import credentials
 from engine_api import structs
-from manager.control.images import Images
+from manager.image_lookup import Images
 from pyswarm import __version__
 from pyswarm.api import EventMessage, LogMessage, ObjectBox
 from pyswarm.contexts import context_store

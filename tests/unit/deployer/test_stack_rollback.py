@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from manager.control.desired import new_service
+from manager.changes.desired import new_service
 from manager.orchestrator import reaper
 from pyswarm.api import LogMessage
 from pyswarm.client import Client

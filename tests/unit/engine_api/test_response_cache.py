@@ -13,7 +13,7 @@ import pytest
 
 from engine_api import response_cache
 from engine_api.response_cache import CachingStub
-from manager.control.auth.authorization import Guard
+from manager.control.authorization import Guard
 from manager.store import Put
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock

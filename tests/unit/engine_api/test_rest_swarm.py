@@ -272,7 +272,7 @@ async def test_a_new_swarm_keeps_nothing_of_the_previous_one_unless_it_is_forced
 async def test_a_chunked_list_is_complete(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with rest_over(tmp_path, *world(0.0)) as rest:
         whole = await rest("GET", "/tasks")
-        monkeypatch.setattr("manager.control.query.PAGE_SIZE", 3)
+        monkeypatch.setattr("manager.query.PAGE_SIZE", 3)
         assert len(whole) == 8 and await rest("GET", "/tasks") == whole
         async with rest.http.get("/tasks") as response:
             assert response.headers["Transfer-Encoding"] == "chunked", "the list is streamed, not buffered"
@@ -292,7 +292,7 @@ async def test_the_certificate_issuer_is_reported_as_in_docker(tmp_path: Path) -
 async def test_task_counts_come_from_the_manager_or_are_computed_for_an_older_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("manager.control.query.PAGE_SIZE", 2)
+    monkeypatch.setattr("manager.query.PAGE_SIZE", 2)
     async with rest_over(tmp_path, *world(0.0)) as rest:
         with monkeypatch.context() as patch:
             patch.delattr("pyswarm.client.Client.tasks")

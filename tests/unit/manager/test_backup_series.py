@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from manager.control.desired import update_cluster
-from manager.control.volumes import request_backup
+from manager.backup_series import as_copy, expects_repository, request_state_backup, with_destination
+from manager.changes.desired import update_cluster
+from manager.changes.volumes import request_backup
 from manager.orchestrator.volume_replication import next_backup
-from manager.volumes.series import as_copy, expects_repository, request_state_backup, with_destination
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Secret, Volume, VolumeBackups, VolumeMove
 from pyswarm.specs import BackupSpec, SecretSpec

@@ -18,7 +18,7 @@ from pyswarm.objects import Cluster, Grant, ProbeResult, ProxyReport, RouteTraff
 from pyswarm.specs import UpdateConfig
 from pyswarm.status.up_to_date import up_to_date
 from tests.unit import rounds, stack_releases
-from tests.unit.manager.control.auth import test_rbac as rbac
+from tests.unit.manager.auth import test_rbac as rbac
 from tests.unit.manager.dispatcher.test_assignments import TrackedCluster
 from tests.unit.manager.releases.test_order_and_scope import CRASH, held, release
 from tests.unit.manager.test_domains import routed

@@ -36,7 +36,7 @@ from pyswarm.status import route_ports
 from pyswarm.status.up_to_date import same_work
 from tests.unit import rounds
 from tests.unit.engine_api.test_rest_metrics import samples, value
-from tests.unit.manager.control.auth.test_rbac import ROOT, SHOP, cluster, of, service
+from tests.unit.manager.auth.test_rbac import ROOT, SHOP, cluster, of, service
 from tests.unit.manager.dispatcher.test_assignments import TrackedCluster
 
 USERS = "secrets: {users: {content: 'ann:$$6$$salt$$hash'}, md5: {content: 'ann:$$apr1$$salt$$hash'}}\n"

@@ -7,7 +7,7 @@ import resource
 import socket
 from dataclasses import replace
 
-from manager.control.desired import create_service
+from manager.changes.desired import create_service
 from node_agent.network import port_claims
 from node_agent.network.plan.addresses import Node
 from node_agent.network.plan.published_ports import plan_ports

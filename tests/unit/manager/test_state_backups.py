@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from manager.control.auth.redaction import redacted
+from manager.auth.redaction import redacted
 from manager.keys.sealer import Sealer, new_key
 from manager.raft.membership import MemberState
 from manager.raft.roles import Joiner, Remove, next_step

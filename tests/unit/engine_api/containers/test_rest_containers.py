@@ -238,7 +238,7 @@ async def test_a_paginated_container_list_equals_the_whole_list(
 
         whole = await names("all=1")
         assert len(whole) > 6 and whole[:4] == ["/c2", "/c4", "/c1", "/c3"]
-        monkeypatch.setattr("manager.control.query.PAGE_SIZE", 3)
+        monkeypatch.setattr("manager.query.PAGE_SIZE", 3)
         monkeypatch.setattr("engine_api.http.lists.BATCH_SIZE", 2)
         assert await names("all=1") == whole
         assert await names("limit=4") == whole[:4]

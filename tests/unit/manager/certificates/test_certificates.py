@@ -12,10 +12,12 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.x509.verification import PolicyBuilder, Store
 
-from manager.certificates import dns, pem, reconciler, schedule, sources, status
-from manager.certificates.reconciler import CertificateReconciler
+from manager.certificates import dns, pem, schedule, status
 from manager.certificates.schedule import DAY, AttemptFailed, Issued
 from manager.certificates.served import proxy_certificates
+from manager.orchestrator import certificates
+from manager.orchestrator.certificates import CertificateReconciler, due_at
+from manager.routing import certificate_sources
 from manager.store import backup
 from pyswarm.api import Domain
 from pyswarm.errors import Invalid
@@ -52,10 +54,10 @@ PRIVATE = AcmeSettings(directory="https://ca.internal/directory")
 def test_only_names_that_a_ca_may_sign_are_ordered(
     host: str, by_default: str, with_own_directory: str
 ) -> None:
-    assert sources.source_of(Route(host=host), AcmeSettings()).kind == by_default
-    assert sources.source_of(Route(host=host), PRIVATE).kind == with_own_directory
-    assert sources.source_of(Route(host=host, tls="acme"), PRIVATE).kind == "acme"
-    assert sources.source_of(Route(host=host, tls="cluster"), PRIVATE).kind == "cluster"
+    assert certificate_sources.source_of(Route(host=host), AcmeSettings()).kind == by_default
+    assert certificate_sources.source_of(Route(host=host), PRIVATE).kind == with_own_directory
+    assert certificate_sources.source_of(Route(host=host, tls="acme"), PRIVATE).kind == "acme"
+    assert certificate_sources.source_of(Route(host=host, tls="cluster"), PRIVATE).kind == "cluster"
 
 
 class Planning(Rounds):
@@ -238,11 +240,11 @@ def test_orders_to_lets_encrypt_are_limited_in_concurrency_and_rate() -> None:
     planning = Planning(*(f"site{number}.pyswarm.dev" for number in range(260)), settings=AcmeSettings())
     ordered = 0
     while hosts := planning.open_orders():
-        assert len(hosts) <= reconciler.MAX_OPEN_ORDERS
+        assert len(hosts) <= certificates.MAX_OPEN_ORDERS
         planning.issue(hosts[0])
         ordered += 1
-    assert ordered == reconciler.PACE_ORDERS
-    assert planning.next_order() == reconciler.PACE_PERIOD
+    assert ordered == certificates.PACE_ORDERS
+    assert planning.next_order() == certificates.PACE_PERIOD
 
 
 def test_the_ca_cannot_postpone_a_renewal_until_expiry() -> None:
@@ -355,7 +357,7 @@ async def test_a_bad_secret_leaves_the_previous_certificate_in_use() -> None:
         assert (kept.chain, kept.reason.code) == (first.chain, Code.CERTIFICATE_UNUSABLE)
         await leader.put(secret("key2", second.key), site(replace(route, certificate="cert2", key="key2")))
         done = await leader.settled(HOST)
-        assert (done.chain, done.reason, schedule.due_at(done)) == (second.chain, None, None)
+        assert (done.chain, done.reason, due_at(done)) == (second.chain, None, None)
 
 
 def test_certificates_are_accepted_in_the_formats_that_users_save() -> None:

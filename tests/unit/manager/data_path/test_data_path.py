@@ -10,8 +10,9 @@ from itertools import product
 import pytest
 
 from cli.machine.upgrading import check_keeps_encryption
-from manager.control.nodes import update_node
-from manager.data_path import admission, service, steps
+from manager import encryption_switch
+from manager.changes.nodes import update_node
+from manager.data_path import admission, steps
 from manager.data_path.addressing import probe_address
 from manager.dispatcher import clones, peer_feed
 from manager.raft.role_manager import RoleManager
@@ -267,7 +268,7 @@ async def step(leader):
 
 
 async def test_a_switch_needs_both_directions_skips_down_nodes_and_outlives_the_leader(monkeypatch):
-    monkeypatch.setattr(service, "STEP_PAUSE", 0)
+    monkeypatch.setattr(encryption_switch, "STEP_PAUSE", 0)
     async with leading(objects=NODES) as leader:
         manager, worker = await two_servers(leader)
         await Agent(leader, "b").register(ROUTER, old=True)
@@ -377,8 +378,8 @@ def upgraded_cluster(tmp_path, **second):
     ],
 )
 def test_a_switch_that_cannot_work_changes_nothing(second, error, tmp_path, monkeypatch):
-    monkeypatch.setattr(service, "STEP_PAUSE", 0.01)
-    monkeypatch.setattr(service, "VERIFY_TIMEOUT", 0)
+    monkeypatch.setattr(encryption_switch, "STEP_PAUSE", 0.01)
+    monkeypatch.setattr(encryption_switch, "VERIFY_TIMEOUT", 0)
     with upgraded_cluster(tmp_path, **second) as pyswarm:
         assert error in pyswarm("swarm", "update", "--data-path-encryption", "auto", code=1).stderr
         assert pyswarm.objects(

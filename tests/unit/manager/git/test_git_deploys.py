@@ -205,7 +205,7 @@ def test_a_new_leader_finishes_an_attempt_and_the_old_one_is_refused(manager, re
         old = eventually(lambda: source(manager).attempt)
     control = manager.control
     new = follower.GitFollower(
-        control._controller, control._builder, SystemClock(), control.follower._workspace
+        control._controller, control._factory, SystemClock(), control.follower._workspace
     )
     with part(manager, new.run):
         wait_for_commit(manager, commit)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from manager.control.auth import contexts
+from manager.auth import contexts
 from manager.notifications import delivery, heartbeat, outbox, watcher
 from pyswarm.api import Empty
 from pyswarm.clock import SystemClock

@@ -9,7 +9,7 @@ import pytest
 from compose.convert import convert_stack
 from compose.errors import ComposeErrors
 from compose.load import load_project
-from manager.dispatcher.proxy_table import proxy_service
+from manager.routing.targets import proxy_service
 from node_agent.proxy import layout
 from pyswarm.errors import Invalid
 from pyswarm.specs import Canary

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from manager.control.volumes import notes_on_volumes
+from manager.changes.volumes import notes_on_volumes
 from manager.orchestrator.volume_replication import (
     PROVISIONAL_PERIOD,
     backups_due,

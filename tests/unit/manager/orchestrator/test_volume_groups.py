@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from manager.control.volumes import bind_volume, notes_on_protection, restore_volume
+from manager.changes.volumes import bind_volume, notes_on_protection, restore_volume
 from manager.orchestrator.volume_discovery import HomeFinder
 from manager.orchestrator.volume_replication import backups_due, consistency_group, due, replica_shortfall
 from pyswarm.errors import NotFound

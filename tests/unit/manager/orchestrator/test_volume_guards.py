@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from manager.control.desired import create_service
-from manager.control.volumes import bind_volume, move_volume
+from manager.changes.desired import create_service
+from manager.changes.volumes import bind_volume, move_volume
 from manager.orchestrator.volume_replication import backup_secret
 from manager.state import State
 from manager.volumes.copy import backup_of, kept_volume

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from manager.control import query
-from manager.control.removal import remove
+from manager import query
+from manager.changes.removal import remove
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, TaskState, Volume
 from pyswarm.status.data_loss import drain_notices, removal_warnings, second_writer_warning

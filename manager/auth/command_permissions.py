@@ -1,0 +1,187 @@
+"""Defines the role that a user needs for each command to a node's agent (`pyswarm.api.NodeCommand`). Does no I/O.
+
+A command without a rule is for administrators only. That includes every command that creates images, because a tag can
+replace the image that another user's service starts next. Builds are the only exception: see the `builds` module."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Any, cast
+
+from manager.auth import builds, privileges
+from manager.auth.rbac import Access, stack_of
+from manager.state import View
+from pyswarm.api import NodeCommand, NodeReply
+from pyswarm.api.node_commands import BuildImage
+from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.objects import PersonRole, Service, Task, Volume
+
+Arguments = Mapping[str, Any]  # `Any`: JSON, checked by the agent
+Rule = Callable[[Access, View, Arguments], bool]
+
+
+def _role_in_any_stack(role: PersonRole) -> Rule:
+    """Return a rule that allows users who have the role for at least one stack. This is enough for images, which all
+    stacks share, and for node statistics, which reveal little."""
+    return lambda access, view, arguments: access.may_in_any_stack(role)
+
+
+def _role_in_cluster(role: PersonRole) -> Rule:
+    return lambda access, view, arguments: access.may(role)
+
+
+def _role_for_task(role: PersonRole) -> Rule:
+    """Return a rule that allows users who have the role for the stack of the command's task."""
+
+    def rule(access: Access, view: View, arguments: Arguments) -> bool:
+        task = _target_task(view, arguments)
+        return task is not None and access.may(role, stack_of(task))
+
+    return rule
+
+
+def _may_exec(access: Access, view: View, arguments: Arguments) -> bool:
+    """Allow users who may exec into the task's container."""
+    task = _target_task(view, arguments)
+    return task is not None and may_enter(access, task)
+
+
+def _top(access: Access, view: View, arguments: Arguments) -> bool:
+    """Allow `top` if the user can view the task and passes only common ps(1) options. With arbitrary options, ps could
+    show other containers' processes."""
+    return arguments.get("args", "") in ("", "-ef", "aux", "-aux", "auxww", "waux") and _role_for_task(
+        "viewer"
+    )(access, view, arguments)
+
+
+def may_enter(access: Access, task: Task) -> bool:
+    """Return whether the user may exec into a task's container. Operators of the task's stack may, unless the container
+    has privileges that only an administrator can grant."""
+    return access.everything or (access.may("operator", stack_of(task)) and not privileges.of_task(task.spec))
+
+
+def _target_task(view: View, arguments: Arguments) -> Task | None:
+    """Return the task that a node command targets, as given in the command's `task` argument.
+
+    Returns None if the command also has a `container` argument. That argument is a description that the client wrote.
+    It could point to any container, so access cannot be authorized."""
+    id = arguments.get("task")
+    return view.get(Task, id) if isinstance(id, str) and not arguments.get("container") else None
+
+
+def _volumes(access: Access, view: View, arguments: Arguments) -> bool:
+    """Allow users who can view all of the named volumes."""
+    names = arguments.get("names")
+    if not isinstance(names, list) or not names:
+        return access.may("viewer")
+    found = [view.by_name(Volume, str(name)) for name in cast("list[object]", names)]
+    return all(volume is not None and access.sees(volume) for volume in found) or access.may("viewer")
+
+
+def _volume(access: Access, view: View, arguments: Arguments) -> bool:
+    """Allow a node command on a volume if the user is an operator of the volume's stack.
+
+    When a volume is removed, its record in the cluster state is deleted before its data on the node. If there is no
+    record, the stack is therefore taken from the volume's name (`STACK_...`)."""
+    name = str(arguments.get("name") or "")
+    volume = view.by_name(Volume, name)
+    if volume is not None or access.may("operator"):
+        return access.may("operator", stack_of(volume) if volume is not None else "")
+    return any(name.startswith(f"{stack}_") for stack in access.stacks("operator"))
+
+
+def _routes(access: Access, view: View, arguments: Arguments) -> bool:
+    """Allow users who can view the services of all the named routes."""
+    routes = arguments.get("routes", [])
+    if not isinstance(routes, list):
+        return False
+    services = (view.get(Service, str(route).partition("@")[0]) for route in cast("list[object]", routes))
+    return access.may_in_any_stack("viewer") and all(
+        each is not None and access.sees(each) for each in services
+    )
+
+
+RULES: Mapping[str, Rule] = {
+    "proxy.logs": _routes,
+    **dict.fromkeys(
+        ("image.ls", "image.inspect", "image.history", "system.df", "task.sizes"),
+        _role_in_any_stack("viewer"),
+    ),
+    **dict.fromkeys(
+        ("image.pull", "image.resolve", "image.describe", "image.tags", "image.search", "image.login"),
+        _role_in_any_stack("operator"),
+    ),
+    **dict.fromkeys(
+        ("image.push", "image.archive", "image.save", "image.rm", "image.prune"), _role_in_cluster("operator")
+    ),
+    **dict.fromkeys(
+        ("container.forget", "container.prune", "container.update"), _role_in_cluster("operator")
+    ),
+    "container.connected": _role_in_cluster("operator"),
+    "volume.ls": _role_in_any_stack("viewer"),  # filtered by `filter_reply`
+    "volume.copies": _volumes,
+    "volume.create": _volume,
+    "volume.fill": _volume,
+    "volume.backups": _volume,
+    "volume.verify": _volume,
+    "volume.rm": _volume,
+    "volume.prune": _role_in_cluster("operator"),
+    "trash.ls": _role_in_cluster("viewer"),
+    **dict.fromkeys(("trash.restore", "trash.rm"), _role_in_cluster("operator")),
+    **dict.fromkeys(("task.stats", "task.health"), _role_for_task("viewer")),
+    "task.top": _top,
+    "task.forward": _may_exec,
+    **dict.fromkeys(
+        ("task.kill", "task.restart", "task.pause", "task.resize", "task.stopping"),
+        _role_for_task("operator"),
+    ),
+    **dict.fromkeys(("task.stat", "task.read", "task.write", "task.changes", "task.user"), _may_exec),
+}
+
+
+def authorize(access: Access, view: View, command: NodeCommand) -> NodeCommand:
+    """Return the command to send to the node. Raises PermissionDenied unless the user may run it."""
+    if access.everything:
+        return command
+    try:
+        arguments = json.loads(command.args or "{}")
+    except ValueError:
+        arguments = None
+    if not isinstance(arguments, dict):
+        raise Invalid(f"{command.verb}: the arguments are not a JSON object")
+    if command.verb == BuildImage.verb:
+        return builds.sandboxed(access, view, command, cast("Arguments", arguments))
+    rule = RULES.get(command.verb)
+    if rule is None:
+        raise PermissionDenied(f"{access.name} may not do this on a node: this requires the admin role")
+    if not rule(access, view, cast("Arguments", arguments)):
+        raise PermissionDenied(
+            f"{access.name} has no role that allows this on the requested object: ask an "
+            "administrator for access"
+        )
+    return command
+
+
+def _volume_visible(access: Access, view: View, row: Arguments) -> bool:
+    """Return whether the user may see this row of a node's volume list. An anonymous volume is visible to users who can
+    view a container that uses it."""
+    volume = view.by_name(Volume, row["Name"])
+    if volume is not None or access.may("viewer"):
+        return volume is None or access.sees(volume)
+    tasks = [view.get(Task, id) for id in row["Tasks"]]
+    return any(task is not None and access.sees(task) for task in tasks)
+
+
+ROW_FILTERS: Mapping[str, Rule] = {"volume.ls": _volume_visible}
+"""The node commands whose result is a list, each with the rule that selects the rows that a user may see."""
+
+
+def filter_reply(access: Access, view: View, verb: str, reply: NodeReply) -> NodeReply:
+    """Remove the rows that the user may not see from the reply to a list command. `verb` is the command's name, and
+    must be a key of `ROW_FILTERS`."""
+    if access.everything:
+        return reply
+    rows = [row for row in json.loads(reply.text) if ROW_FILTERS[verb](access, view, row)]
+    return replace(reply, text=json.dumps(rows))

@@ -1,0 +1,461 @@
+"""Role-based access control (RBAC): the roles, the role that each control API method needs, and what a change may
+touch. Does no I/O.
+
+These callers are unrestricted administrators: users of the local socket, clients whose certificate names no user, and
+other managers. A registered user is checked in three ways, always on the leader:
+
+- `REQUIRED_ROLES` gives the role for each method, and `manager.auth.command_permissions` for each node command.
+- Reads are filtered by `sees`: a role for one stack shows only that stack's objects.
+- Writes are checked inside their transaction, by looking at the objects that they changed. The user must be an operator
+  of each object's stack, both before and after the change, and a service may use only objects that its stack owns or
+  that are shared with it (see also `manager.auth.privileges`)."""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+
+from manager.auth import privileges
+from manager.changes.desired import DEFAULT_NETWORK
+from manager.changes.domains import services_at
+from manager.orchestrator.volume_replication import meant_for_backups
+from manager.query import labels_of
+from manager.state import Changed, View, named_volumes
+from pyswarm.api import DeployRequest
+from pyswarm.docker.labels import LENT_TO
+from pyswarm.errors import PermissionDenied
+from pyswarm.objects import (
+    SLOT_OF_LABEL,
+    Cluster,
+    Config,
+    Grant,
+    Network,
+    Node,
+    Object,
+    PersonRole,
+    Secret,
+    Service,
+    User,
+    Volume,
+    kind_of,
+    unique_name,
+)
+from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, ServiceSpec, VolumeSpec
+from pyswarm.transport.rpc import Peer
+from pyswarm.validation.lan_networks import lan_of
+
+RANK: Mapping[PersonRole, int] = {"viewer": 1, "operator": 2, "admin": 3}
+
+REQUIRED_ROLES: Mapping[str, PersonRole] = {
+    "Info": "viewer",
+    "List": "viewer",
+    "Get": "viewer",
+    "Events": "viewer",
+    "Logs": "viewer",
+    "Stats": "viewer",
+    "Failures": "viewer",
+    "PastUsage": "viewer",
+    "Figures": "viewer",
+    "Revisions": "viewer",
+    "GetRevision": "viewer",  # its files need the operator role
+    "GetReleaseLog": "operator",
+    "Command": "viewer",  # plus the role that the verb needs
+    "IssueClient": "viewer",  # only for the caller
+    "SetPassword": "viewer",  # only the caller's own password
+    "SignOut": "viewer",
+    "RenewSession": "viewer",
+    "Paths": "viewer",
+    "Domains": "viewer",
+    "DomainCA": "viewer",
+    "RenewCertificate": "operator",
+    "Create": "operator",
+    "Update": "operator",
+    "Remove": "operator",
+    "Deploy": "operator",
+    "UploadBundle": "operator",
+    "RemoveStack": "operator",
+    "RollbackStack": "operator",
+    "CancelRelease": "operator",
+    "AbandonDeploy": "operator",
+    "Builds": "viewer",
+    "Variables": "viewer",  # their values need the operator role
+    "ChangeVariables": "operator",
+    "GitSources": "viewer",
+    "ConnectGit": "operator",
+    "PlanGit": "operator",
+    "ChangeGit": "operator",
+    "GitWebhookKey": "operator",
+    "GitWebhook": "admin",  # the web UI's process passes on what a git server has signed
+    "Exec": "operator",
+    "Channels": "admin",
+    "AddChannel": "admin",
+    "RemoveChannel": "admin",
+    "TestChannel": "admin",
+    "JoinTokens": "admin",
+    "RotateCA": "admin",
+    "UnlockKey": "admin",
+    "Users": "admin",
+    "SaveUser": "admin",
+    "RemoveUser": "admin",
+    "SignIn": "admin",
+}
+"""The role that a user needs, for at least one stack, to call each method of the Control service."""
+
+
+@dataclass(frozen=True, slots=True)
+class Access:
+    """A caller and their permissions."""
+
+    name: str = ""
+    """The caller's name, which is recorded in events."""
+    user_id: str = ""
+    grants: tuple[Grant, ...] | None = None
+    """The roles granted to the user. None means unrestricted access."""
+    until: float = field(default=0.0, compare=False)
+    """The Unix time at which the session expires, or 0 for never."""
+
+    @property
+    def everything(self) -> bool:
+        return self.grants is None
+
+    def may(self, role: PersonRole, stack: str = "") -> bool:
+        """Return whether the user has the role for the stack ("" for the whole cluster)."""
+        if self.grants is None:
+            return True
+        return any(grant.stack in ("", stack) and RANK[grant.role] >= RANK[role] for grant in self.grants)
+
+    def may_in_any_stack(self, role: PersonRole) -> bool:
+        return self.grants is None or any(RANK[grant.role] >= RANK[role] for grant in self.grants)
+
+    def stacks(self, role: PersonRole) -> list[str]:
+        """Return the stacks for which the user has this role or a higher one. Only per-stack grants count, not
+        cluster-wide ones."""
+        return sorted({g.stack for g in self.grants or () if g.stack and RANK[g.role] >= RANK[role]})
+
+    def need(self, role: PersonRole, action: str) -> None:
+        """Raise PermissionDenied unless the user has the role for at least one stack."""
+        if not self.may_in_any_stack(role):
+            raise PermissionDenied(f"{self.name} may not {action}: this requires the {role} role")
+
+    # ------------------------------------------------------------------------------ reading
+
+    def sees(self, obj: Object) -> bool:
+        """Return whether the user may view the object. Everyone may view nodes, because tasks refer to them."""
+        if self.grants is None or isinstance(obj, (Node, Cluster)) or self.may("viewer", stack_of(obj)):
+            return True
+        return any(_shared_with(obj, stack) for stack in self.stacks("viewer"))
+
+    def may_use(self, obj: Object, stack: str) -> bool:
+        """Return whether the user may use the object (a network, volume, secret or config) in a service of this
+        stack."""
+        return self.may("operator") or stack_of(obj) == stack or _shared_with(obj, stack)
+
+    # ------------------------------------------------------------------------------ writing
+
+    def authorize_stack(self, view: View, request: DeployRequest) -> None:
+        """Raise PermissionDenied unless the user may deploy the stack.
+
+        If the user's role covers only certain stacks, every object in the request must belong to the deployed stack.
+        This is checked before the deploy runs, because a deploy reports whether a secret's content has changed. A user
+        could otherwise deploy a guess under the name of another stack's secret, and learn whether the guess was
+        right."""
+        if self.may("operator"):
+            return
+        if not self.may("operator", request.stack):
+            raise PermissionDenied(
+                f"{self.name} may not deploy stack {request.stack}: this requires the operator role for it"
+            )
+        specs = (*request.services, *request.networks, *request.volumes, *request.secrets, *request.configs)
+        for spec in specs:
+            if not spec.name.startswith(f"{request.stack}_") or spec.labels.get(STACK_LABEL) != request.stack:
+                raise PermissionDenied(
+                    f"{self.name} may not deploy {spec.name}: names in stack {request.stack} must begin "
+                    f"with {request.stack}_ (to use an object that is shared with the stack, declare it `external`)"
+                )
+        for found in filter(None, (view.by_name(Secret, spec.name) for spec in request.secrets)):
+            self.authorize_owner(found)
+
+    def authorize(self, view: View, changes: Iterable[Changed]) -> None:
+        """Raise PermissionDenied unless the user may make all of these changes."""
+        if self.grants is None:
+            return
+        for changed in changes:
+            if _is_side_effect(changed):
+                continue
+            for obj in (changed.before, changed.after):
+                if obj is not None:
+                    self.authorize_owner(obj)
+            if changed.before is None or _names(changed.before) != _names(changed.obj):
+                self._authorize_name(changed.obj)
+            if isinstance(changed.after, Network) and changed.after.spec.ingress:
+                raise PermissionDenied("only an administrator may change the ingress network")
+            if isinstance(changed.after, Network) and lan_of(changed.after.spec.driver) is not None:
+                raise PermissionDenied(
+                    "only an administrator may create or change macvlan and ipvlan networks"
+                )
+            if isinstance(changed.after, Service):
+                self._authorize_service(view, changed.before, changed.after)
+            if isinstance(changed.after, Volume):
+                previous = changed.before.spec if isinstance(changed.before, Volume) else VolumeSpec()
+                self._refuse(
+                    f"volume {_name(changed.after)}", privileges.of_volume(changed.after.spec, previous)
+                )
+            if isinstance(changed.after, Secret):
+                backup_volumes = [v.spec.name for v in view.volumes() if meant_for_backups(changed.after, v)]
+                self._refuse(
+                    f"secret {_name(changed.after)}", [f"the backups of {name}" for name in backup_volumes]
+                )
+
+    def authorize_owner(self, obj: Object) -> None:
+        """Raise PermissionDenied unless the user may change the object."""
+        if self.grants is None:
+            return
+        if isinstance(obj, (Node, Cluster)):
+            raise PermissionDenied(
+                f"{self.name} may not change the {kind_of(obj)}: this requires the admin role"
+            )
+        stack = stack_of(obj)
+        if not self.may("operator", stack):
+            location = f"in stack {stack}" if stack else "not in a stack"
+            raise PermissionDenied(
+                f"{self.name} may not change {kind_of(obj)} {_name(obj)}, which is {location}: this requires the "
+                "operator role" + (" for it" if stack else " for the whole cluster")
+            )
+
+    def _authorize_name(self, obj: Object) -> None:
+        """Raise PermissionDenied unless the object's name starts with `<stack>_`, where `<stack>` is the object's
+        stack.
+
+        This keeps the operator of one stack from taking a name that another stack needs. Cluster-wide operators are
+        exempt.
+        """
+        stack = stack_of(obj)
+        for name in (unique_name(obj), *_derived_from(obj)):
+            if name and not self.may("operator") and not name.startswith(f"{stack}_"):
+                raise PermissionDenied(
+                    f"{self.name} may not name a {kind_of(obj)} {name}: names in stack {stack} must begin "
+                    f"with {stack}_"
+                )
+
+    def _authorize_ports(self, view: View, before: Object | None, after: Service) -> None:
+        """Raise PermissionDenied if the service publishes a port on which the nodes themselves listen, such as the SSH
+        port. The service would receive the logins meant for the nodes, so only an administrator may publish such a
+        port."""
+        if isinstance(before, Service) and before.spec.endpoint.ports == after.spec.endpoint.ports:
+            return
+        taken = _node_ports(view)
+        self._refuse(
+            f"service {after.spec.name}",
+            [
+                f"port {port.published_port}"
+                for port in after.spec.endpoint.ports
+                if port.published_port in taken
+            ],
+        )
+
+    def _authorize_service(self, view: View, before: Object | None, after: Service) -> None:
+        """Raise PermissionDenied unless the user may create this service or make this change to it.
+
+        If an administrator has given the service privileged access to its node, an operator may still scale and stop
+        it, but may not change what it runs.
+        """
+        self._authorize_ports(view, before, after)
+        if not self.may("operator"):
+            _authorize_domains(view, before, after)
+        if isinstance(before, Service) and _access_fields(before.spec) == _access_fields(after.spec):
+            return
+        self._refuse(f"service {after.spec.name}", privileges.of_task(after.spec.task))
+        if not self.may("operator"):
+            _authorize_references(view, after.spec, stack_of(after))
+
+    def _refuse(self, subject: str, reasons: list[str]) -> None:
+        if reasons:
+            raise PermissionDenied(
+                f"{subject} needs more access to its node than {self.name} may grant ({', '.join(reasons)}): "
+                "this requires the admin role"
+            )
+
+
+def _authorize_domains(view: View, before: Object | None, after: Service) -> None:
+    """Raise PermissionDenied if a domain route that the service adds or changes uses a host name or a secret of another
+    stack."""
+    spec, stack = after.spec, stack_of(after)
+    known = before.spec.domains if isinstance(before, Service) else ()
+    for route in (route for route in spec.domains if route not in known):
+        _authorize_owners(spec, filter(None, (view.by_name(Secret, name) for name in route.secrets)), stack)
+        if route.address in (each.address for each in known):
+            continue
+        if any(stack_of(other) != stack for other in services_at(view, route.host)):
+            raise PermissionDenied(
+                f"service {spec.name} may not use the domain {route.host}, which a service outside stack "
+                f"{stack} uses: sharing a domain requires the operator role for the whole cluster"
+            )
+
+
+def _authorize_owners(spec: ServiceSpec, used: Iterable[Object], stack: str) -> None:
+    for obj in used:
+        if stack_of(obj) != stack and not _shared_with(obj, stack):
+            raise PermissionDenied(
+                f"service {spec.name} may not use {kind_of(obj)} {_name(obj)}, which is not in stack {stack}: "
+                f"an administrator can share it with the label {LENT_TO}={stack}"
+            )
+
+
+def _authorize_references(view: View, spec: ServiceSpec, stack: str) -> None:
+    """Raise PermissionDenied if a service uses objects outside its stack."""
+    container = spec.task.container
+    _authorize_owners(spec, _used(view, spec), stack)
+    for name in _unknown_volumes(view, spec):
+        if not name.startswith(f"{stack}_"):
+            raise PermissionDenied(
+                f"service {spec.name} may not use volume {name}: names in stack {stack} must begin with {stack}_"
+            )
+    for labels in (mount.volume_labels for mount in container.mounts):
+        if labels.get(STACK_LABEL, stack) != stack or SLOT_OF_LABEL in labels:
+            raise PermissionDenied(
+                f"service {spec.name} may not use labels that assign a volume to another stack or to a replica"
+            )
+    # A link passes on the other container's environment
+    for link in container.links if spec.standalone else ():
+        other = view.service_named(link.partition(":")[0])
+        if other is None or stack_of(other) != stack:
+            raise PermissionDenied(
+                f"service {spec.name} may not use the link {link}: stack {stack} has no such container"
+            )
+
+
+def access_of(view: View, peer: Peer, now: float) -> Access:
+    """Return the caller and their current permissions. Raises PermissionDenied if the user no longer exists."""
+    if peer.role != "user":
+        return Access(name=peer.by)
+    users = view.cluster.users if view.cluster is not None else ()
+    user, until = (
+        _signed_in(users, peer.session, now) if peer.session else (_user_by_id(users, peer.node_id), 0.0)
+    )
+    grants = None if any(grant.role == "admin" for grant in user.grants) else user.grants
+    return Access(name=user.name, user_id=user.id, grants=grants, until=until)
+
+
+def _user_by_id(users: Iterable[User], id: str) -> User:
+    for user in users:
+        if user.id == id:
+            return user
+    raise PermissionDenied(
+        "this context's user was removed, or their contexts were revoked: ask an administrator to create a "
+        "new context with `pyswarm context export --user NAME`"
+    )
+
+
+def _signed_in(users: Iterable[User], token: str, now: float) -> tuple[User, float]:
+    """Return a session's user and expiry time."""
+    digest = session_digest(token)
+    for user in users:
+        for session in user.sessions:
+            if hmac.compare_digest(session.digest, digest) and now < session.ends:
+                return user, session.ends
+    raise PermissionDenied("your session has ended: sign in again")
+
+
+def session_digest(token: str) -> bytes:
+    """Return the SHA-256 digest that is stored in place of a session token. An unsalted hash is enough, because a token
+    has 256 random bits."""
+    return hashlib.sha256(token.encode()).digest()
+
+
+# -------------------------------------------------------------------------------------------- stack ownership
+
+
+def stack_of(obj: Object) -> str:
+    """Return the stack that an object belongs to, or ""."""
+    return labels_of(obj).get(STACK_LABEL, "")
+
+
+def _shared_with(obj: Object, stack: str) -> bool:
+    """Return whether a stack may use an object that it does not own: the default network, or an object that an
+    administrator has shared with the stack by a label."""
+    if isinstance(obj, Network) and obj.spec.name == DEFAULT_NETWORK and not stack_of(obj):
+        return True
+    if not isinstance(obj, (Network, Volume, Secret, Config)):
+        return False
+    names = {name.strip() for name in obj.spec.labels.get(LENT_TO, "").split(",")}
+    return bool(names & {stack, "*"})
+
+
+def _name(obj: Object) -> str:
+    return unique_name(obj) or obj.id
+
+
+def _names(obj: Object) -> tuple[str, ...]:
+    return stack_of(obj), _name(obj), *_derived_from(obj)
+
+
+def _derived_from(obj: Object) -> list[str]:
+    """Return the name of the object that `obj` was derived from, as a list that is empty if there is none.
+
+    A version of a secret or config is derived from that secret or config. The volume of a single replica is derived
+    from the volume that the service declares. A deploy that changes the original also changes the derived object.
+    """
+    labels = obj.spec.labels if isinstance(obj, (Volume, Secret, Config)) else dict[str, str]()
+    return [labels[key] for key in (SLOT_OF_LABEL, VERSION_OF_LABEL) if key in labels]
+
+
+def _is_side_effect(changed: Changed) -> bool:
+    """Return whether this is a change to a node's record that leaves its spec and role alone, and so needs no
+    permission. For example, removing a volume also removes its name from the nodes' volume lists."""
+    before, after = changed.before, changed.after
+    if not (isinstance(before, Node) and isinstance(after, Node)):
+        return False
+    return (before.spec, before.role) == (after.spec, after.role)
+
+
+def _access_fields(spec: ServiceSpec) -> object:
+    """Return the parts of a service spec that determine what its containers can access, for comparing two specs.
+
+    For a service with privileged access to its node, the result includes further fields, such as placement, published
+    ports and labels. Labels matter because templates in the spec can read them.
+    """
+    task = spec.task
+    more = (
+        (task.placement, spec.endpoint, spec.labels, spec.volumes_per_slot, spec.auto_update, spec.pre_deploy)
+        if privileges.of_task(task)
+        else ()
+    )
+    return task.container, task.networks, task.runtime, task.log_driver, spec.standalone, more
+
+
+NODE_PORTS = frozenset((22, *range(2375, 2382)))
+"""SSH, Docker's API and the managers' default ports."""
+
+
+def _node_ports(view: View) -> frozenset[int]:
+    """Return the ports on which the nodes themselves listen."""
+    addresses = [view.settings.ui_addr]
+    for node in view.nodes():
+        if node.manager_status is not None:
+            addresses += [node.manager_status.addr, node.manager_status.api]
+    found = (address.rpartition(":")[2] for address in addresses)
+    tunnel = view.settings.data_path_port
+    return (
+        NODE_PORTS
+        | ({tunnel, tunnel + 1} if tunnel else set[int]())
+        | {int(port) for port in found if port.isdecimal()}
+    )
+
+
+def _used(view: View, spec: ServiceSpec) -> Iterable[Object]:
+    """Yield the existing objects that a service uses."""
+    container = spec.task.container
+    yield from filter(None, (view.get(Network, network.target) for network in spec.task.networks))
+    yield from filter(None, (view.get(Secret, secret.source_id) for secret in container.secrets))
+    yield from filter(None, (view.get(Config, config.source_id) for config in container.configs))
+    yield from filter(None, (view.by_name(Volume, name) for name in named_volumes(spec.task)))
+
+
+def _unknown_volumes(view: View, spec: ServiceSpec) -> list[str]:
+    """Return the names of the volumes that the service mounts but that are not in the cluster's store.
+
+    Such a volume either already exists on a node, or will be created when it is first mounted.
+    """
+    return [name for name in named_volumes(spec.task) if view.by_name(Volume, name) is None]

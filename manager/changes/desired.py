@@ -1,0 +1,364 @@
+"""Turns users' requests into changes of the desired state.
+
+Each function runs inside a transaction: it reads the cluster state, validates the request, and stages the changed
+objects. Nothing here waits or does I/O, so a whole stack is one transaction: either all of it is valid, or nothing
+changes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
+
+from manager import query
+from manager.allocator import check_ports
+from manager.changes import handover
+from manager.changes.domains import check_domains
+from manager.orchestrator.canary import promoted
+from manager.orchestrator.jobs_state import only_retrying
+from manager.planner import Transaction
+from manager.state import View
+from pyswarm.errors import AlreadyExists, Conflict, Invalid, NotFound
+from pyswarm.images.references import registry_of
+from pyswarm.objects import (
+    Cluster,
+    Config,
+    JobStatus,
+    Network,
+    Secret,
+    Service,
+    UpdateStatus,
+    Volume,
+)
+from pyswarm.one_off import ONE_OFF_LABEL, without_logging
+from pyswarm.specs import (
+    STACK_LABEL,
+    ClusterSpec,
+    FileReference,
+    NetworkAttachmentSpec,
+    ServiceSpec,
+    domain_secrets,
+)
+from pyswarm.status import canary
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_update_reason
+from pyswarm.status.tasks import JOB_KINDS, holds_resources, lost
+from pyswarm.validation import validate
+
+DEFAULT_NETWORK = "bridge"
+"""The network for services that specify none, which gives them outbound access as in Docker."""
+
+
+# ---------------------------------------------------------------------------------------------- services
+
+
+def resolved(view: View, spec: ServiceSpec) -> ServiceSpec:
+    """Return the spec with the names of networks, secrets and configs replaced by ids. Raises NotFound, listing every
+    missing name."""
+    missing: list[str] = []
+    container = spec.task.container
+    secrets = _resolve_files(view, Secret, container.secrets, missing)
+    configs = _resolve_files(view, Config, container.configs, missing)
+    networks = _resolve_networks(view, spec, missing)
+    unknown = (name for name in domain_secrets(spec) if view.by_name(Secret, name) is None)
+    missing += [f"secret {name} not found: create it first" for name in unknown]
+    if missing:
+        raise NotFound(f"service {spec.name}: " + "; ".join(missing))
+    container = replace(container, secrets=secrets, configs=configs)
+    return replace(spec, task=replace(spec.task, container=container, networks=networks))
+
+
+def _resolve_files(
+    view: View, cls: type[Secret] | type[Config], files: Iterable[FileReference], missing: list[str]
+) -> tuple[FileReference, ...]:
+    out: list[FileReference] = []
+    for file in files:
+        found = view.get(cls, file.source_id) if file.source_id else None
+        found = found or view.by_name(cls, file.source_name)
+        if found is None:
+            kind_name = cls.__name__.lower()
+            missing.append(f"{kind_name} {file.source_name or file.source_id} not found: create it first")
+            continue
+        out.append(replace(file, source_id=found.id, source_name=found.spec.name))
+    return tuple(out)
+
+
+def _resolve_networks(view: View, spec: ServiceSpec, missing: list[str]) -> tuple[NetworkAttachmentSpec, ...]:
+    wanted = spec.task.networks
+    if not wanted and not spec.task.container.network_mode:
+        default = view.by_name(Network, DEFAULT_NETWORK)
+        return (NetworkAttachmentSpec(target=default.id),) if default is not None else ()
+    out: list[NetworkAttachmentSpec] = []
+    for attachment in wanted:
+        network = view.get(Network, attachment.target) or view.by_name(Network, attachment.target)
+        if network is None or network.pending_delete:
+            missing.append(f"network {attachment.target} not found")
+        elif network.spec.ingress:
+            missing.append(
+                f"network {network.spec.name} is the ingress network, which services cannot join directly: "
+                "publish a port instead"
+            )
+        elif any(a.target == network.id for a in out):
+            missing.append(f"network {network.spec.name} is listed twice")
+        else:
+            out.append(replace(attachment, target=network.id))
+    return tuple(out)
+
+
+class RemovalPending(Conflict):
+    """Raised when an object with the requested name is still being removed. The same request succeeds once the object
+    is gone."""
+
+    def __init__(self, message: str, removed: Service | Network) -> None:
+        super().__init__(message)
+        self._removed = removed
+
+    def is_gone(self, view: View) -> bool:
+        found = view.get(type(self._removed), self._removed.id)
+        return found is None or not found.pending_delete
+
+
+def check_addresses(view: View, service: Service) -> None:
+    """Raise Conflict if another service has one of this service's published ports or domains."""
+    check_ports(view, service)
+    check_domains(view, service)
+
+
+def create_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
+    """Create a service. Raises Conflict if its name or a published port is taken. `id` makes a repeated request
+    idempotent."""
+    service = new_service(tx, spec, id)
+    handover.begin(tx, [service])
+    check_addresses(tx.view, service)
+    return service
+
+
+def new_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
+    """Create a service without checking for conflicts of its published ports. The caller does that check after it has
+    staged all services of the request."""
+    validate.service(spec)
+    check_free(tx.view, Service, spec.name)
+    job = JobStatus(iteration=0, last_execution=tx.now) if spec.mode.kind in JOB_KINDS else None
+    service = Service(id=id or tx.view.new_id(), spec=resolved(tx.view, spec), job_status=job)
+    tx.put(service)
+    return service
+
+
+def update_service(tx: Transaction, service: Service, spec: ServiceSpec, *, force: bool = False) -> Service:
+    """Update a service's spec. Raises Conflict if a published port is taken.
+
+    The service gets a new version even if the spec is unchanged, so that the client can see that its update was
+    accepted.
+    """
+    changed = changed_service(tx, service, spec, force=force)
+    if changed is service:
+        changed = replace(service, same_updates=service.same_updates + 1)
+        tx.put(changed)
+    if changed.spec.domains != service.spec.domains:
+        handover.begin(tx, [changed])
+    check_addresses(tx.view, changed)
+    return changed
+
+
+def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, force: bool = False) -> Service:
+    validate.service(spec, service.spec)
+    if service.pending_delete:
+        raise RemovalPending(f"service {service.spec.name} is being removed", service)
+    if spec.name != service.spec.name:
+        if not service.spec.standalone:
+            raise Invalid(
+                f"service {service.spec.name}: services cannot be renamed: create a new service {spec.name}, "
+                "and remove the old one"
+            )
+        check_free(tx.view, Service, spec.name)
+    if spec.mode.kind != service.spec.mode.kind:
+        raise Invalid(
+            f"service {spec.name}: the mode cannot change from {service.spec.mode.kind} to {spec.mode.kind}: "
+            "remove the service and create it again"
+        )
+    spec = with_login(resolved(tx.view, spec), service)
+    if force:
+        spec = replace(spec, task=replace(spec.task, force_update=service.spec.task.force_update + 1))
+    if spec != service.spec:
+        return _with_new_spec(tx, service, spec)
+    if service.update_status is None or service.update_status.state != "rollback_completed":
+        return service
+    # The user now requests the spec that the rollback restored. The previous deploy's failure must not fail this one.
+    accepted = replace(service, update_status=None)
+    tx.put(accepted)
+    return accepted
+
+
+def _with_new_spec(
+    tx: Transaction, service: Service, spec: ServiceSpec, rollback: UpdateStatus | None = None
+) -> Service:
+    """Replace the service's spec with `spec`, and save the old spec as `previous_spec` for a later rollback.
+
+    The old spec is not saved if its own rolling update never completed. `previous_spec` then remains the last spec that
+    worked.
+
+    If this change is itself a rollback, `rollback` is the update status to set, and the old spec is always saved.
+    """
+    changed = replace(
+        service,
+        spec=spec,
+        spec_version=service.spec_version + 1,
+        update_status=rollback,
+        job_status=_next_run(tx, service, spec),
+    )
+    unfinished = service.update_status is not None and service.update_status.state in ("updating", "paused")
+    if rollback is not None or not unfinished or service.previous_spec is None:
+        changed = replace(changed, previous_spec=service.spec, previous_spec_version=service.spec_version)
+    tx.put(changed)
+    return changed
+
+
+def with_login(spec: ServiceSpec, service: Service | None) -> ServiceSpec:
+    """Return the spec with the service's existing registry credentials, unless the spec has its own credentials or uses
+    another registry."""
+    if service is None or spec.task.registry_auth or not service.spec.task.registry_auth:
+        return spec
+    if registry_of(spec.task.container.image) != registry_of(service.spec.task.container.image):
+        return spec
+    return replace(spec, task=replace(spec.task, registry_auth=service.spec.task.registry_auth))
+
+
+def with_one_off_login(view: View, spec: ServiceSpec) -> ServiceSpec:
+    """Return the spec of a one-off job (`stack run`) with the registry credentials of the service that the job is based
+    on. The client cannot supply these credentials, because clients cannot read them back from a service.
+
+    The credentials are copied only if the job and the service are in the same stack. Otherwise a user could obtain the
+    credentials of a service that the user has no permission to update."""
+    service = view.service_named(spec.labels.get(ONE_OFF_LABEL, ""))
+    same_stack = service is not None and service.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
+    return with_login(spec, service if same_stack else None)
+
+
+def with_private_output(spec: ServiceSpec) -> ServiceSpec:
+    """Turn off logging for the job of a `stack run`, which a 0.3.0 client leaves on."""
+    attached = ONE_OFF_LABEL in spec.labels and spec.task.container.attach_first
+    return without_logging(spec) if attached else spec
+
+
+def with_previous_login(spec: ServiceSpec, view: View) -> ServiceSpec:
+    """Return the spec with the registry credentials that its service had before the last update. See `with_login`."""
+    service = view.by_name(Service, spec.name)
+    if service is None or service.previous_spec is None:
+        return spec
+    return with_login(spec, replace(service, spec=service.previous_spec))
+
+
+def _next_run(tx: Transaction, service: Service, spec: ServiceSpec) -> JobStatus | None:
+    """Return the `JobStatus` that a job should have once its spec is updated to `spec`, or None if the service is not a
+    job.
+
+    An update makes a job without a schedule run again. A cron job runs immediately only if the update is forced. If the
+    update changes the cron schedule, times in the new schedule that have already passed are not caught up."""
+    job, before, after = service.job_status, service.spec.cron, spec.cron
+    if job is None:
+        return None
+    next_run = JobStatus(
+        iteration=job.iteration + 1, last_execution=tx.now, failure=job.failure, timed_out=job.timed_out
+    )
+    if after is None:
+        return next_run if before is None else job
+    if spec.task.force_update > service.spec.task.force_update:
+        if after.concurrency == "forbid" and not only_retrying(tx.view.tasks_of_service(service.id)):
+            raise Conflict(
+                f"service {spec.name}: the job is still running and its concurrency is `forbid`: try again when "
+                "the run has finished"
+            )
+        return next_run
+    if before is None or (before.schedule, before.time_zone) != (after.schedule, after.time_zone):
+        return replace(job, scheduled_since=tx.now)
+    return job
+
+
+def promote_service(tx: Transaction, service: Service) -> Service:
+    """Promote the service's canary, so that the update continues with all tasks. Raises Invalid if the update is not in
+    its canary phase."""
+    if canary.current(service) is None:
+        raise Invalid(
+            f"service {service.spec.name} has no canary to promote: no update of it is in the canary phase"
+        )
+    changed = promoted(service, tx.now)
+    tx.put(changed)
+    return changed
+
+
+def rollback_service(tx: Transaction, service: Service) -> Service:
+    """Roll a service back by swapping its current and previous specs. Raises NotFound if the previous spec uses a
+    removed object, and Conflict if one of its published ports is now taken."""
+    if service.previous_spec is None:
+        raise Invalid(f"service {service.spec.name} has no previous version to roll back to")
+    update = UpdateStatus(state="rollback_started", started_at=tx.now)
+    update = with_update_reason(update, reason(Code.ROLLBACK_REQUESTED), None, tx.now)
+    update = replace(update, rollback_reason=update.reason)
+    changed = _with_new_spec(tx, service, resolved(tx.view, service.previous_spec), update)
+    check_addresses(tx.view, changed)
+    return changed
+
+
+# ---------------------------------------------------------------------------------------------- others
+
+
+def check_free(view: View, cls: type[Service | Network | Volume | Secret | Config], name: str) -> None:
+    taken = view.by_name(cls, name)
+    if taken is None:
+        return
+    kind_name = cls.__name__.lower()
+    if isinstance(taken, (Service, Network)) and taken.pending_delete:
+        left = ", ".join(_not_stopped(view, taken))
+        raise RemovalPending(
+            f"{kind_name} {name} is still being removed{left and f': {left}'}: try again when it is gone",
+            taken,
+        )
+    raise AlreadyExists(f"{kind_name} {name} already exists")
+
+
+def _not_stopped(view: View, removed: Service | Network) -> list[str]:
+    """Describe the tasks that a removal is waiting for, each with its node."""
+    service = isinstance(removed, Service)
+    tasks = view.tasks_of_service(removed.id) if service else view.tasks_of_network(removed.id)
+    blocking = [(task, view.node(task.node_id)) for task in tasks if holds_resources(task)]
+    return sorted(
+        f"task {task.name} has not stopped on node {query.display_name(node)}"
+        for task, node in blocking
+        if node is not None and not lost(node)
+    )
+
+
+def update_labels(
+    tx: Transaction, obj: Secret | Config, labels: Mapping[str, str], same: bool
+) -> Secret | Config:
+    """Update the labels of a secret or config, which is the only change that Swarm allows. `same` says whether the
+    request leaves all other fields unchanged."""
+    if not same:
+        kind_name = type(obj).__name__.lower()
+        raise Invalid(
+            f"{kind_name} {obj.spec.name}: only updates to Labels are allowed: "
+            f"to change the content, create a new {kind_name}"
+        )
+    changed = replace(obj, spec=replace(obj.spec, labels=labels))
+    tx.put(changed)
+    return changed
+
+
+def update_cluster(
+    tx: Transaction, cluster: Cluster, spec: ClusterSpec, locked: Callable[[Cluster], Cluster]
+) -> Cluster:
+    """Update the cluster's settings. The `locked` callback adds or removes the unlock key to match the spec's autolock
+    setting."""
+    spec = replace(spec, backup=spec.backup or cluster.spec.backup)
+    validate.cluster(spec)
+    if spec.backup is not None and spec.backup.to and spec.backup != cluster.spec.backup:
+        secret = tx.view.by_name(Secret, spec.backup.secret)
+        if secret is None or STACK_LABEL in secret.spec.labels:  # a stack's users could replace it
+            raise Invalid(
+                f"the backups' secret {spec.backup.secret} does not exist, or belongs to a stack: "
+                "create one with `pyswarm secret create`"
+            )
+    if spec.backup is not None and (cluster.spec.backup is None or spec.backup.to != cluster.spec.backup.to):
+        cluster = replace(cluster, new_backup_repository=bool(spec.backup.to))
+    changed = locked(replace(cluster, spec=spec))
+    tx.put(changed)
+    return changed

@@ -1,0 +1,103 @@
+"""Updates and removes nodes while protecting the managers' quorum."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from ipaddress import ip_address
+
+from manager import query
+from manager.data_path import admission
+from manager.keys import trust
+from manager.planner import Transaction
+from manager.raft.addresses import check_promotion, voters
+from manager.state import View
+from pyswarm.errors import Conflict, Invalid
+from pyswarm.node_addresses import MAX_EXTERNAL
+from pyswarm.objects import Node, NodeState, RemovedNode, TaskState
+from pyswarm.specs import NodeSpec
+from pyswarm.validation import validate
+
+
+def update_node(tx: Transaction, node: Node, spec: NodeSpec) -> Node:
+    validate.node(spec)
+    if spec.name and any(n.id != node.id and n.spec.name == spec.name for n in tx.view.nodes()):
+        raise Conflict(f"node {spec.name} already exists")
+    if node.spec.role == "manager" and spec.role != "manager":
+        check_quorum_without(tx.view, node)
+    if node.spec.role != "manager" and spec.role == "manager":
+        check_promotion(query.display_name(node), node, tx.view.nodes())
+        admission.check_promotion(tx.view, node)
+    changed = replace(node, spec=spec)
+    tx.put(changed)
+    return changed
+
+
+def with_external_addrs(view: View, node: Node, addrs: Sequence[str]) -> Node:
+    """Return the node with these external addresses, and without learned ones."""
+    hosts = tuple(dict.fromkeys(map(_external_addr, addrs)))
+    if len(hosts) > MAX_EXTERNAL:
+        raise Invalid(f"a node has at most {MAX_EXTERNAL} external addresses")
+    in_use = node.manager_status.raft_addr if node.manager_status else ""
+    if in_use not in ("", node.status.addr, *hosts) and len(voters(view.nodes())) > 1:
+        # Its next certificate would lack the address, and the others' etcd would reject it.
+        raise Conflict(
+            f"the other managers reach node {query.display_name(node)} at {in_use}: "
+            "keep that address, or demote the node first"
+        )
+    return replace(node, external_addrs=hosts, learned_addrs=())
+
+
+def _external_addr(text: str) -> str:
+    with suppress(ValueError):
+        ip = ip_address(text)
+        if not ("%" in text or ip.is_unspecified or ip.is_loopback or ip.is_multicast):
+            return str(ip)
+    raise Invalid(
+        f"invalid external address {text!r}: use an IP address that other machines reach, without a port"
+    )
+
+
+def remove_node(tx: Transaction, node: Node, *, force: bool) -> None:
+    name = query.display_name(node)
+    if (node.spec.role == "manager" or node.manager_status is not None) and not force:
+        raise Conflict(
+            f"node {name} is a manager: demote it first (`pyswarm node demote {name}`), or remove it with --force"
+        )
+    if node.spec.role == "manager":
+        check_quorum_without(tx.view, node)
+    if node.status.state == NodeState.READY and not force:
+        raise Conflict(f"node {name} is not down: run `pyswarm leave` on it, or remove it with --force")
+    for task in tx.view.tasks_of_node(node.id):
+        if task.status.state < TaskState.COMPLETE:
+            status = replace(task.status, state=TaskState.ORPHANED, timestamp=tx.now, message="node removed")
+            tx.put(replace(task, status=status))
+    down_since = node.status.since if node.status.state == NodeState.DOWN else tx.now
+    removed = RemovedNode(id=node.id, hostname=node.description.hostname, down_since=down_since)
+    for volume in [each for each in tx.view.volumes() if each.node_id == node.id]:
+        tx.put(replace(volume, removed_home=removed))
+    if tx.view.cluster is not None:
+        tx.put(trust.revoked(tx.view.cluster, node, tx.now))
+    tx.delete(node)
+
+
+def check_quorum_without(view: View, leaving: Node) -> None:
+    """Raise Conflict if demoting this manager would leave no manager or no quorum."""
+    name = query.display_name(leaving)
+    others = [n for n in view.nodes() if n.spec.role == "manager" and n.id != leaving.id]
+    remaining = [n for n in others if n.manager_status is not None and n.manager_status.raft_id]
+    if others and (leaving.manager_status is None or not leaving.manager_status.raft_id):
+        return  # it is not a Raft member (yet)
+    if not remaining:
+        raise Conflict(f"node {name} is the last manager of the cluster: promote another node first")
+    reachable = [
+        n for n in remaining if n.manager_status is not None and n.manager_status.reachability == "reachable"
+    ]
+    if 2 * len(reachable) <= len(remaining):
+        lost = ", ".join(sorted(query.display_name(n) for n in remaining if n not in reachable))
+        raise Conflict(
+            f"without node {name} the managers would have no quorum: of the {len(remaining)} remaining, only "
+            f"{len(reachable)} can be reached (unreachable: {lost}): restart the unreachable managers, or demote "
+            "them first"
+        )

@@ -1,0 +1,103 @@
+"""Removes objects, unless something still uses them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from manager import query
+from manager.allocator import needs_ingress
+from manager.changes.desired import DEFAULT_NETWORK
+from manager.changes.nodes import remove_node
+from manager.changes.volumes import forget_copies
+from manager.orchestrator.volume_replication import backup_secret
+from manager.planner import Transaction
+from manager.scheduler.volume_affinity import writers
+from manager.state import View
+from pyswarm.errors import Conflict, InUse, Invalid
+from pyswarm.objects import (
+    Cluster,
+    Config,
+    Kind,
+    Network,
+    Node,
+    Object,
+    Secret,
+    Service,
+    Task,
+    Volume,
+)
+from pyswarm.specs import NetworkSpec
+from pyswarm.status.data_loss import node_to_remove
+
+
+def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
+    """Remove one object. Raises Conflict, naming what still uses it."""
+    obj = query.find(tx.view, kind, node_to_remove(tx.view.nodes(), ref) if kind == "node" else ref)
+    match obj:
+        case Service():
+            tx.put(replace(obj, pending_delete=True))
+        case Network():
+            _remove_network(tx, obj)
+        case Node():
+            remove_node(tx, obj, force=force)
+        case Task():
+            raise Invalid(
+                f"task {ref} cannot be removed directly: tasks are removed by scaling or removing their service"
+            )
+        case Cluster():
+            raise Invalid(
+                "the cluster cannot be removed directly: run `pyswarm leave --force` on its last manager"
+            )
+        case Secret() | Config() | Volume():
+            _refuse_in_use(tx.view, obj)
+            tx.delete(obj)
+            if isinstance(obj, Volume):
+                forget_copies(tx, obj)
+        case _:
+            raise Invalid(f"a {kind} cannot be removed directly")
+
+
+def users_of(view: View, obj: Object) -> list[str]:
+    match obj:
+        case Network(spec=NetworkSpec(ingress=True)):
+            services: Iterable[Service] = (s for s in view.services() if needs_ingress(s.spec))
+        case Network():
+            services = view.services_on_network(obj.id)
+        case Secret():
+            services = view.services_with_secret(obj.id)
+        case Config():
+            services = view.services_with_config(obj.id)
+        case Volume():
+            services = query.services_with_volume(view, obj)
+        case _:
+            services = ()
+    return sorted(s.spec.name for s in services if not s.pending_delete)
+
+
+def _refuse_in_use(view: View, obj: Secret | Config | Volume | Network) -> None:
+    users = users_of(view, obj)
+    if users:
+        kind_name = type(obj).__name__.lower()
+        if isinstance(obj, Secret | Config):  # Docker's wording, which its clients show unchanged
+            services = "services" if len(users) > 1 else "service"
+            raise InUse(
+                f"{kind_name} '{obj.spec.name}' is in use by the following {services}: {', '.join(users)}"
+            )
+        raise InUse(f"{kind_name} {obj.spec.name} is in use by the following service(s): {', '.join(users)}")
+    if isinstance(obj, Secret):
+        backup = view.settings.backup
+        if backup is not None and backup.to and backup.secret == obj.spec.name:
+            raise InUse(f"secret {obj.spec.name} is in use by the backups of the cluster's state")
+        needed = (v for v in view.volumes() if backup_secret(view, v) == obj and writers(view, v.spec.name))
+        if names := ", ".join(volume.spec.name for volume in needed):
+            raise InUse(
+                f"secret {obj.spec.name} is in use by the backups of the following volume(s): {names}"
+            )
+
+
+def _remove_network(tx: Transaction, network: Network) -> None:
+    if network.spec.name == DEFAULT_NETWORK:
+        raise Conflict(f"network {network.spec.name} is built in and cannot be removed")
+    _refuse_in_use(tx.view, network)
+    tx.put(replace(network, pending_delete=True))

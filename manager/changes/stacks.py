@@ -1,0 +1,360 @@
+"""Deploys and removes whole stacks."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
+
+from manager import query
+from manager.changes import handover, leftovers
+from manager.changes.data_warnings import data_warnings
+from manager.changes.desired import (
+    RemovalPending,
+    changed_service,
+    check_addresses,
+    new_service,
+    update_labels,
+)
+from manager.changes.factory import ObjectFactory
+from manager.changes.removal import users_of
+from manager.changes.retry import retry_failed
+from manager.changes.volumes import notes_on_protection, notes_on_volumes, with_new_spec
+from manager.orchestrator.config_gc import base_name, versions
+from manager.planner import Transaction
+from manager.state import View
+from pyswarm.api import DeployAction, DeployRequest, DeployResponse
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
+from pyswarm.objects import (
+    SLOT_OF_LABEL,
+    Config,
+    GitSource,
+    Kind,
+    Network,
+    Object,
+    Secret,
+    Service,
+    Volume,
+)
+from pyswarm.one_off import ONE_OFF_LABEL
+from pyswarm.specs import (
+    STACK_LABEL,
+    VERSION_OF_LABEL,
+    ConfigSpec,
+    FileReference,
+    NetworkSpec,
+    SecretSpec,
+    ServiceSpec,
+    VolumeSpec,
+    domain_secrets,
+    with_container,
+)
+from pyswarm.status.database_ports import database_warnings
+from pyswarm.status.encryption import plain_text_warnings
+from pyswarm.status.skipped_workers import notes_on_sockets
+from pyswarm.validation import validate, volume_groups
+
+
+def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> DeployResponse:
+    """Bring a whole stack to the requested state. On failure, raises one error with every problem and changes
+    nothing."""
+    actions: list[DeployAction] = []
+    problems: list[str] = []
+    warnings: list[str] = []
+
+    def attempt(work: Callable[[], DeployAction]) -> bool:
+        try:
+            actions.append(work())
+        except RemovalPending:
+            raise
+        except PyswarmError as error:
+            problems.append(str(error))
+            return False
+        return True
+
+    refused = {
+        network.name
+        for network in request.networks
+        if not attempt(lambda spec=network: _deploy_network(tx, factory, spec))
+    }
+    for volume in request.volumes:
+        attempt(lambda spec=volume: _deploy_volume(tx, factory, spec, warnings))
+    names: dict[tuple[Kind, str], str] = {}
+    for secret in request.secrets:
+        attempt(lambda spec=secret: _deploy_file(tx, factory, Secret, spec, names))
+    for config in request.configs:
+        attempt(lambda spec=config: _deploy_file(tx, factory, Config, spec, names))
+    for service in request.services:
+        attempt(lambda spec=service: _deploy_service(tx, _renamed(_without_networks(spec, refused), names)))
+    deployed = [tx.view.get(Service, action.id) for action in actions if action.kind == "service"]
+    existing = [service for service in deployed if service is not None]
+    if request.prune:  # first, so that a renamed service can keep its ports and domains
+        kept = {spec.name for spec in request.services} | _one_off_jobs(tx.view)
+        actions += _remove_stack_objects(tx, request.stack, "service", kept, warnings)
+    warnings += handover.begin(tx, existing, request.stack)
+    if request.prune:
+        actions += _prune_resources(tx, request, names, warnings)
+    problems += _port_problems(tx.view, existing)
+    unprotected = volume_groups.problems(request.volumes, request.services)
+    problems += [f"volume {problem.volume}: {problem.text}" for problem in unprotected]
+    if problems:
+        raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
+    warnings += [*notes_on_volumes(tx.view, existing), *notes_on_sockets(list(tx.view.nodes()), existing)]
+    warnings += notes_on_protection(tx.view, request.volumes)
+    changed = {action.id for action in actions if action.action != "unchanged"}
+    warnings += data_warnings(tx.view, (service for service in existing if service.id in changed))
+    changed_specs = (service.spec for service in existing if service.id in changed)
+    warnings += database_warnings(changed_specs, list(tx.view.nodes()))
+    warnings += plain_text_warnings(tx.view.cluster, tx.view.nodes())
+    leftovers.start_after_removed(tx, (service.id for service in existing if service.id in changed))
+    return DeployResponse(actions=tuple(actions), warnings=tuple(warnings))
+
+
+def _deploy_network(tx: Transaction, factory: ObjectFactory, spec: NetworkSpec) -> DeployAction:
+    found = tx.view.by_name(Network, spec.name)
+    if found is not None and not found.pending_delete:
+        if replace(found.spec, labels=spec.labels) != spec:
+            raise Conflict(
+                f"network {spec.name} exists with other settings, and a network cannot be changed: "
+                "remove the stack's services and the network first, or give the network another name"
+            )
+        same_stack = found.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
+        if found.spec == spec or not same_stack:
+            return DeployAction(kind="network", name=spec.name, id=found.id, action="unchanged")
+        tx.put(replace(found, spec=spec))
+        return DeployAction(kind="network", name=spec.name, id=found.id, action="update")
+    network = factory.network(tx, spec)
+    return DeployAction(kind="network", name=spec.name, id=network.id)
+
+
+def _deploy_volume(
+    tx: Transaction, factory: ObjectFactory, spec: VolumeSpec, warnings: list[str]
+) -> DeployAction:
+    """Create or update a volume. An updated volume keeps its data, and its new options apply to containers that
+    start afterwards."""
+    found = tx.view.by_name(Volume, spec.name)
+    if found is None:
+        return DeployAction(kind="volume", name=spec.name, id=factory.volume(tx, spec).id)
+    stack = found.spec.labels.get(STACK_LABEL)
+    if found.spec != spec and stack != spec.labels.get(STACK_LABEL):
+        warnings.append(
+            f"volume {spec.name} exists and does not belong to the stack, so it is left unchanged; "
+            "declare it with `external: true`"
+        )
+    elif found.spec != spec:
+        return _change_volume(tx, found, spec)
+    return DeployAction(kind="volume", name=spec.name, id=found.id, action="unchanged")
+
+
+def _change_volume(tx: Transaction, found: Volume, spec: VolumeSpec) -> DeployAction:
+    """Update a volume's spec. If replicas have their own volumes derived from it (per-slot volumes), update those
+    too."""
+    validate.volume(spec)
+    tx.put(with_new_spec(found, spec))
+    for volume in tx.view.volumes():
+        if volume.spec.labels.get(SLOT_OF_LABEL) == spec.name:
+            volume_spec = replace(spec, name=volume.spec.name, labels=volume.spec.labels, per_node=None)
+            tx.put(replace(volume, spec=volume_spec))
+    return DeployAction(kind="volume", name=spec.name, id=found.id, action="update")
+
+
+def _deploy_file(
+    tx: Transaction,
+    factory: ObjectFactory,
+    cls: type[Secret] | type[Config],
+    spec: SecretSpec | ConfigSpec,
+    names: dict[tuple[Kind, str], str],
+) -> DeployAction:
+    """Deploy a stack's secret or config. An existing version with the same content is reused; new content becomes a
+    new object, because payloads are immutable."""
+    kind: Kind = "secret" if cls is Secret else "config"
+    named = tx.view.by_name(cls, spec.name)
+    existing = filter(None, (*reversed(versions(tx.view, cls, spec.name)), named))
+    current = next((each for each in existing if factory.content(each) == spec.data), None)
+    if current is not None:
+        names[kind, spec.name] = current.spec.name
+        labels = _labels_of_version(spec, current)
+        if labels != current.spec.labels:
+            update_labels(tx, current, labels, same=True)
+        action = "unchanged" if labels == current.spec.labels else "update"
+        return DeployAction(kind=kind, name=current.spec.name, id=current.id, action=action)
+    name, action = spec.name, "create"
+    if named is not None:
+        name = f"{spec.name}-{_version_suffix(tx.view, spec)}"
+        spec = replace(spec, name=name, labels={**spec.labels, VERSION_OF_LABEL: spec.name})
+        action = "update"
+    created = factory.secret(tx, spec) if isinstance(spec, SecretSpec) else factory.config(tx, spec)
+    names[kind, spec.labels.get(VERSION_OF_LABEL, spec.name)] = name
+    return DeployAction(kind=kind, name=name, id=created.id, action=action)
+
+
+def _prune_resources(
+    tx: Transaction,
+    request: DeployRequest,
+    names: Mapping[tuple[Kind, str], str],
+    warnings: list[str],
+) -> list[DeployAction]:
+    keep: dict[Kind, set[str]] = {
+        "network": {n.name for n in request.networks},
+        "secret": _kept_versions(tx.view, request.stack, "secret", names),
+        "config": _kept_versions(tx.view, request.stack, "config", names),
+    }
+    if (source := tx.view.get(GitSource, request.stack)) is not None:
+        keep["secret"].add(source.settings.secret)
+    return [
+        action
+        for kind in ("network", "secret", "config")
+        for action in _remove_stack_objects(tx, request.stack, kind, keep[kind], warnings)
+    ]
+
+
+def _one_off_jobs(view: View) -> set[str]:
+    """Return the names of the one-off jobs that `pyswarm stack run` started. A deploy must not interrupt them."""
+    return {service.spec.name for service in view.services() if ONE_OFF_LABEL in service.spec.labels}
+
+
+def _kept_versions(view: View, stack: str, kind: Kind, names: Mapping[tuple[Kind, str], str]) -> set[str]:
+    """Return the names of the secrets or configs (`kind`) that must be kept when the stack is pruned.
+
+    Each change to the content of a secret or config creates a new object, called a version. If this deploy defines the
+    secret or config, all its versions are kept. `manager.orchestrator.config_gc` deletes an old version later, once no
+    service, previous spec or task needs it."""
+    found = (o for o in _of_stack(view, kind, stack) if isinstance(o, (Secret, Config)))
+    return {o.spec.name for o in found if (kind, base_name(o)) in names}
+
+
+def _port_problems(view: View, services: Iterable[Service]) -> list[str]:
+    problems: list[str] = []
+    for service in services:
+        try:
+            check_addresses(view, service)
+        except Conflict as error:
+            problems.append(str(error))
+    return problems
+
+
+def _labels_of_version(spec: SecretSpec | ConfigSpec, version: Secret | Config) -> Mapping[str, str]:
+    """Return the labels for one version of a secret or config: those from the Compose file, plus a label with the base
+    name that all its versions share."""
+    base = version.spec.labels.get(VERSION_OF_LABEL)
+    return spec.labels if base is None else {**spec.labels, VERSION_OF_LABEL: base}
+
+
+def _version_suffix(view: View, spec: SecretSpec | ConfigSpec) -> str:
+    """Return the name suffix for a new version of a secret or config. A secret's suffix is random and not a digest,
+    because names are visible and a short password could be guessed from its digest."""
+    if isinstance(spec, SecretSpec):
+        return view.new_id()[:10]
+    return hashlib.sha256(spec.data).hexdigest()[:10]
+
+
+def _referenced(view: View) -> set[str]:
+    """Return the ids of the secrets and configs that services need, now or for a rollback. Services that are being
+    removed are ignored."""
+    specs = [
+        spec for s in view.services() if not s.pending_delete for spec in (s.spec, s.previous_spec) if spec
+    ]
+    containers = [spec.task.container for spec in specs]
+    routed = (view.by_name(Secret, name) for spec in specs for name in domain_secrets(spec))
+    mounted = {file.source_id for c in containers for file in (*c.secrets, *c.configs)}
+    return mounted | {secret.id for secret in routed if secret is not None}
+
+
+def _without_networks(spec: ServiceSpec, refused: Collection[str]) -> ServiceSpec:
+    """Return the spec without the `refused` networks, which failed to deploy. Otherwise the service would cause a
+    second error because those networks are missing."""
+    if not refused:
+        return spec
+    networks = tuple(each for each in spec.task.networks if each.target not in refused)
+    return replace(spec, task=replace(spec.task, networks=networks))
+
+
+def _renamed(spec: ServiceSpec, names: Mapping[tuple[Kind, str], str]) -> ServiceSpec:
+    """Return the service spec with each secret and config renamed to the object that this deploy uses for it.
+
+    Secrets and configs are immutable, so changed content is stored as a new object with another name. `names` maps
+    (kind, name that the user wrote) to the name of that object. The file names inside the container do not change."""
+
+    def rename(kind: Kind, files: Sequence[FileReference]) -> tuple[FileReference, ...]:
+        return tuple(
+            replace(
+                f,
+                source_name=names.get((kind, f.source_name), f.source_name),
+                target=f.target or f.source_name,
+            )
+            for f in files
+        )
+
+    domains = (route.with_secrets(lambda name: names.get(("secret", name), name)) for route in spec.domains)
+    spec = replace(spec, domains=tuple(domains))
+    container = spec.task.container
+    return with_container(
+        spec, secrets=rename("secret", container.secrets), configs=rename("config", container.configs)
+    )
+
+
+def _deploy_service(tx: Transaction, spec: ServiceSpec) -> DeployAction:
+    done = DeployAction(kind="service", name=spec.name, image=spec.task.container.image)
+    found = tx.view.by_name(Service, spec.name)
+    if found is None:
+        return replace(done, id=new_service(tx, spec).id)
+    if found.retiring:
+        found = replace(found, retiring=False)
+        tx.put(found)
+    spec = replace(spec, task=replace(spec.task, force_update=found.spec.task.force_update))
+    if changed_service(tx, found, spec) is not found:
+        return replace(done, id=found.id, action="update")
+    retry = retry_failed(tx, found)
+    return replace(done, id=found.id, action="update" if retry else "unchanged", retry=retry)
+
+
+def _of_stack(view: View, kind: Kind, stack: str) -> list[Object]:
+    found = (o for o in query.objects(view, kind) if not query.removed(o))
+    return [o for o in found if query.labels_of(o).get(STACK_LABEL) == stack]
+
+
+def _remove_stack_objects(
+    tx: Transaction, stack: str, kind: Kind, keep: set[str], warnings: list[str]
+) -> list[DeployAction]:
+    """Remove the stack's objects of a kind, except those in `keep` and those that other services still need."""
+    actions: list[DeployAction] = []
+    needed = _referenced(tx.view)
+    for obj in _of_stack(tx.view, kind, stack):
+        name = query.display_name(obj)
+        if name in keep:
+            continue
+        if users := users_of(tx.view, obj):
+            warnings.append(
+                f"{kind} {name} was not removed: it is in use by the service(s) {', '.join(users)}"
+            )
+            continue
+        if isinstance(obj, (Service, Network)):
+            tx.put(replace(obj, pending_delete=True))
+        elif obj.id not in needed and not tx.view.revisions_with_file(obj.id):
+            tx.delete(obj)
+        else:
+            continue
+        actions.append(DeployAction(kind=kind, name=name, id=obj.id, action="remove"))
+    return actions
+
+
+def remove_unused_networks(tx: Transaction, stack: str, keep: set[str]) -> list[DeployAction]:
+    """Remove the stack's networks that are not in `keep` and that no service uses."""
+    return _remove_stack_objects(tx, stack, "network", keep, [])
+
+
+def remove_stack(tx: Transaction, stack: str) -> DeployResponse:
+    """Remove the stack's objects and its deployment history, but keep its volumes. Raises NotFound if there is nothing
+    to remove."""
+    history = [*tx.view.revisions(stack), *filter(None, [tx.view.get(GitSource, stack)])]
+    for record in history:
+        tx.delete(record)
+    warnings: list[str] = []
+    actions = [
+        action
+        for kind in ("service", "secret", "config", "network")
+        for action in _remove_stack_objects(tx, stack, kind, set(), warnings)
+    ]
+    if not actions and not warnings and not history:
+        raise NotFound(f"nothing found in stack: {stack}")
+    return DeployResponse(actions=tuple(actions), warnings=tuple(warnings))

@@ -1,0 +1,281 @@
+"""Handles users' volume requests, and produces a deploy's warnings about volumes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from manager import query
+from manager.backup_series import take_over_volume
+from manager.orchestrator.volume_migration import move_group, stranded_service, users, with_new_move
+from manager.orchestrator.volume_replication import (
+    consistency_group,
+    copy_on,
+    replica_shortfall,
+    started_from_copy,
+    with_new_series,
+)
+from manager.planner import Transaction
+from manager.scheduler.filters import node_reason
+from manager.scheduler.volume_affinity import (
+    in_final_sync,
+    is_unbound,
+    spread_out,
+    waiting_for_volume,
+    writers,
+)
+from manager.state import View
+from pyswarm.errors import Conflict
+from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Volume, VolumeMove
+from pyswarm.specs import Mount, VolumeSpec
+from pyswarm.status import reasons
+from pyswarm.status.backup_series import is_copy
+from pyswarm.status.codes import Code
+from pyswarm.status.volume_state import SLOW_FREEZE, lacks_reflinks
+from pyswarm.status.wording import advice
+
+
+def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
+    """Set the volume's home node, which is the node that has its data. With "", the volume has no home and its tasks
+    can start on any node. Raises NotFound for an unknown node."""
+    node_id = query.find(tx.view, "node", node).id if node else ""
+    move = volume.move
+    if move is not None and not move.snapshot and move.to == node_id and tx.view.is_ready(volume.node_id):
+        raise Conflict(
+            f"volume {volume.spec.name} is already moving to node {tx.view.hostname(node_id)}, which does not have "
+            "all of its data yet: wait for the move to finish"
+        )
+    if copy_on(volume, node_id) is not None:  # a manual failover takes the whole group
+        for other in consistency_group(tx.view, volume):
+            if other.id != volume.id and copy_on(other, node_id) is not None:
+                tx.put(started_from_copy(other, node_id))
+    moved = started_from_copy(volume, node_id) if node_id and node_id != volume.node_id else volume
+    changed = replace(
+        moved, node_id=node_id, scattered=False, anywhere=not node_id, move=None, trouble="", move_reason=None
+    )
+    if volume.node_id not in ("", node_id) and copy_on(volume, node_id) is None:
+        changed = with_new_series(changed, tx.view.new_id(), tx.now)
+    if volume.move is not None and volume.move.snapshot:
+        changed = reasons.with_move_failure(
+            replace(changed, stranded=False), reasons.reason(Code.RESTORE_CANCELLED), tx.now
+        )
+    if changed != volume:
+        tx.put(changed)
+    return changed
+
+
+def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
+    """Start moving a volume's data to `node`. Volumes that are mounted by the same tasks move with it.
+
+    Raises NotFound if `node` is unknown. Raises Conflict if the volume's data is not assigned to any node, or if the
+    source or target node is unavailable.
+    """
+    to = query.find(tx.view, "node", node)
+    assert isinstance(to, Node), "a lookup of kind node returns a Node"
+    name = volume.spec.name
+    if not volume.node_id:
+        raise Conflict(
+            f"volume {name} has no home node to move from: it is a per-node volume, or no task has used it yet"
+        )
+    if not tx.view.is_ready(volume.node_id):
+        host = tx.view.hostname(volume.node_id)
+        raise Conflict(f"volume {name} cannot be copied: node {host}, which has its data, is unreachable")
+    if reason := node_reason((), to):
+        raise Conflict(f"volume {name} cannot move to node {to.description.hostname}: the node is {reason}")
+    if volume.node_id == to.id:
+        return volume
+    group = move_group(tx.view, volume)
+    if restored := [each.spec.name for each in group if each.move is not None and each.move.snapshot]:
+        raise Conflict(
+            f"volume {name} cannot move while volume {restored[0]} is being restored: wait for the restore to finish"
+        )
+    if reason := stranded_service(tx.view, group, to):
+        raise Conflict(f"volume {name} cannot move to node {to.description.hostname}: {reason}")
+    for each in group:
+        tx.put(with_new_move(each, to.id, volume.id, tx.now))
+    return tx.view.by_name(Volume, name) or volume
+
+
+def request_backup(
+    tx: Transaction, volume: Volume, *, take_over: bool = False, new_repository: bool = False
+) -> Volume:
+    """Request an immediate backup. Raises Conflict if no backup is configured or the home node is unreachable.
+
+    `take_over` and `new_repository` apply to all volumes that are backed up together."""
+    if volume.spec.backup is None:
+        raise Conflict(_NO_BACKUP.format(volume.spec.name))
+    if not tx.view.is_ready(volume.node_id):
+        raise Conflict(f"volume {volume.spec.name} cannot be backed up: no reachable node has its data")
+    for each in consistency_group(tx.view, volume):
+        if each.id == volume.id or (each.spec.backup is not None and (take_over or new_repository)):
+            if take_over and (each.id == volume.id or is_copy(each.backups.series)):
+                each = take_over_volume(each)
+            tx.put(replace(each, backups=replace(each.backups, asked=tx.now, new_repository=new_repository)))
+    return tx.view.get(Volume, volume.id) or volume
+
+
+def restore_volume(
+    tx: Transaction, volume: Volume, snapshot: str, node: str, *, only: bool = False
+) -> Volume:
+    """Start restoring a volume from a backup. Tasks keep running until the backup has been downloaded.
+
+    Unless `only` is set, the other volumes of the same services are restored to the same point in time. The data is
+    restored on `node`. The default is the node that has the volume now, or else any node on which its services can run.
+
+    Raises Conflict if the volume has no backup configured, or if there is no suitable node.
+    """
+    name = volume.spec.name
+    if volume.spec.backup is None:
+        raise Conflict(_NO_BACKUP.format(name))
+    group = [volume] if only else [v for v in consistency_group(tx.view, volume) if v.spec.backup is not None]
+    if moving := next((each for each in group if each.move is not None and not each.move.snapshot), None):
+        raise Conflict(
+            f"volume {moving.spec.name} is moving to another node: restore it when the move has finished"
+        )
+    wanted = query.find(tx.view, "node", node).id if node else volume.node_id
+    eligible = _eligible_nodes(tx.view, volume)
+    to = tx.view.get(Node, wanted) or next(iter(eligible), None)
+    if to is None:
+        raise Conflict(
+            f"volume {name} cannot be restored: no node can run its services; specify a node with --node"
+        )
+    in_use = tx.view.is_ready(volume.node_id) and users(tx.view, name, volume.node_id)
+    hostname = to.description.hostname
+    if reason := node_reason((), to):
+        raise Conflict(
+            f"volume {name} cannot be restored on node {hostname}: the node is {reason}; "
+            "specify another node with --node"
+        )
+    # After the loss of all machines no node may fit the services, but restoring the data comes first
+    if eligible and to not in eligible:
+        raise Conflict(
+            f"volume {name} cannot be restored on node {hostname}: "
+            f"the volume's services may not run there; they can run on {eligible[0].description.hostname}"
+        )
+    if in_use and to.id != volume.node_id and (reason := stranded_service(tx.view, group, to)):
+        raise Conflict(f"volume {name} cannot be restored on node {hostname}: {reason}")
+    # A group always fetches first, so that no volume is replaced unless all backups are there.
+    phase = "copying" if len(group) > 1 or (in_use and not in_final_sync(volume)) else "stopping"
+    move = VolumeMove(to=to.id, group=volume.id, phase=phase, since=tx.now, snapshot=snapshot)
+    for each in group:
+        tx.put(
+            replace(
+                each, node_id=each.node_id or to.id, move=move, trouble="", move_reason=None, anywhere=False
+            )
+        )
+    return tx.view.get(Volume, volume.id) or volume
+
+
+def _eligible_nodes(view: View, volume: Volume) -> list[Node]:
+    """Return the nodes on which the volume's services may run."""
+    mounting = view.services_with_volume(volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name))
+    services = [each for each in mounting if each.spec.mode.kind.startswith("replicated")]
+    wanted = tuple(each for service in services for each in service.spec.task.placement.constraints)
+    return [node for node in view.nodes() if not node_reason(wanted, node)]
+
+
+_NO_BACKUP = (
+    "volume {} has no backups: set `x-pyswarm: {{backup: {{to: PLACE, secret: NAME}}}}` on it, and deploy"
+)
+
+
+def forget_copies(tx: Transaction, volume: Volume) -> None:
+    """Remove a deleted volume's name from the list of volumes in each node's record.
+
+    Otherwise a new volume with the same name would appear to have data on those nodes already.
+    """
+    for node in list(tx.view.nodes()):
+        description = node.description
+        if volume.spec.name in description.volumes:
+            kept = tuple(name for name in description.volumes if name != volume.spec.name)
+            tx.put(replace(node, description=replace(description, volumes=kept)))
+
+
+def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:
+    """Return the volume with its spec replaced by `spec`. No data is moved.
+
+    If the new spec turns on `per_node` (a separate volume on each node), the volume is no longer assigned to one node.
+    """
+    if volume.spec.per_node == spec.per_node:
+        return replace(volume, spec=spec)
+    if spec.per_node:
+        return replace(
+            volume, spec=spec, node_id="", scattered=False, move=None, trouble="", move_reason=None
+        )
+    return replace(volume, spec=spec, scattered=False)
+
+
+def notes_on_volumes(view: View, services: Iterable[Service]) -> list[str]:
+    """Return deploy warnings about the services' volumes. There is a warning if a service must wait for the node that
+    has its volume, if several tasks share one volume, or if each node gets a separate volume."""
+    return [
+        note
+        for service in services
+        if service.spec.mode.kind.startswith("replicated") and not service.spec.volumes_per_slot
+        for mount in service.spec.task.container.mounts
+        if mount.type == "volume" and mount.source and (note := _note(view, service, mount))
+    ]
+
+
+def _note(view: View, service: Service, mount: Mount) -> str:
+    name, volume = mount.source, view.by_name(Volume, mount.source)
+    unbound = is_unbound(volume, mount)
+    if (volume is not None and volume.scattered) or (not unbound and spread_out(view, name, volume)):
+        return (
+            f"volume {name}: each node has its own volume, with only the data that {service.spec.name} writes "
+            "on that node; set `x-pyswarm: {per_node: true}` on the volume if this is intended, or "
+            "`per_node: false` to run all tasks on one node"
+        )
+    if unbound:
+        return ""
+    if volume is not None and volume.node_id:
+        node = view.get(Node, volume.node_id)
+        reason = node_reason(service.spec.task.placement.constraints, node)
+        if not reason:
+            shortfall = replica_shortfall(view, volume)
+            return f"volume {name}: {shortfall}" if shortfall else ""
+        waiting = waiting_for_volume(view, name, volume.node_id, reason)
+        return f"service {service.spec.name} is {waiting}. {advice(waiting)}"
+    if service.replicas > 1 and writers(view, name):
+        return (
+            f"service {service.spec.name}: its {service.replicas} tasks share the volume {name}, on one "
+            "node; `x-pyswarm: {per_node: true}` on the volume gives each node its own volume, and "
+            "`{volumes_per_slot: true}` on the service gives each task its own volume"
+        )
+    return ""
+
+
+def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[str]:
+    """Return the warnings that a deploy prints about volumes with replication or backups.
+
+    One warning is for a volume that is replicated or backed up while other volumes of the same services are not.
+    Another is for a service that will be paused for a long time whenever its volume is copied.
+    """
+    found = (view.by_name(Volume, spec.name) for spec in specs if spec.copies > 1 or spec.backup is not None)
+    notes = (note for volume in found if volume is not None for note in _protection_notes(view, volume))
+    return list(dict.fromkeys(notes))
+
+
+def _protection_notes(view: View, volume: Volume) -> Iterable[str]:
+    spec, group = volume.spec, consistency_group(view, volume)
+    for other in (each.spec for each in group if writers(view, each.spec.name)):
+        for protection, protected, unprotected in (
+            ("copies", spec.copies > 1, other.copies <= 1),
+            ("backup", spec.backup is not None, other.backup is None),
+        ):
+            if protected and unprotected:
+                yield (
+                    f"volume {other.name} has no {protection}, although it is used together with {spec.name}: set "
+                    f"`{protection}` on both volumes"
+                )
+    home = view.get(Node, volume.node_id)
+    nodes = [home] if home is not None else _eligible_nodes(view, volume)
+    slow = sorted({node.description.volume_filesystem for node in nodes if lacks_reflinks(node)})
+    if slow:
+        names = ", ".join(
+            each.spec.name for each in group if each.spec.copies > 1 or each.spec.backup is not None
+        )
+        yield (
+            f"volume {names}: {' and '.join(slow)} cannot clone files, so each copy or backup freezes the service "
+            f"{SLOW_FREEZE}. `pyswarm why {group[0].spec.name}` shows the measured time"
+        )

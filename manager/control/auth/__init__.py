@@ -1,1 +1,0 @@
-"""Authentication and role-based access control (RBAC) for the control API."""

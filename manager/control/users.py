@@ -1,0 +1,308 @@
+"""Manages users: administrators create, change and remove them, and they sign in to the web UI.
+
+Users are stored in the cluster record (`pyswarm.objects.User`). Their permissions are enforced by
+`manager.auth.rbac`."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import re
+import secrets
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
+from typing import TypeVar
+
+from manager.auth import passwords
+from manager.auth.login_rate_limit import LoginRateLimiter, unmapped
+from manager.auth.rbac import RANK, access_of, session_digest
+from manager.controller import Controller
+from manager.planner import Transaction
+from manager.state import View
+from pyswarm.api import (
+    Empty,
+    RemoveUserRequest,
+    SaveUserRequest,
+    SetPasswordRequest,
+    SignInRequest,
+    SignInResponse,
+    UsersResponse,
+)
+from pyswarm.clock import Clock
+from pyswarm.docker.names import did_you_mean
+from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound, PermissionDenied, Unavailable
+from pyswarm.objects import Cluster, Grant, SignedIn, User
+from pyswarm.transport.rpc import Peer
+
+log = logging.getLogger(__name__)
+T = TypeVar("T")
+
+MAX_USERS = 1_000
+"""The maximum number of users. It is limited because all users are stored in the single cluster record."""
+MAX_GRANTS = 100
+MAX_SESSIONS = 10
+"""The maximum number of sessions per user. A further sign-in replaces the oldest session."""
+SESSION_LIFETIME = 12 * 3600.0
+"""The longest duration of a session, in seconds."""
+IDLE_TIMEOUT = 1800.0
+"""Seconds without activity after which a session ends."""
+MAX_QUEUED_CHECKS = 20
+"""The maximum number of queued password checks. They run one at a time, because each takes 32 MiB."""
+MAX_NAME = 63
+MAX_SOURCE = 100
+"""The maximum length of a sign-in's client address. An IPv6 address with a zone has up to 61 characters."""
+BAD_CREDENTIALS = "incorrect user name or password"
+_NAME = re.compile(rf"[A-Za-z0-9][A-Za-z0-9_.@+-]{{0,{MAX_NAME - 1}}}")
+_STACK = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
+
+
+class UserService:
+    """The part of the Control service that is about users."""
+
+    def __init__(
+        self,
+        controller: Controller,
+        clock: Clock,
+        seal: Callable[[bytes], bytes],
+        unseal: Callable[[bytes], bytes],
+    ) -> None:
+        self._controller = controller
+        self._clock = clock
+        self._seal = seal
+        self._unseal = unseal
+        self._attempts = LoginRateLimiter()
+        self._hash_lock = asyncio.Lock()
+        self._waiting = 0
+
+    async def users(self, request: Empty, peer: Peer) -> UsersResponse:
+        return UsersResponse(users=tuple(map(redacted_user, await self._controller.read_latest(users_of))))
+
+    async def save_user(self, request: SaveUserRequest, peer: Peer) -> User:
+        _check(request)
+        digest = await self._digest(request.password) if request.password else b""
+
+        def write(tx: Transaction) -> User:
+            users = users_of(tx.view)
+            known = next((user for user in users if user.name == request.name), None)
+            if known is None:
+                saved = _new(tx, request, users)
+            elif request.create:
+                raise Conflict(f"user {request.name} already exists")
+            else:
+                saved = replace(known, grants=request.grants or known.grants)
+            if request.renew:
+                saved = replace(saved, id=tx.view.new_id(), sessions=(), contexts=())
+            if digest:
+                saved = replace(saved, password=digest, sessions=())
+            self._put(tx, peer, [*(user for user in users if user is not known), saved])
+            return saved
+
+        return redacted_user(await self._controller.submit(write))
+
+    async def remove_user(self, request: RemoveUserRequest, peer: Peer) -> Empty:
+        def write(tx: Transaction) -> None:
+            user = named(users_of(tx.view), request.name)
+            self._put(tx, peer, [each for each in users_of(tx.view) if each is not user])
+
+        await self._controller.submit(write)
+        return Empty()
+
+    async def set_password(self, request: SetPasswordRequest, peer: Peer) -> Empty:
+        """Set a password and end all of that user's sessions. Users can change their own password by giving the current
+        one; administrators can change anyone's."""
+        access = await self._controller.read_latest(lambda view: access_of(view, peer, self._clock.now()))
+        name = request.name or access.name
+        if not access.everything:
+            if name != access.name:
+                raise PermissionDenied(
+                    f"{access.name} may not set the password of {name}: this requires the admin role"
+                )
+            await self._authenticate(name, request.current, f"user {access.user_id}")
+        passwords.check(request.password)
+        digest = await self._digest(request.password)
+
+        def write(tx: Transaction) -> None:
+            user = named(users_of(tx.view), name)
+            changed = replace(user, password=digest, sessions=())
+            self._put(tx, peer, _with_user(users_of(tx.view), changed), own_account=user.id == access.user_id)
+
+        await self._controller.submit(write)
+        return Empty()
+
+    # ------------------------------------------------------------------------------ sessions
+
+    async def sign_in(self, request: SignInRequest, peer: Peer) -> SignInResponse:
+        del peer
+        _check_lengths(request)
+        source = unmapped(request.source)
+        known = await self._authenticate(request.name, request.password, source)
+        token, now = secrets.token_urlsafe(32), self._clock.now()
+
+        def write(tx: Transaction) -> None:
+            users = users_of(tx.view)
+            user = next((each for each in users if each.id == known.id), None)
+            if user is None or user.password != known.password:
+                raise PermissionDenied(BAD_CREDENTIALS)
+            unexpired = [each for each in user.sessions if each.ends > now][1 - MAX_SESSIONS :]
+            session = SignedIn(
+                digest=session_digest(token), ends=now + IDLE_TIMEOUT, limit=now + SESSION_LIFETIME
+            )
+            _write(tx, _with_user(users, replace(user, sessions=(*unexpired, session))))
+
+        await self._controller.submit(write)
+        log.info("%s signed in from %s", known.name, source or "this machine")
+        return SignInResponse(session=token, ends=now + IDLE_TIMEOUT)
+
+    async def renew_session(self, request: Empty, peer: Peer) -> Empty:
+        """Restart the idle timeout of the caller's session."""
+        digest = session_digest(peer.session)
+
+        def write(tx: Transaction) -> None:
+            users, ends = users_of(tx.view), tx.now + IDLE_TIMEOUT
+            for user in users:
+                renewed = tuple(
+                    replace(each, ends=min(ends, each.limit))
+                    if each.digest == digest and tx.now < each.ends < each.limit
+                    else each
+                    for each in user.sessions
+                )
+                if renewed != user.sessions:
+                    _write(tx, _with_user(users, replace(user, sessions=renewed)))
+
+        if peer.session:
+            await self._controller.submit(write)
+        return Empty()
+
+    async def sign_out(self, request: Empty, peer: Peer) -> Empty:
+        digest = session_digest(peer.session)
+
+        def write(tx: Transaction) -> None:
+            users = users_of(tx.view)
+            for user in users:
+                left = tuple(each for each in user.sessions if each.digest != digest)
+                if left != user.sessions:
+                    _write(tx, _with_user(users, replace(user, sessions=left)))
+
+        if peer.session:
+            await self._controller.submit(write)
+        return Empty()
+
+    async def _authenticate(self, name: str, password: str, source: str) -> User:
+        """Return the user with this name and password. Raises PermissionDenied; an unknown name gives the same message
+        after the same delay."""
+        with self._attempts.attempt(name, source, self._clock):
+            users = await self._controller.read_latest(users_of)
+            user = next((each for each in users if each.name == name), None)
+            stored = self._unseal(user.password) if user is not None and user.password else b""
+            fits = await self._run_hash(lambda: passwords.matches(password, stored))
+            if user is None or not fits:
+                log.warning("failed sign-in for %r from %s", name, source or "this machine")
+                raise PermissionDenied(BAD_CREDENTIALS)
+            return user
+
+    async def _digest(self, password: str) -> bytes:
+        return self._seal(await self._run_hash(lambda: passwords.digest(password)))
+
+    async def _run_hash(self, work: Callable[[], T]) -> T:
+        if self._waiting >= MAX_QUEUED_CHECKS:
+            raise Unavailable("too many concurrent sign-ins: try again in a moment")
+        self._waiting += 1
+        try:
+            await self._hash_lock.acquire()
+            # Cancelling the caller does not stop the thread, so the thread's end releases the lock.
+            hashing = asyncio.get_running_loop().run_in_executor(None, work)
+            hashing.add_done_callback(lambda _: self._hash_lock.release())
+            return await asyncio.shield(hashing)
+        finally:
+            self._waiting -= 1
+
+    @staticmethod
+    def _put(tx: Transaction, peer: Peer, users: Sequence[User], *, own_account: bool = False) -> None:
+        """Write the list of users. This requires an administrator, unless `own_account` marks a user's change to their
+        own account."""
+        access = access_of(tx.view, peer, tx.now)
+        if not (own_account or access.everything):
+            raise PermissionDenied(f"{access.name} may not change users: this requires the admin role")
+        tx.by = access.name
+        _write(tx, users)
+
+
+def users_of(view: View) -> Sequence[User]:
+    return view.cluster.users if view.cluster is not None else ()
+
+
+def named(users: Collection[User], name: str) -> User:
+    """Return the user with this name. Raises NotFound."""
+    for user in users:
+        if user.name == name:
+            return user
+    raise NoSuchObject("user", name, did_you_mean(name, [user.name for user in users]))
+
+
+def redacted_user(user: User) -> User:
+    """Return the user without their password digest and sessions."""
+    return replace(user, password=b"", sessions=())
+
+
+def _write(tx: Transaction, users: Sequence[User]) -> None:
+    cluster: Cluster | None = tx.view.cluster
+    if cluster is None:
+        raise NotFound("the cluster is still initializing: try again in a moment")
+    tx.put(replace(cluster, users=tuple(sorted(users, key=lambda user: user.name))))
+
+
+def _with_user(users: Sequence[User], changed: User) -> Sequence[User]:
+    return [changed if user.name == changed.name else user for user in users]
+
+
+def _new(tx: Transaction, request: SaveUserRequest, users: Sequence[User]) -> User:
+    if not request.create:
+        named(users, request.name)
+    if any(user.name.lower() == request.name.lower() for user in users):
+        raise Conflict(f"a user whose name differs from {request.name} only in letter case already exists")
+    if len(users) >= MAX_USERS:
+        raise Invalid(f"a cluster can have at most {MAX_USERS} users")
+    if not request.grants:
+        raise Invalid(f"user {request.name}: specify at least one role")
+    return User(id=tx.view.new_id(), name=request.name, grants=request.grants, created_at=tx.now)
+
+
+def _check_lengths(request: SignInRequest) -> None:
+    """Raise PermissionDenied if a field is too long. Anyone can send a sign-in, and its fields are queued, logged and
+    kept by the rate limit."""
+    for field, value, limit in (
+        ("user name", request.name, MAX_NAME),
+        ("password", request.password, passwords.MAX_LENGTH),
+        ("client address", request.source, MAX_SOURCE),
+    ):
+        if len(value) > limit:
+            raise PermissionDenied(f"the {field} is longer than {limit} characters")
+
+
+def _check(request: SaveUserRequest) -> None:
+    """Raise Invalid if the request is invalid."""
+    if not _NAME.fullmatch(request.name):
+        raise Invalid(
+            f"invalid user name {request.name[:100]!r}: use up to {MAX_NAME} letters, digits and _ . @ + -, "
+            "starting with a letter or a digit"
+        )
+    if request.name == "root":
+        raise Invalid("the name root is reserved for local access on a manager: choose another name")
+    if request.password:
+        passwords.check(request.password)
+    if len(request.grants) > MAX_GRANTS:
+        raise Invalid(f"user {request.name}: at most {MAX_GRANTS} roles are allowed")
+    for grant in request.grants:
+        _check_grant(grant)
+
+
+def _check_grant(grant: Grant) -> None:
+    if grant.role not in RANK:
+        raise Invalid(f"unknown role {grant.role!r}: use one of {', '.join(RANK)}")
+    if grant.stack and not _STACK.fullmatch(grant.stack):
+        raise Invalid(f"invalid stack name {grant.stack!r}")
+    if grant.stack and grant.role == "admin":
+        raise Invalid(
+            f"the admin role cannot be limited to stack {grant.stack}, because privileged containers give "
+            f"control of the whole cluster; use operator={grant.stack} for a stack"
+        )

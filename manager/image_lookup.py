@@ -1,0 +1,306 @@
+"""Looks up the images of services. It finds their registry credentials, pins their tags to digests, and checks that the
+images exist."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TypeVar, cast
+
+from manager.changes.desired import with_login
+from manager.controller import Controller
+from manager.state import View
+from pyswarm.api import NodeCommand, NodeReply
+from pyswarm.api.node_commands import Answer, InspectImage, NodeRequest, Resolved, ResolveImage
+from pyswarm.errors import Invalid, PyswarmError, Unavailable
+from pyswarm.objects import Node, Service, TaskState
+from pyswarm.specs import Platform, ServiceSpec, with_container
+from pyswarm.transport.rpc import Peer
+from pyswarm.validation.constraints import normal_architecture
+
+RESOLVE_TIMEOUT = 30.0
+"""The timeout in seconds for pinning one image to its digest."""
+BUILT_TIMEOUT = 5.0
+"""Seconds that a node has to report whether it has an image."""
+MAX_FALLBACK_NODES = 5
+"""The maximum number of other nodes that are asked to resolve an image when the leader's node cannot."""
+MAX_CONCURRENT_LOOKUPS = 16
+"""The most concurrent image lookups and node requests."""
+
+T = TypeVar("T")
+Command = Callable[[AsyncIterator[NodeCommand], Peer], AsyncIterator[NodeReply]]
+Key = tuple[str, str]
+"""An image name as the user wrote it, and the credentials for its registry."""
+
+
+class Images:
+    """Resolves image names to digests by asking the nodes' agents.
+
+    Its methods read the cluster state without first confirming that this manager is still the leader, so they could see
+    stale data. That is safe: the digests take effect only through a later write to the store, and a former leader's
+    writes fail."""
+
+    def __init__(self, controller: Controller, command: Command) -> None:
+        self._controller = controller
+        self._command = command
+
+    async def pinned(
+        self, specs: Sequence[ServiceSpec], resolve: str, *, keep: bool = False
+    ) -> tuple[list[ServiceSpec], list[str]]:
+        """Pin each spec's image to a digest, and record the platforms that the image supports. Returns the new specs
+        and a list of warnings.
+
+        With `keep`, a service whose image name is unchanged keeps its digest if the name cannot be resolved. Raises
+        Invalid if a running service would be updated to an image that cannot be found, or if no node has a platform
+        that an image supports."""
+        services = await self._controller.read(lambda view: _services(view, specs))
+        if resolve == "never":
+            return [_with_platforms(spec, services.get(spec.name), ()) for spec in specs], []
+        specs = [with_login(spec, services.get(spec.name)) for spec in specs]
+        pinned_before = {spec.name: _previous_pin(spec, services.get(spec.name)) for spec in specs}
+        wanted = {_key(spec) for spec in specs if _must_pin(spec, resolve, pinned_before[spec.name])}
+        explicit = {_key(spec) for spec in specs if _has_new_digest(spec, services.get(spec.name))}
+        answers = await self._resolve_all(sorted(wanted | explicit))
+        found = {key: answer for key, answer in answers.items() if not isinstance(answer, PyswarmError)}
+        failures = {key: error for key in sorted(wanted) if isinstance(error := answers[key], PyswarmError)}
+        kept_pins = pinned_before if keep or resolve == "changed" else {}
+        await self._refuse_missing([spec for spec in specs if not kept_pins.get(spec.name)], failures)
+        warnings = [
+            f"image {image} could not be resolved to a digest: services that already use it keep their "
+            f"digest, and for other services each node will use its local image or pull the tag ({answer})"
+            for (image, _), answer in failures.items()
+        ]
+        warnings += filter(None, (answer.get("warning") for answer in found.values()))
+        results: list[ServiceSpec] = []
+        for spec in specs:
+            answer = found.get(_key(spec))
+            pin = answer["pinned"] if answer and _key(spec) in wanted else kept_pins.get(spec.name, "")
+            platforms = answer.get("platforms", ()) if answer else ()
+            results.append(_with_platforms(_with_pin(spec, pin), services.get(spec.name), platforms))
+        changed = [spec for spec in results if _has_new_digest(spec, services.get(spec.name))]
+        await self._controller.read(lambda view: _refuse_unsupported_platforms(changed, view.nodes()))
+        return results, warnings
+
+    async def newest(self, spec: ServiceSpec) -> ServiceSpec:
+        """Return the spec with its image pinned to the digest that the image's tag currently points to in the registry.
+
+        Raises an error if the registry does not respond. It does not fall back to a node's local image, which may be
+        older than the one that the service is running.
+        """
+        answer = await self._resolve(spec.task.container.image.partition("@")[0], spec.task.registry_auth)
+        if isinstance(answer, PyswarmError):
+            raise answer
+        if warning := answer.get("warning"):
+            raise Unavailable(warning)
+        if answer["pinned"] == spec.task.container.image:
+            return spec
+        return _with_platforms(_with_pin(spec, answer["pinned"]), None, answer.get("platforms", ()))
+
+    async def _refuse_missing(
+        self, specs: Sequence[ServiceSpec], failures: Mapping[Key, PyswarmError]
+    ) -> None:
+        """Raise Invalid if a running service would be updated to an image that no node can find, so that its tasks are
+        not stopped in vain."""
+        unresolved = [spec for spec in specs if _key(spec) in failures]
+        node_ids = await self._controller.read(
+            lambda view: {s.name: _running_nodes(view, s) for s in unresolved}
+        )
+        running = [spec for spec in unresolved if node_ids[spec.name]]
+        found = await asyncio.gather(
+            *(self._found_on_any_node(_key(spec), node_ids[spec.name]) for spec in running)
+        )
+        if problems := [
+            f"service {spec.name}: {failures[_key(spec)]}"
+            for spec, known in zip(running, found, strict=True)
+            if not known
+        ]:
+            raise Invalid(
+                "\n".join(problems)
+                + "\nNothing was changed, so the running tasks are kept. Specify an image that exists, "
+                "or skip this check with `--no-resolve-image` or `--resolve-image=never`"
+            )
+
+    async def _found_on_any_node(self, key: Key, node_ids: Sequence[str]) -> bool:
+        """Return whether any node can find an image, after the lookup on the leader's node has failed.
+
+        The leader's node may be the only one that cannot reach the registry. So the nodes `node_ids`, which run the
+        service, try the registry too. In addition, every ready node checks its local images.
+        """
+        image, auth = key
+        nodes = await self._controller.read(_ready)
+        answers = await asyncio.gather(
+            self._ask_nodes([(node, InspectImage(name=image)) for node in nodes], BUILT_TIMEOUT),
+            self._ask_nodes(
+                [(node, ResolveImage(reference=image, auth=auth)) for node in node_ids[:MAX_FALLBACK_NODES]],
+                RESOLVE_TIMEOUT,
+            ),
+        )
+        return any(not isinstance(answer, PyswarmError) for each in answers for answer in each)
+
+    async def _resolve_all(self, keys: Sequence[Key]) -> Mapping[Key, Resolved | PyswarmError]:
+        answers = await _gather_limited(partial(self._resolve, *key) for key in keys)
+        return dict(zip(keys, answers, strict=True))
+
+    async def _resolve(self, image: str, auth: str) -> Resolved | PyswarmError:
+        """Resolve an image name to a digest. The newest image built under this name on any manager wins; if there is
+        none, the leader's node asks the registry."""
+        if builds := await self._builds(image):
+            return max(builds, key=lambda build: (build["created"], build["pinned"]))
+        return await self.ask_node("", ResolveImage(reference=image, auth=auth), RESOLVE_TIMEOUT)
+
+    async def _builds(self, image: str) -> list[Resolved]:
+        """Find the images with this name that were built on the managers' nodes. Returns an answer from each node that
+        has such an image.
+
+        All managers are asked, because a build runs on whichever manager the user is connected to.
+
+        Returns [] if there is only one manager. That manager is the leader, and the caller (`_resolve`) asks the
+        leader's node anyway.
+        """
+
+        def managers(view: View) -> list[str]:
+            return [id for id in _ready(view) if (node := view.get(Node, id)) and node.manager_status]
+
+        nodes = await self._controller.read(managers)
+        if len(nodes) < 2:
+            return []
+        request = ResolveImage(reference=image, built=True)
+        answers = await self._ask_nodes([(node, request) for node in nodes], BUILT_TIMEOUT)
+        return [answer for answer in answers if not isinstance(answer, PyswarmError)]
+
+    async def _ask_nodes(
+        self, requests: Sequence[tuple[str, NodeRequest[Answer]]], seconds: float
+    ) -> Sequence[Answer | PyswarmError]:
+        return await _gather_limited(partial(self.ask_node, *request, seconds) for request in requests)
+
+    async def ask_node(
+        self, node_id: str, request: NodeRequest[Answer], seconds: float
+    ) -> Answer | PyswarmError:
+        """Send a request to a node ("" for the leader's), and return its result or the error."""
+        try:
+            async with asyncio.timeout(seconds):
+                async for reply in self._command(
+                    _single_message(request.command(node_id, eof=False)), Peer("admin")
+                ):
+                    if reply.kind == "result":
+                        return cast("Answer", json.loads(reply.text))
+                    if reply.kind == "error":
+                        return reply.error()
+        except PyswarmError as error:
+            return error
+        except TimeoutError:
+            return Unavailable(f"the node did not respond within {seconds:.0f} s")
+        return Unavailable("the node's agent closed the connection without responding")
+
+
+async def _gather_limited(calls: Iterable[Callable[[], Awaitable[T]]]) -> Sequence[T]:
+    free = asyncio.Semaphore(MAX_CONCURRENT_LOOKUPS)
+
+    async def limited(work: Callable[[], Awaitable[T]]) -> T:
+        async with free:
+            return await work()
+
+    return await asyncio.gather(*map(limited, calls))
+
+
+async def _single_message(command: NodeCommand) -> AsyncIterator[NodeCommand]:
+    yield command
+
+
+def _services(view: View, specs: Sequence[ServiceSpec]) -> Mapping[str, Service]:
+    """Return the services that already exist, by name."""
+    found = {spec.name: view.by_name(Service, spec.name) for spec in specs}
+    return {name: service for name, service in found.items() if service is not None}
+
+
+def _ready(view: View) -> list[str]:
+    return sorted(node.id for node in view.nodes() if view.is_ready(node.id))
+
+
+def _running_nodes(view: View, spec: ServiceSpec) -> list[str]:
+    """Return the nodes on which the service has running tasks."""
+    service = view.by_name(Service, spec.name)
+    tasks = view.tasks_of_service(service.id) if service is not None else ()
+    return sorted({task.node_id for task in tasks if task.status.state == TaskState.RUNNING})
+
+
+def _key(spec: ServiceSpec) -> Key:
+    return spec.task.container.image, spec.task.registry_auth
+
+
+def _must_pin(spec: ServiceSpec, resolve: str, pinned_before: str) -> bool:
+    image = spec.task.container.image
+    return bool(image) and "@" not in image and (resolve != "changed" or not pinned_before)
+
+
+def _previous_pin(spec: ServiceSpec, service: Service | None) -> str:
+    """Return the service's pinned image if the spec has the same image name, otherwise ""."""
+    image = spec.task.container.image
+    current = service.spec.task.container.image if service is not None else ""
+    return current if "@" in current and "@" not in image and current.partition("@")[0] == image else ""
+
+
+def marked_as_built(spec: ServiceSpec, built: Collection[str]) -> ServiceSpec:
+    """Return the spec with `built_image` set, if its image is among those that this deploy has `built`.
+
+    `built_image` records that no registry has the image. So it is not set for a name with a registry or namespace, such
+    as `acme/web`, because that image may have been pushed, unless the service never pulls.
+    """
+    image = spec.task.container.image.partition("@")[0]
+    return (
+        replace(spec, task=replace(spec.task, built_image=image))
+        if image in built and ("/" not in image or spec.task.container.pull_policy == "never")
+        else spec
+    )
+
+
+def _with_pin(spec: ServiceSpec, image: str) -> ServiceSpec:
+    if not image:
+        return spec
+    return with_container(spec, image=image)
+
+
+def _has_new_digest(spec: ServiceSpec, service: Service | None) -> bool:
+    image = spec.task.container.image
+    return "@" in image and (service is None or service.spec.task.container.image != image)
+
+
+def _with_platforms(spec: ServiceSpec, service: Service | None, names: Sequence[str]) -> ServiceSpec:
+    """Return the spec with its image's supported platforms set to `names`, such as "linux/amd64".
+
+    `service` is the service as currently deployed, if any. If it already uses the same image, `names` is ignored, and
+    the platforms and the `built_image` field are copied from `service`.
+    """
+    built = spec.task.built_image
+    if service is not None and service.spec.task.container.image == spec.task.container.image:
+        platforms, built = service.spec.task.placement.image_platforms, service.spec.task.built_image
+    else:
+        pairs = (name.partition("/") for name in names)
+        platforms = tuple(Platform(os=system, architecture=architecture) for system, _, architecture in pairs)
+    placement = replace(spec.task.placement, image_platforms=platforms)
+    return replace(spec, task=replace(spec.task, placement=placement, built_image=built))
+
+
+def _refuse_unsupported_platforms(specs: Sequence[ServiceSpec], nodes: Iterable[Node]) -> None:
+    """Raise Invalid if no node has a platform that a service's image supports. The check is skipped while any node has
+    not yet reported its platform."""
+    described = [node.description.platform for node in nodes]
+    if not described or not all(each.architecture for each in described):
+        return
+    available = sorted({f"{each.os}/{normal_architecture(each.architecture)}" for each in described})
+    problems: list[str] = []
+    for spec in specs:
+        needs = [f"{each.os}/{each.architecture}" for each in spec.task.placement.image_platforms]
+        if needs and not spec.task.placement.platforms and not set(needs) & set(available):
+            image = spec.task.container.image.partition("@")[0]
+            problems.append(f"service {spec.name}: image {image} is only available for {', '.join(needs)}")
+    if problems:
+        raise Invalid(
+            "\n".join(problems)
+            + f"\nNothing was changed, because the cluster's nodes are {', '.join(available)}. Build the "
+            "image for that platform. To run it under emulation, skip this check with `--no-resolve-image` or "
+            "`--resolve-image=never`"
+        )

@@ -1,0 +1,69 @@
+"""Decides which hosts need a certificate, and where each comes from. Does no I/O."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Iterator
+
+from manager.routing import ui_domain
+from manager.state import View
+from pyswarm.objects import CertificateSource, Secret, Service
+from pyswarm.specs import AcmeSettings, Route, TlsMode
+from pyswarm.transport.wire import to_bytes
+
+LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory"
+_LOCAL = ("localhost", "internal")
+"""The top-level domains whose hosts get their certificates from the cluster's own CA, unless a route sets `tls` to
+`acme`."""
+_NOT_PUBLIC = (
+    *("local", "localdomain", "lan", "home", "corp", "arpa", "alt", "test", "invalid"),
+    *("example", "example.com", "example.net", "example.org"),
+)
+"""Domains, in addition to `_LOCAL`, for which a public CA does not issue certificates, although a private ACME CA
+may."""
+_PRECEDENCE: tuple[TlsMode, ...] = ("secret", "acme", "cluster", "auto")
+"""If routes of one host have different `tls` modes, the first of these wins."""
+
+
+def routes(view: View) -> Iterator[tuple[Service, Route]]:
+    """Yield every reverse proxy route (an entry of `x-pyswarm.domains`) in the cluster, with its service."""
+    if ui := ui_domain.service(view):
+        yield ui, ui.spec.domains[0]
+    yield from (
+        (s, route) for s in view.services_with_domains() if not s.pending_delete for route in s.spec.domains
+    )
+
+
+def wanted(view: View) -> dict[str, CertificateSource]:
+    """Return the certificate source for each host that is served over HTTPS."""
+    secure = [route for _, route in routes(view) if route.tls != "off"]
+    secure += (r for s in view.services_handing_over() for r in s.outgoing_routes if r.tls != "off")
+    secure.sort(key=lambda route: (_PRECEDENCE.index(route.tls), route.path), reverse=True)
+    return {route.host: source_of(route, view.settings.acme) for route in secure}
+
+
+def source_of(route: Route, settings: AcmeSettings) -> CertificateSource:
+    if route.tls == "secret":
+        return CertificateSource(kind="secret", secrets=tuple(filter(None, (route.certificate, route.key))))
+    if route.tls == "cluster" or (route.tls == "auto" and not _ca_may_sign(route.host, settings)):
+        return CertificateSource(kind="cluster")
+    return CertificateSource(kind="acme", directory=settings.directory or LETS_ENCRYPT)
+
+
+def _ca_may_sign(host: str, settings: AcmeSettings) -> bool:
+    if _under(host, _LOCAL):
+        return False
+    return bool(settings.directory) or ("." in host.removeprefix("*.") and not _under(host, _NOT_PUBLIC))
+
+
+def _under(host: str, zones: Iterable[str]) -> bool:
+    return any(f".{host}".endswith(f".{zone}") for zone in zones)
+
+
+def inputs(view: View, source: CertificateSource) -> str:
+    """Return a digest of the settings and secrets that getting a certificate from this source depends on."""
+    acme = view.settings.acme
+    names = (acme.eab_secret,) if source.kind == "acme" else source.secrets
+    ids = (secret.id for name in names if (secret := view.by_name(Secret, name)) is not None)
+    parts = (to_bytes(source), to_bytes(acme) if source.kind == "acme" else b"", " ".join(ids).encode())
+    return hashlib.sha256(b"\0".join(parts)).hexdigest()[:16]

@@ -1,0 +1,182 @@
+"""Image resolution during a deploy or update: logins, digests, and images that do not exist."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import AsyncIterator, Mapping
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from manager.image_lookup import Images, marked_as_built
+from pyswarm.api import DeployRequest, NodeCommand, NodeReply
+from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.objects import NodeState, NodeStatus, Service, Task, TaskState
+from pyswarm.specs import ContainerSpec, Placement, Platform, ServiceSpec, TaskSpec, with_container
+from pyswarm.transport.rpc import Peer
+from tests.unit.leader import Leader, leading, node, task
+
+AUTH = "YWRhOnMzY3JldA=="
+OLD, NEW = "sha256:" + "0" * 64, "sha256:" + "1" * 64
+
+
+def web(image: str, auth: str = "") -> ServiceSpec:
+    return ServiceSpec(name="web", task=TaskSpec(container=ContainerSpec(image=image), registry_auth=auth))
+
+
+class Nodes:
+    """Fake agents that have some images. For other images, the registry's response is `answer`."""
+
+    def __init__(self, answer: str | PyswarmError, **local: str) -> None:
+        self.answer = answer
+        self.local = local
+        self.extra: Mapping[str, Any] = {}
+        self.asked: list[Mapping[str, Any]] = []
+
+    async def __call__(self, messages: AsyncIterator[NodeCommand], peer: Peer) -> AsyncIterator[NodeReply]:
+        command = await anext(messages)
+        question = json.loads(command.args)
+        self.asked.append(question)
+        if command.verb == "image.inspect" and question["name"] in self.local.values():
+            yield NodeReply(kind="result", text="{}")
+        elif command.verb == "image.inspect":
+            yield NodeReply(kind="error", text="no such image", error_class="NotFound")
+        elif isinstance(self.answer, PyswarmError) and self.local.get(command.node) != "registry":
+            yield NodeReply(kind="error", text=str(self.answer), error_class=type(self.answer).__name__)
+        else:
+            pinned = f"{question['reference']}@{NEW}"
+            yield NodeReply(kind="result", text=json.dumps({"pinned": pinned, **self.extra}))
+
+
+def ready(id: str) -> Any:
+    return replace(node(id), status=NodeStatus(state=NodeState.READY))
+
+
+async def pinned(leader: Leader, nodes: Nodes, image: str, *, keep: bool = False) -> tuple[str, list[str]]:
+    specs, warnings = await Images(leader.controller, nodes).pinned([web(image)], "always", keep=keep)
+    return specs[0].task.container.image, warnings
+
+
+def running(state: TaskState = TaskState.RUNNING) -> Task:
+    return task("t1", "n1", state, service_id="s1")
+
+
+def service(image: str, auth: str = "") -> Service:
+    return Service(id="s1", spec=web(image, auth))
+
+
+async def test_a_deploy_without_a_login_keeps_the_stored_one() -> None:
+    async with leading(objects=[service(f"reg.example/app:1@{OLD}", AUTH)]) as leader:
+
+        async def deployed(image: str) -> str:
+            request = DeployRequest(stack="web", services=(web(image),), resolve_image="never")
+            await leader.control.deploy(request, Peer("admin"))
+            found = await leader.controller.read(lambda view: view.get(Service, "s1"))
+            assert found is not None and found.spec.task.container.image == image
+            return found.spec.task.registry_auth
+
+        assert await deployed("reg.example/app:2") == AUTH
+        assert await deployed("other.example/app:2") == "", "a login is used only for its own registry"
+
+
+async def test_the_login_is_used_to_look_the_image_up() -> None:
+    async with leading(objects=[service("reg.example/app:1", AUTH), ready("n1")]) as leader:
+        nodes = Nodes(NEW)
+        assert await pinned(leader, nodes, "reg.example/app:2") == (f"reg.example/app:2@{NEW}", [])
+        assert nodes.asked == [{"reference": "reg.example/app:2", "auth": AUTH}]
+
+
+async def test_nothing_is_stopped_for_an_image_that_does_not_exist() -> None:
+    missing = NotFound("registry has no image app:1.99")
+    async with leading(objects=[service(f"app:1@{OLD}"), running(), ready("n1")]) as leader:
+        with pytest.raises(
+            Invalid, match=r"service web: registry has no image app:1\.99\nNothing was changed"
+        ):
+            await pinned(leader, Nodes(missing), "app:1.99")
+        image, warnings = await pinned(leader, Nodes(missing, n1="app:1.99"), "app:1.99")
+        assert (image, len(warnings)) == ("app:1.99", 1), "a node has the image"
+        with pytest.raises(Invalid, match="no registry"):
+            await pinned(leader, Nodes(Unavailable("no registry")), "app:1.99")
+        behind = Nodes(Unavailable("no registry"), n1="registry")
+        assert (await pinned(leader, behind, "app:1.99"))[0] == "app:1.99", (
+            "the task's node can reach the registry"
+        )
+        await leader.put(running(TaskState.FAILED))
+        assert (await pinned(leader, Nodes(missing), "app:1.99"))[0] == "app:1.99", (
+            "there is no running task to protect"
+        )
+
+
+async def test_the_pinned_image_is_kept_while_the_registry_is_down() -> None:
+    async with leading(objects=[service(f"app:1@{OLD}"), running(), ready("n1")]) as leader:
+        for reason in (Unavailable("no registry"), NotFound("the tag is gone")):
+            image, warnings = await pinned(leader, Nodes(reason), "app:1", keep=True)
+            assert (image, len(warnings)) == (f"app:1@{OLD}", 1)
+        assert await pinned(leader, Nodes(NEW), "app:1", keep=True) == (f"app:1@{NEW}", [])
+
+
+def of_architecture(id: str, architecture: str) -> Any:
+    machine = ready(id)
+    return replace(
+        machine,
+        description=replace(machine.description, platform=Platform(os="linux", architecture=architecture)),
+    )
+
+
+async def test_an_image_that_no_node_can_run_is_refused() -> None:
+    nodes = Nodes(NEW)
+    nodes.extra = {"platforms": ["linux/arm64"]}
+    async with leading(
+        objects=[service(f"app:1@{OLD}"), running(), of_architecture("n1", "x86_64")]
+    ) as leader:
+        for each in await leader.controller.read(lambda view: list(view.nodes())):
+            await leader.put(replace(each, description=of_architecture("", "x86_64").description))
+        for image in ("app:2", f"app:2@{NEW}"):
+            with pytest.raises(
+                Invalid,
+                match=r"app:2 is only available for linux/arm64\nNothing was changed.*nodes are linux/amd64",
+            ):
+                await pinned(leader, nodes, image)
+        await leader.put(of_architecture("n2", "aarch64"))
+        (spec,), _ = await Images(leader.controller, nodes).pinned([web("app:2")], "always")
+        assert spec.task.placement.image_platforms == (Platform(os="linux", architecture="arm64"),)
+
+
+async def test_the_platforms_stay_with_their_image() -> None:
+    placement = Placement(image_platforms=(Platform(os="linux", architecture="arm64"),))
+    old = web(f"app:1@{OLD}")
+    old = replace(old, task=replace(old.task, placement=placement))
+    async with leading(objects=[Service(id="s1", spec=old)]) as leader:
+        images = Images(leader.controller, Nodes(Unavailable("no registry")))
+        for resolve in ("always", "never"):
+            assert await images.pinned([web(f"app:1@{OLD}")], resolve) == ([old], [])
+            (spec,), _ = await images.pinned([with_container(old, image="app:2")], resolve)
+            assert spec.task.placement.image_platforms == ()
+
+
+async def test_a_nodes_warning_reaches_the_user() -> None:
+    nodes = Nodes(NEW)
+    nodes.extra = {"warning": "image app:1 may be out of date"}
+    async with leading(objects=[ready("n1")]) as leader:
+        assert await pinned(leader, nodes, "app:1") == (f"app:1@{NEW}", ["image app:1 may be out of date"])
+
+
+@pytest.mark.parametrize(
+    ("image", "built", "policy"), [("site:1", True, "build"), ("site:1", False, ""), ("ada/site:1", True, "")]
+)
+async def test_a_built_image_is_pulled_only_if_it_may_have_been_pushed(
+    image: str, built: bool, policy: str
+) -> None:
+    async with leading(objects=[ready("n1")]) as leader:
+        spec = marked_as_built(web(image), [image] if built else [])
+        (result,), _ = await Images(leader.controller, Nodes(NEW)).pinned([spec], "always")
+    assert result.task.pull_policy == policy
+    assert with_container(result, image=f"nginx:1@{NEW}").task.pull_policy == ""
+
+
+@pytest.mark.parametrize("name", ["site:1", "ada/site:1"])
+def test_a_service_that_never_pulls_gets_its_built_image_from_other_nodes(name: str) -> None:
+    spec = with_container(web(f"{name}@{NEW}"), pull_policy="never")
+    assert marked_as_built(spec, [name]).task.pull_policy == "build"
+    assert marked_as_built(spec, []).task.pull_policy == "never"
