@@ -9,6 +9,7 @@ moment could move cluster traffic to another network interface permanently.
 
 from __future__ import annotations
 
+import asyncio
 import ipaddress
 import logging
 import os
@@ -20,12 +21,16 @@ from dataclasses import replace
 from typing import Any
 
 from node_agent.network import netlink
+from node_agent.node_settings import NodeSettings
+from node_agent.threads import in_thread
 from pyswarm import hostport
-from pyswarm.host import addresses, supervisor
+from pyswarm.clock import in_step
+from pyswarm.host import addresses, clones, supervisor
 from pyswarm.host.nodeconfig import NodeConfig
 
 log = logging.getLogger(__name__)
 
+ADDRESS_PERIOD = 2.0
 _CONNECT_TIMEOUT = 1.0
 """Timeout in seconds for testing the connection to another manager."""
 _CONTAINERS = ("docker", "br-", "veth", "cni", "virbr")
@@ -36,6 +41,21 @@ CONFIRMATIONS = {"worker": 1, "manager": 5}
 A single check can mislead, because an interface that has just come up has no address yet. Managers need more
 checks, because their switch forces the other nodes to be reconfigured.
 """
+
+
+async def follow_address(settings: NodeSettings) -> None:
+    """Wait until the machine has a new address, save it, and restart the daemons. A clone keeps its address."""
+    found: Mapping[str, Any] = {}
+    confirmations = 0
+    while not clones.is_clone(settings.current.run):
+        await asyncio.sleep(in_step(ADDRESS_PERIOD))
+        previous, found = found, {}
+        if not addresses.is_local(settings.current.data_path_addr):
+            found = await asyncio.to_thread(other_addresses, settings.current)
+        confirmations = confirmations + 1 if found and found == previous else 0
+        if confirmations >= CONFIRMATIONS[settings.current.role]:
+            await in_thread(settings.save, **found)
+            restart_daemons(settings.current)
 
 
 def moved_to(config: NodeConfig) -> str:

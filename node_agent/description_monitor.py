@@ -17,7 +17,7 @@ from node_agent.network.manager import NetworkManager
 from node_agent.node_settings import NodeSettings
 from node_agent.runtime import cdi
 from node_agent.runtime.oci import Conmon
-from node_agent.session import Session
+from node_agent.session.reports import DescriptionReports
 from node_agent.storage.task_storage import Storage
 from node_agent.threads import LastRead
 from node_agent.volumes import disk
@@ -49,6 +49,7 @@ class DescriptionMonitor:
         self,
         initial: NodeDescription,
         *,
+        connection: ManagerConnection,
         settings: NodeSettings,
         paths: Paths,
         runtime: Conmon,
@@ -56,20 +57,29 @@ class DescriptionMonitor:
         network: NetworkManager,
         health: HealthMonitor,
         stalls: StallDetector,
+        reserve: Reserve,
         clock: Clock,
     ) -> None:
         self._description = initial
+        self._connection = connection
         self._settings = settings
         self._runtime = runtime
         self._storage = storage
         self._network = network
         self._health = health
         self._stalls = stalls
+        self._reserve = reserve
         self._clock = clock
         self._volumes = paths.state / "volumes"
         self._has_reflinks = disk.has_reflinks(self._volumes)
         self.certificate = self._config.cert("node.pem")
-        self.stored = LastRead(self._read_stored)
+        self._stored = LastRead(self._read_stored)
+        self.reports = DescriptionReports(connection, self._stored.refresh, self.describe)
+
+    @property
+    def tls(self) -> TLS:
+        """The node's certificate, key and trusted roots, as read for the latest description."""
+        return self._stored.value.tls
 
     @property
     def _config(self) -> NodeConfig:
@@ -88,7 +98,7 @@ class DescriptionMonitor:
 
     def describe(self) -> NodeDescription:
         """Return the node's current description, including its certificate, subnets and volumes."""
-        stored = self.stored.value.description
+        stored = self._stored.value.description
         return replace(
             self._description,
             findings=(*self._stalls.findings, *self._description.findings),
@@ -106,16 +116,16 @@ class DescriptionMonitor:
             volume_reflinks=self._has_reflinks,
         )
 
-    async def renew_wireguard_key(self, session: Session) -> None:
+    async def renew_wireguard_key(self) -> None:
         """Renew the WireGuard key when it is due. Notify the managers when the key has changed, or WireGuard has
         been installed or uninstalled.
         """
         while True:
             await asyncio.sleep(WIREGUARD_PERIOD)
             if await self._network.renew_wireguard_key(self._clock.now(), WIREGUARD_KEY_LIFETIME):
-                session.update_description()
+                self.reports.update()
 
-    async def follow_machine(self, session: Session) -> None:
+    async def follow_machine(self) -> None:
         """Report changes of the machine to the managers: devices, CPUs, memory and kernel features.
 
         A new host name is not reported until the agent restarts, because running tasks and placement constraints
@@ -132,9 +142,9 @@ class DescriptionMonitor:
             )
             if found != self._description:
                 self._description = found
-                session.update_description()
+                self.reports.update()
 
-    async def follow_subnets(self, session: Session) -> None:
+    async def follow_subnets(self) -> None:
         """Periodically check the machine's own subnets and MTU, and report changes (a new VPN, say) to the managers.
 
         The managers avoid those subnets when they allocate new overlay networks.
@@ -143,25 +153,25 @@ class DescriptionMonitor:
             await asyncio.sleep(in_step(SUBNETS_PERIOD))
             with contextlib.suppress(PyswarmError):
                 subnets = await asyncio.to_thread(self._network.machine_subnets)
-                reported, mtu = session.reported, self._network.link_mtu()
+                reported, mtu = self.reports.reported, self._network.link_mtu()
                 if reported is not None and (
                     subnets_differ(reported.subnets, subnets) or reported.mtu != mtu
                 ):
-                    session.update_description()
+                    self.reports.update()
 
-    async def follow_health(self, session: Session, connection: ManagerConnection, reserve: Reserve) -> None:
+    async def follow_health(self) -> None:
         """Report this machine's health findings when they appear or go away."""
         while True:
             await asyncio.sleep(in_step(HEALTH_PERIOD))
-            if reserve.is_lent:  # the free space is not for new tasks
+            if self._reserve.is_lent:  # the free space is not for new tasks
                 continue
             with contextlib.suppress(OSError):  # out of processes or files: the next check comes soon
-                await self._health.check_if_due(connection.clock_offset)
-            if self.stored.overdue:
-                session.update_description()
+                await self._health.check_if_due(self._connection.clock_offset)
+            if self._stored.overdue:
+                self.reports.update()
             found = await asyncio.to_thread(self._health.findings)
             if {(f.check, f.severe) for f in found} != {
                 (f.check, f.severe) for f in self._description.findings
             }:
                 self._description = replace(self._description, findings=found)
-                session.update_description()
+                self.reports.update()

@@ -18,7 +18,8 @@ import random
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
-from node_agent.session import Session
+from node_agent.manager_connection import ManagerConnection
+from node_agent.session.reports import DescriptionReports
 from node_agent.threads import in_thread
 from pyswarm import node_addresses
 from pyswarm.api import IssueResponse
@@ -238,7 +239,9 @@ def _store_roots(config: NodeConfig, roots: bytes) -> str:
     return "" if trusted == roots else trusted.decode()
 
 
-async def reconnect_on_trust_change(session: Session, config: Callable[[], NodeConfig]) -> None:
+async def reconnect_on_trust_change(
+    connection: ManagerConnection, descriptions: DescriptionReports, config: Callable[[], NodeConfig]
+) -> None:
     """Reconnect to the managers whenever this node's certificate or trusted root CAs have changed since it last
     reported them.
 
@@ -249,10 +252,10 @@ async def reconnect_on_trust_change(session: Session, config: Callable[[], NodeC
     """
     while True:
         await asyncio.sleep(in_step(TRUST_REPORT_PERIOD))
-        if (reported := session.reported) is None:
+        if (reported := descriptions.reported) is None:
             continue
         if (
             await asyncio.to_thread(with_trust, reported, config()) != reported
-            and session.reported is reported
+            and descriptions.reported is reported
         ):
-            session.reconnect()
+            connection.reconnect()

@@ -6,15 +6,14 @@ down, the containers are stopped first. With `--stop`, the agent acts as if it g
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import gc
 import logging
 import os
 import shutil
 import signal
 import sys
-from collections.abc import Callable, Coroutine, Mapping, Sequence
-from dataclasses import astuple, replace
+from collections.abc import Callable, Coroutine, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -23,6 +22,7 @@ from node_agent import address_change, shutdown
 from node_agent.archive.container_rootfs import ContainerFiles
 from node_agent.archive.files import Files
 from node_agent.bundles.cache import BundleCache
+from node_agent.cluster_settings import ClusterSettings
 from node_agent.commands.after_cleanup import after_cleanup
 from node_agent.commands.containers import ContainerCommands
 from node_agent.commands.dockerd import DockerCommands
@@ -52,7 +52,6 @@ from node_agent.logs.forwarding import Forwarder
 from node_agent.logs.log_files import Logs
 from node_agent.manager_connection import ManagerConnection
 from node_agent.network.manager import NetworkManager
-from node_agent.network.plan.managers import manager_ports
 from node_agent.node_settings import NodeSettings
 from node_agent.peer_transfer import PeerTransfers
 from node_agent.proxy.service import Proxy
@@ -61,7 +60,12 @@ from node_agent.runtime.oci import Conmon
 from node_agent.runtime.oom_ranking import OomRanking
 from node_agent.sandbox.builds import SandboxedBuilds, clean_sandboxes
 from node_agent.sandbox.limits import BuildCgroups, Limits
-from node_agent.session import Outbox, Session
+from node_agent.session.lifecycle import Session
+from node_agent.session.listener import NodeListener
+from node_agent.session.registration import NodeRegistration
+from node_agent.session.reports import path_reports, proxy_reports, usage_reports
+from node_agent.session.requests import RequestServer
+from node_agent.session.tasks import Outbox, TaskSync
 from node_agent.storage.task_storage import Storage
 from node_agent.stream_handlers import StreamHandlers
 from node_agent.task.containers import Containers
@@ -70,11 +74,10 @@ from node_agent.threads import ThreadPool, in_thread
 from node_agent.volumes.freeze import VolumeFreezer
 from node_agent.volumes.store import remove_tree
 from node_agent.worker import Worker
-from pyswarm.clock import SystemClock, in_step
+from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_isolated
-from pyswarm.docker import human
-from pyswarm.errors import Cloned, Contested, Fatal, NotAdmitted, PyswarmError, Removed
-from pyswarm.host import addresses, clones, daemons, heap, nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.errors import Fatal
+from pyswarm.host import clones, daemons, heap, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import (
     keep_threads_at_fork,
     lacking,
@@ -82,19 +85,15 @@ from pyswarm.host.limits import (
     raise_inotify_limit,
     restart_after_thread_exhaustion,
 )
-from pyswarm.host.nodeconfig import NodeConfig, RegistrationProblem, record_registration_problem
+from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.images.access import RegistryAccess
-from pyswarm.objects import ContainerStats, Node, TaskState, TaskStatusUpdate, alive
+from pyswarm.objects import Node, TaskStatusUpdate, alive
 from pyswarm.specs import NodeSpec
-from pyswarm.status import docker_socket
 from pyswarm.status.standalone import is_standalone
-from pyswarm.transport import pki
 
 log = logging.getLogger(__name__)
 
-ADDRESS_PERIOD = 2.0
-CLONE_STOP_GRACE = 10.0
 RESOURCE_RETRY_DELAY = 1.0
 """Seconds before restarting an agent loop that failed for lack of file descriptors, processes or space."""
 Part = Callable[[], Coroutine[Any, Any, None]]
@@ -131,11 +130,6 @@ class Agent:
         self._connection = ManagerConnection(self._clock)
         self._outbox = Outbox()
         self._stalls = StallDetector(self._paths.state, self._clock)
-        self._other_port = asyncio.Event()
-        """Set when the cluster's data path port has changed."""
-        self._other_managers = asyncio.Event()
-        """Set when the rules that block containers from the managers' ports must be updated."""
-        self._other_managers.set()
         self._runtime = Conmon(
             self._paths,
             runtime=config.runtime,
@@ -173,17 +167,6 @@ class Agent:
         )
         self._proxy = Proxy(self._paths.run / "proxy", self._paths.access_log, self._network.open_to_proxy)
         self._logs = Logs(self._paths, clock=self._clock)
-        self._description = DescriptionMonitor(
-            description,
-            settings=self._settings,
-            paths=self._paths,
-            runtime=self._runtime,
-            storage=self._storage,
-            network=self._network,
-            health=self._health,
-            stalls=self._stalls,
-            clock=self._clock,
-        )
         self._managers = ManagerLink(
             self._connection.heartbeat,
             lambda task_id: self._fence.forbids(task_id) or clones.is_clone(config.run),
@@ -220,14 +203,32 @@ class Agent:
             self._worker.stop_task,
             self._runtime.kill_command,
         )
+        self._description = DescriptionMonitor(
+            description,
+            connection=self._connection,
+            settings=self._settings,
+            paths=self._paths,
+            runtime=self._runtime,
+            storage=self._storage,
+            network=self._network,
+            health=self._health,
+            stalls=self._stalls,
+            reserve=self._reserve,
+            clock=self._clock,
+        )
+        self._cluster_settings = ClusterSettings(self._settings, self._network)
+        self._identity = Identity(
+            config=lambda: self._config,
+            apply_role=lambda role: self._settings.save(role=role),
+            renew=self._connection.renew,
+            changed=self._on_identity_change,
+            clock=self._clock,
+        )
+        self._docker_relay = DockerRelay(self._paths.docker_relay, self._connection.docker_socket)
 
     @property
     def _config(self) -> NodeConfig:
         return self._settings.current
-
-    def _on_manager_contact(self) -> None:
-        self._fence.record_contact()
-        self._managers.record_contact()
 
     def _report(self, update: TaskStatusUpdate) -> None:
         self._outbox.put(update)
@@ -293,147 +294,38 @@ class Agent:
         )
         session = Session(
             self._connection,
-            worker=self._worker,
-            request_handler=streams,
-            outbox=self._outbox,
-            managers=self._config.managers,
-            refresh=self._description.stored.refresh,
-            tls=lambda: self._description.stored.value.tls,
-            describe=self._description.describe,
-            stats=self._stats,
-            machine_stats=MachineUsage(self._config.state).sample,
-            proxy_reports=self._proxy.reports,
-            path_reports=self._network.path_reports,
-            clock=self._clock,
-            addr=self._config.advertise_addr,
-            data_path_addr=self._config.data_path_addr,
-            remember_managers=self._remember_managers,
-            remember_hosts=self._remember_hosts,
-            endpoints_of=lambda manager: self._config.endpoints_of(manager),
-            local_addrs=lambda: address_change.own_addresses(self._config),
-            registered=self._note_session,
-            on_node=self._on_node,
-            on_data_port=self._on_data_port,
-            manager_addresses=self._manager_addresses,
-            refused=self._record_registration_error,
-            on_contact=self._on_manager_contact,
-            boot_id=clones.ensure_boot_id(self._config.run),
-            moved_to=lambda: address_change.moved_to(self._config),
-            is_clone=partial(clones.is_clone, self._config.run),
-        )
-        self._identity = Identity(
-            config=lambda: self._config,
-            apply_role=lambda role: self._settings.save(role=role),
-            renew=self._connection.renew,
-            changed=lambda: self._on_identity_change(session),
+            registration=NodeRegistration(self._settings, self._description, self._worker),
+            listener=NodeListener(
+                settings=self._settings,
+                cluster_settings=self._cluster_settings,
+                description=self._description,
+                identity=self._identity,
+                docker_relay=self._docker_relay,
+                fence=self._fence,
+                manager_link=self._managers,
+                worker=self._worker,
+                clock=self._clock,
+            ),
+            tasks=TaskSync(self._worker, self._outbox),
+            requests=RequestServer(streams),
+            reports=(
+                partial(usage_reports, self._worker, self._runtime, MachineUsage(self._config.state)),
+                self._description.reports.stream,
+                partial(proxy_reports, self._proxy),
+                partial(path_reports, self._network),
+            ),
             clock=self._clock,
         )
         self._images.fetch_from(partial(self._direct_images.fetch, self._connection.fetch_image))
-        self._docker_relay = DockerRelay(self._paths.docker_relay, self._connection.docker_socket)
         return session
 
     def _data_path(self) -> tuple[str, int]:
         """Return the address and port at which other nodes send overlay traffic to this node."""
         return self._config.data_path_addr, self._config.data_path_port
 
-    def _remember_managers(self, managers: Sequence[str]) -> None:
-        self._settings.change(managers=tuple(managers))
-        self._other_managers.set()
-
-    def _remember_hosts(self, hosts: Mapping[str, Sequence[str]]) -> None:
-        if hosts != self._config.manager_hosts:
-            self._settings.change(manager_hosts=hosts)
-            self._other_managers.set()
-
-    def _on_identity_change(self, session: Session) -> None:
-        self._other_managers.set()  # the role may have changed
-        session.reconnect()
-
-    def _on_node(self, node: Node | None, roots: str) -> None:
-        self._identity.receive(node, roots)
-        if node is not None:
-            self._docker_relay.offer(node.role == "worker" and docker_socket.shared_with(node))
-
-    def _on_data_port(self, port: int) -> None:
-        if port != self._config.data_path_port:
-            self._settings.change(data_path_port=port)
-            self._other_port.set()
-
-    async def _follow_managers(self) -> None:
-        """Block containers from the managers' ports, and update the rules when the managers change."""
-        while True:
-            await self._other_managers.wait()
-            self._other_managers.clear()
-            config = self._config
-            is_manager, ports = config.role == "manager", astuple(config.ports)
-            managers = [*config.manager_endpoints, *([config.api_address] if is_manager else [])]
-            await self._network.guard(manager_ports(managers, ports, is_manager=is_manager))
-
-    async def _follow_address(self) -> None:
-        found: Mapping[str, Any] = {}
-        confirmations = 0
-        while not clones.is_clone(self._config.run):
-            await asyncio.sleep(in_step(ADDRESS_PERIOD))
-            previous, found = found, {}
-            if not addresses.is_local(self._config.data_path_addr):
-                found = await asyncio.to_thread(address_change.other_addresses, self._config)
-            confirmations = confirmations + 1 if found and found == previous else 0
-            if confirmations >= address_change.CONFIRMATIONS[self._config.role]:
-                await in_thread(self._settings.save, **found)
-                address_change.restart_daemons(self._config)
-
-    async def _follow_port(self) -> None:
-        """Move the overlay networks to the cluster's data path port whenever it changes."""
-        while True:
-            await self._other_port.wait()
-            self._other_port.clear()
-            await self._network.use_port(self._config.data_path_port)
-
-    def _manager_addresses(self) -> tuple[str, str]:
-        """Return the join and API addresses of this node's manager; both are "" on a worker."""
-        config = self._config
-        return (config.join_address, config.api_address) if config.role == "manager" else ("", "")
-
-    def _note_session(self, manager: str) -> None:
-        if manager:
-            record_registration_problem(self._config, None)
-            self._config.session_file.write_text(f"{manager}\n")
-        else:
-            self._config.session_file.unlink(missing_ok=True)
-
-    def _stand_down(self) -> None:
-        """Stop the containers and the manager of a machine that was refused as a clone."""
-        if not clones.is_clone(self._config.run):
-            clones.mark_clone(self._config.run)
-            address_change.restart_manager(self._config)  # it then finds the mark
-        for task_id in self._worker.tasks():
-            self._worker.stop_task(task_id, CLONE_STOP_GRACE, "another machine runs as this node")
-
-    def _record_registration_error(self, reason: PyswarmError) -> None:
-        """Record why no manager accepted this node's registration.
-
-        If the node's certificate has expired, the managers close the connection without saying why. So this method
-        checks the certificate itself, and records its expiry instead of `reason`.
-        """
-        if isinstance(reason, Cloned):
-            self._stand_down()
-        elif isinstance(reason, Contested) or clones.is_clone(self._config.run):
-            return
-        expired_for = self._clock.now() - pki.identity(self._description.certificate).not_after
-        if expired_for >= 0:
-            ended = f"this node's certificate expired {human.duration(expired_for).lower()} ago"
-            fix = "run `pyswarm leave --force` and join again"
-            if self._config.role == "manager":
-                fix += (
-                    ". If all managers' certificates have expired, run `pyswarm init --force-new-cluster` "
-                    "on one manager"
-                )
-            found = RegistrationProblem(f"{ended}, so the managers reject it: {fix}", lasting=True)
-        else:
-            found = RegistrationProblem(
-                str(reason), lasting=isinstance(reason, (Removed, Cloned, NotAdmitted))
-            )
-        record_registration_problem(self._config, found)
+    def _on_identity_change(self) -> None:
+        self._cluster_settings.role_changed()
+        self._connection.reconnect()
 
     def _images_in_use(self) -> list[str]:
         """Return the images of the tasks that have not ended, and of standalone containers, which can start again."""
@@ -441,16 +333,6 @@ class Agent:
         return [
             task.spec.container.image for task in tasks if alive(task.status.state) or is_standalone(task)
         ]
-
-    async def _stats(self) -> Sequence[ContainerStats]:
-        stats: list[ContainerStats] = []
-        for task_id, task in self._worker.tasks().items():
-            if task.status.state == TaskState.RUNNING:
-                with contextlib.suppress(PyswarmError):
-                    use = await self._runtime.stats(task_id)
-                    probes, failed = self._worker.outcomes(task_id)
-                    stats.append(replace(use, probes=probes, failed_probes=failed))
-        return stats
 
     # ------------------------------------------------------------------------------ running
 
@@ -499,7 +381,7 @@ class Agent:
             session.run,
             self._fence.run,
             self._settings.run,
-            lambda: self._stalls.run(session.update_description),
+            lambda: self._stalls.run(self._description.reports.update),
             self._reserve.run,
             self._local_control.serve,
             self._oom_ranking.run,
@@ -509,17 +391,19 @@ class Agent:
             restart_after_thread_exhaustion,
             heap.keep_trimming,
             self._housekeeping.rotate_logs,
-            self._follow_port,
-            self._follow_managers,
-            self._follow_address,
+            self._cluster_settings.follow_port,
+            self._cluster_settings.follow_managers,
+            lambda: address_change.follow_address(self._settings),
             self._housekeeping.collect_images,
             self._housekeeping.collect_bundles,
             self._housekeeping.sweep_trash,
-            lambda: self._description.renew_wireguard_key(session),
-            lambda: self._description.follow_machine(session),
-            lambda: self._description.follow_subnets(session),
-            lambda: self._description.follow_health(session, self._connection, self._reserve),
-            lambda: reconnect_on_trust_change(session, lambda: self._config),
+            self._description.renew_wireguard_key,
+            self._description.follow_machine,
+            self._description.follow_subnets,
+            self._description.follow_health,
+            lambda: reconnect_on_trust_change(
+                self._connection, self._description.reports, lambda: self._config
+            ),
         ]
         if self._config.service_manager == "supervisor":
             parts.append(lambda: supervisor.keep(self._config.state, self._config.run))

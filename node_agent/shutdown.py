@@ -13,7 +13,7 @@ import os
 import socket
 from contextlib import suppress
 
-from node_agent.session import Session
+from node_agent.session.lifecycle import Session
 from node_agent.worker import Worker
 from pyswarm.concurrency import run_concurrently
 

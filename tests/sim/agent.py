@@ -16,7 +16,7 @@ from typing import Literal, TypeVar
 
 from manager.dispatcher.service import Dispatcher
 from node_agent.interfaces import Exit
-from node_agent.session import Outbox
+from node_agent.session.tasks import Outbox
 from node_agent.tables import Tables
 from node_agent.task.lifecycle import Step, advance, exit_error, exit_state, next_step
 from pyswarm.api import (

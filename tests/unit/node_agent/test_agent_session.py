@@ -8,14 +8,19 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import grpc.aio
 import pytest
 
-from node_agent import session as module
 from node_agent.description import subnets_differ
 from node_agent.manager_connection import ManagerConnection
-from node_agent.session import Inputs, Outbox, Session
+from node_agent.session import lifecycle, tasks
+from node_agent.session.lifecycle import Registration, Session, SessionListener
+from node_agent.session.report_stream import ReportStream
+from node_agent.session.reports import DescriptionReports
+from node_agent.session.requests import Inputs, RequestServer
+from node_agent.session.tasks import Outbox, TaskSync
 from pyswarm.api import (
     AnswerInput,
     AnswerMessage,
@@ -148,9 +153,6 @@ class Worker:
         self.applied.put_nowait(assignments)
         return assignments.removed_networks != ("stuck",)
 
-    def running_tasks(self) -> Sequence[str]:
-        return ("held",)
-
     def statuses(self) -> Sequence[TaskStatusUpdate]:
         return (TaskStatusUpdate(task_id="held", status=TaskStatus(state=TaskState.RUNNING)),)
 
@@ -166,11 +168,30 @@ class Answerer:
 
 
 @dataclass
+class Source:
+    descriptions: DescriptionReports
+    own: str
+
+    def saved_managers(self) -> Sequence[str]:
+        return ["m1"]
+
+    def local_manager(self) -> str:
+        return self.own
+
+    async def prepare(self, manager: str) -> Registration:
+        description = await self.descriptions.for_registration()
+        request = SessionRequest(description=description, addr="10.0.0.2", api_addr=self.own)
+        return Registration((manager,), TLS(b""), request)
+
+
+@dataclass
 class Rig:
     manager: Manager
     worker: Worker
     outbox: Outbox
     registered: list[str]
+    connection: ManagerConnection
+    descriptions: DescriptionReports
     session: Session
     run: asyncio.Task[None]
 
@@ -183,6 +204,7 @@ async def agent(
     own: str = "",
     answers: str = "",
     describe: Callable[[], NodeDescription] = NodeDescription,
+    reports: Sequence[ReportStream] = (),
 ) -> AsyncGenerator[Rig]:
     """Run an agent session. `own` is the address that this node's manager advertises. If `answers` is set, only that
     address responds."""
@@ -194,30 +216,25 @@ async def agent(
     def local(target: str, tls: TLS) -> grpc.aio.Channel:
         return channel(f"unix:{path}/{'manager' if answers in target else 'nobody'}")
 
-    monkeypatch.setattr(module, "channel", local)
-    monkeypatch.setattr(module, "BACKOFF_MIN", 0.01)
+    monkeypatch.setattr(lifecycle, "channel", local)
+    monkeypatch.setattr(lifecycle, "BACKOFF_MIN", 0.01)
     worker, outbox, registered = Worker(), Outbox(), list[str]()
 
-    async def stats() -> Sequence[Any]:
-        return ()
-
+    connection = ManagerConnection(SystemClock())
+    descriptions = DescriptionReports(connection, lambda: asyncio.sleep(0), describe)
     session = Session(
-        ManagerConnection(SystemClock()),
-        worker=worker,
-        request_handler=Answerer(),
-        outbox=outbox,
-        managers=["m1"],
-        tls=lambda: TLS(b""),
-        describe=describe,
-        stats=stats,
+        connection,
+        registration=Source(descriptions, own),
+        listener=Mock(
+            SessionListener, registered=registered.append, disconnected=lambda: registered.append("")
+        ),
+        tasks=TaskSync(worker, outbox),
+        requests=RequestServer(Answerer()),
+        reports=(descriptions.stream, *reports),
         clock=SystemClock(),
-        addr="10.0.0.2",
-        data_path_addr="10.0.0.2",
-        remember_managers=lambda managers: None,
-        registered=registered.append,
-        manager_addresses=lambda: (own, own),
     )
-    rig = Rig(manager, worker, outbox, registered, session, asyncio.ensure_future(session.run()))
+    run = asyncio.ensure_future(session.run())
+    rig = Rig(manager, worker, outbox, registered, connection, descriptions, session, run)
     try:
         async with asyncio.timeout(10):
             yield rig
@@ -264,7 +281,7 @@ async def test_after_a_lost_session_the_other_managers_are_tried_first(
 ) -> None:
     """Connecting to a dead machine takes seconds to time out, and the next leader would mark this node down
     meanwhile."""
-    monkeypatch.setattr(module, "MIN_STABLE_SESSION", 0.0)
+    monkeypatch.setattr(lifecycle, "MIN_STABLE_SESSION", 0.0)
     async with agent(
         Manager(managers=("m1", "m2"), refuse=1, refusal=NotFound), tmp_path, monkeypatch
     ) as rig:
@@ -275,7 +292,7 @@ async def test_after_a_lost_session_the_other_managers_are_tried_first(
 async def test_sessions_that_fail_immediately_are_retried_with_a_delay(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "MIN_STABLE_SESSION", 60.0)
+    monkeypatch.setattr(lifecycle, "MIN_STABLE_SESSION", 60.0)
     async with agent(
         Manager(managers=("m1", "m2"), refuse=2, refusal=NotFound), tmp_path, monkeypatch, own="own:1"
     ) as rig:
@@ -317,13 +334,13 @@ async def test_a_description_that_changes_during_registration_is_reported_afterw
         def renewed() -> None:
             if issuer == ["old"]:
                 issuer[0] = "new"
-                rig.session.reconnect()
+                rig.connection.reconnect()
 
         manager.registering = renewed
         await manager.until(lambda: manager.sessions == 2)
         assert manager.issuers == ["old", "new"]
         await rig.worker.applied.get()
-        assert rig.session.reported == NodeDescription(certificate_issuer="new")
+        assert rig.descriptions.reported == NodeDescription(certificate_issuer="new")
 
 
 @pytest.mark.parametrize(("current_manager", "sessions"), [(True, 1), (False, 2)])
@@ -334,9 +351,28 @@ async def test_a_changed_description_ends_the_session_only_with_an_older_manager
     async with agent(manager, tmp_path, monkeypatch, describe=lambda: facts[-1]) as rig:
         await rig.worker.applied.get()
         facts.append(NodeDescription(subnets=("10.8.0.0/24",)))
-        rig.session.update_description()
+        rig.descriptions.update()
         await manager.until(lambda: manager.descriptions == facts)
         assert manager.sessions == sessions
+
+
+async def test_each_session_starts_a_report_stream_and_closes_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    manager, events = Manager(refuse=2), asyncio.Queue()
+
+    async def stream(session: SessionMessage):
+        try:
+            yield UpdateStatusRequest(session_id=session.session_id, applied=int(session.session_id))
+            events.put_nowait(f"stored {manager.applied}")
+            await asyncio.Event().wait()
+        finally:
+            events.put_nowait("closed")
+
+    async with agent(manager, tmp_path, monkeypatch, reports=[stream]) as rig:
+        assert await events.get() == "stored [1]"
+        rig.connection.reconnect()
+        assert [await events.get(), await events.get()] == ["closed", "stored [1, 2]"]
 
 
 def test_a_new_subnet_is_reported_unless_it_belongs_to_a_lab() -> None:
@@ -460,7 +496,7 @@ async def test_the_outbox_keeps_the_last_status_and_what_changed_meanwhile() -> 
 async def test_a_status_that_is_not_urgent_is_sent_with_the_next_urgent_one(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(module, "INTERMEDIATE_BATCH", 3600.0)
+    monkeypatch.setattr(tasks, "INTERMEDIATE_BATCH", 3600.0)
     outbox = Outbox()
     outbox.put(TaskStatusUpdate(task_id="t1", status=TaskStatus(state=TaskState.PREPARING)))
     batch = asyncio.ensure_future(outbox.batch())

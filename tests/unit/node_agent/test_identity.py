@@ -280,7 +280,7 @@ async def test_a_quick_etcd_restart_with_the_new_root_is_still_reported(
     config.store_roots.parent.mkdir()
     config.store_roots.write_bytes(config.cert("ca.pem"))
     session = Registered(config)
-    work = asyncio.ensure_future(reconnect_on_trust_change(session, lambda: config))  # type: ignore[arg-type]
+    work = asyncio.ensure_future(reconnect_on_trust_change(session, session, lambda: config))  # type: ignore[arg-type]
     await asyncio.sleep(0)
 
     def told() -> bool:
