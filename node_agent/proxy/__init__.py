@@ -6,6 +6,7 @@ The managers send a `ProxyTable` of routes, tasks and certificates. The module `
 
 - `layout` assigns routes and tasks to HAProxy's backends and servers.
 - `config` and `rules` render a layout as configuration files.
+- `balancer` supplies the rules and maps that choose a request's task.
 - `commands` renders a change of layout as runtime API commands.
 - `traffic` adds up HAProxy's counters.
 """

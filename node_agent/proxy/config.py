@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from node_agent.proxy import clients, lua, rules, turns
+from node_agent.proxy import balancer, clients, lua, rules
 from node_agent.proxy.layout import RETRY_MAP, Backend, Layout, server_name
 from pyswarm import hostport
 from pyswarm.specs import ProxySettings
@@ -73,7 +73,7 @@ def files(layout: Layout, process: Process) -> dict[str, str]:
 
 def _sections(layout: Layout, process: Process) -> Iterator[str]:
     yield _section("global", *(f"lua-load-per-thread {name}" for name in lua.FILES))
-    yield _section("global", *(turns.start(backend.name) for backend in layout.backends))
+    yield _section("global", *(balancer.start(backend.name) for backend in layout.backends))
     yield _global(process)
     yield from _frontends(
         process, layout.settings, max(backend.options.timeout for backend in layout.backends)
@@ -280,7 +280,7 @@ def _backend(backend: Backend) -> str:
         f"server retry2 {retry}",
         *backend.options.lines,
         *_servers(backend, weighted=False),
-        turns.take_turn(backend.name),
+        balancer.take_turn(backend.name),
     )
 
 
@@ -303,11 +303,11 @@ def _retry_backend(backend: Backend) -> str:
         f"retries {_RECONNECTS}",
         "http-reuse never",
         f"tcp-request inspect-delay {HOLD_SECONDS - _RECONNECTS}s",
-        f"tcp-request content accept if {{ var(txn.backend),map_str_int({turns.STEPS_MAP}) -m found }} || WAIT_END",
+        f"tcp-request content accept if {{ var(txn.backend),map_str_int({balancer.STEPS_MAP}) -m found }} || WAIT_END",
         *_servers(backend, weighted=True),
         # Used only while there is no task. It refuses the connection, so HAProxy tries again a second later.
         f"server hold {_NO_TASK} backup",
-        turns.avoid_turn(backend.name),
+        balancer.avoid_turn(backend.name),
     )
 
 

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
-from node_agent.proxy import rules, turns, ui_link
+from node_agent.proxy import balancer, rules, ui_link
 from node_agent.proxy.rules import Options
 from pyswarm.errors import Invalid
 from pyswarm.objects import ProxyCertificate, ProxyChallenge, ProxyService, ProxyTarget, Reason
@@ -81,7 +81,7 @@ class Backend:
 
     @cached_property
     def arcs(self) -> Mapping[str, str]:
-        return turns.arcs(self.weights)
+        return balancer.arcs(self.weights)
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,8 +105,8 @@ class Layout:
         """Return the entries of HAProxy's maps, by file name, in the order in which to change them."""
         routes = {b.name: route_id(b.site.service_id, b.site.route) for b in self.backends if b.site}
         return {
-            **{turns.arcs_map(backend.name): backend.arcs for backend in self.backends},
-            turns.STEPS_MAP: {b.name: str(turns.step(b.weights)) for b in self.backends if b.weights},
+            **{balancer.arcs_map(backend.name): backend.arcs for backend in self.backends},
+            balancer.STEPS_MAP: {b.name: str(balancer.step(b.weights)) for b in self.backends if b.weights},
             RETRY_MAP: {
                 hashlib.sha1(route.encode(), usedforsecurity=False).hexdigest(): name
                 for name, route in routes.items()
