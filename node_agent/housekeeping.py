@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from node_agent.docker_socket import engine_socket
-from node_agent.images.buildah import Images
-from node_agent.images.collection.disk_budget import DOWNLOAD
+from node_agent.images.collection.collector import Collector
+from node_agent.images.collection.disk_budget import DOWNLOAD, DiskBudget
 from node_agent.interfaces import Paths
 from node_agent.logs.forwarding import Forwarder
 from node_agent.logs.log_files import Logs, limits
@@ -37,7 +37,8 @@ class Housekeeping:
 
     paths: Paths
     worker: Worker
-    images: Images
+    image_collector: Collector
+    disk_budget: DiskBudget
     storage: Storage
     logs: Logs
     forwarder: Forwarder
@@ -68,13 +69,13 @@ class Housekeeping:
 
     async def collect_images(self) -> None:
         """Remove what the previous agent left unfinished, and then collect images and build cache periodically."""
-        await self.images.collector.remove_leftovers()
+        await self.image_collector.remove_leftovers()
         while True:
             await asyncio.sleep(COLLECT_PERIOD)
             try:
-                if gone := await self.images.collector.collect():
+                if gone := await self.image_collector.collect():
                     log.warning("the disk is nearly full: removed %d unused images and caches", len(gone))
-                await self.images.room.make(DOWNLOAD)
+                await self.disk_budget.make(DOWNLOAD)
             except (PyswarmError, OSError) as error:
                 log.warning("cannot free disk space: %s", error)
 

@@ -26,7 +26,7 @@ from node_agent.cluster_settings import ClusterSettings
 from node_agent.commands.after_cleanup import after_cleanup
 from node_agent.commands.containers import ContainerCommands
 from node_agent.commands.dockerd import DockerCommands
-from node_agent.commands.images import ImageCommands
+from node_agent.commands.images.handlers import image_handlers
 from node_agent.commands.machine import MachineCommands
 from node_agent.commands.node import NodeCommands
 from node_agent.commands.paths import PathCommands
@@ -43,7 +43,8 @@ from node_agent.health.stalls import StallDetector
 from node_agent.health.usage import MachineUsage
 from node_agent.housekeeping import Housekeeping
 from node_agent.identity import Identity, reconnect_on_trust_change
-from node_agent.images.buildah import Images
+from node_agent.images.assembly import Images
+from node_agent.images.collection.collector import ImageUsers
 from node_agent.images.transfer.direct import DirectImages
 from node_agent.interfaces import Paths
 from node_agent.local.control import LocalControl
@@ -153,10 +154,17 @@ class Agent:
             proxy=config.http_proxy,
             no_proxy=config.no_proxy,
         )
-        self._images = Images(self._paths, access=access, clock=self._clock)
-        self._images.limit_builds(memory.build_limit(self._runtime.layout, self._runtime.oom_scale.memory))
         self._direct = PeerTransfers(config.certs, self._data_path, self._clock)
         self._direct_images = DirectImages(self._direct)
+        self._images = Images(
+            self._paths,
+            access=access,
+            clock=self._clock,
+            # The worker needs the images to run tasks, so it is created after them.
+            users=ImageUsers(self._images_in_use, lambda: self._worker.release_images()),
+            fetch=partial(self._direct_images.fetch, self._connection.fetch_image),
+            build_memory_limit=memory.build_limit(self._runtime.layout, self._runtime.oom_scale.memory),
+        )
         self._storage = Storage(self._paths, node, self._clock)
         self._network = NetworkManager(
             self._paths,
@@ -175,7 +183,7 @@ class Agent:
             paths=self._paths,
             node=node,
             runtime=timed(self._runtime, SPANS),
-            images=timed(self._images, SPANS),
+            images=timed(self._images.for_tasks, SPANS),
             storage=timed(self._storage, SPANS),
             bundles=BundleCache(self._paths.state / "bundles", self._connection.fetch_bundle),
             network=timed(self._network, SPANS),
@@ -189,7 +197,8 @@ class Agent:
         self._housekeeping = Housekeeping(
             self._paths,
             self._worker,
-            self._images,
+            self._images.collection.collector,
+            self._images.collection.budget,
             self._storage,
             self._logs,
             Forwarder(self._paths, self._logs, node),
@@ -239,22 +248,25 @@ class Agent:
         return VolumeFreezer(self._paths.run / "still", self._storage.uses.users_of, self._worker)
 
     def _session(self) -> Session:
-        container_files = ContainerFiles(self._paths, self._worker, self._images, self._storage)
-        containers = Containers(container_files, self._worker, self._runtime, self._images)
+        images, library = self._images, self._images.store.library
+        container_files = ContainerFiles(self._paths, self._worker, images.for_tasks, self._storage)
+        containers = Containers(
+            container_files, self._worker, self._runtime, images.for_tasks, images.builds.builder
+        )
         handlers = (
-            ImageCommands(
-                self._images,
-                self._paths.state / "scratch",
-                self._images_in_use,
-                self._worker.release_images,
-                self._paths.netns,
-                self._network.host_address,
+            image_handlers(
+                images,
+                self._paths,
                 self._direct_images,
-                tasks_per_image=self._worker.tasks_per_image,
-            ).handlers(),
+                self._network.host_address,
+                self._worker.tasks_per_image,
+            ),
             SandboxedBuilds(
                 self._paths,
-                self._images,
+                library,
+                images.transfer.archives,
+                images.collection.budget,
+                images.collection.directories,
                 self._network,
                 BuildCgroups(self._runtime.layout, self._paths.cgroup_parent, self._runtime.uses_systemd),
                 Limits(memory=self._runtime.oom_scale.memory // 2),
@@ -262,9 +274,11 @@ class Agent:
             ).handlers(),
             VolumeCommands(self._storage, self._worker.removal, self._worker.tasks).handlers(),
             PathCommands(self._storage).handlers(),
-            DockerCommands(self._paths.state, self._images, self._storage).handlers(),
+            DockerCommands(self._paths.state, library, images.transfer.archives, self._storage).handlers(),
             MachineCommands(
-                self._images,
+                library,
+                images.store.listing,
+                images.collection.cleaner,
                 self._storage,
                 lambda request: [*map(as_struct, self._stalls.findings), *self._health.examine(request)],
             ).handlers(),
@@ -292,7 +306,7 @@ class Agent:
             streams=streams,
             commands=commands,
         )
-        session = Session(
+        return Session(
             self._connection,
             registration=NodeRegistration(self._settings, self._description, self._worker),
             listener=NodeListener(
@@ -316,8 +330,6 @@ class Agent:
             ),
             clock=self._clock,
         )
-        self._images.fetch_from(partial(self._direct_images.fetch, self._connection.fetch_image))
-        return session
 
     def _data_path(self) -> tuple[str, int]:
         """Return the address and port at which other nodes send overlay traffic to this node."""
@@ -344,13 +356,11 @@ class Agent:
             stop.set()
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, stop.set)
-        self._images.collector.in_use = self._images_in_use
-        self._images.collector.unmount = self._worker.release_images
         await asyncio.to_thread(remove_tree, self._paths.state / "scratch")
         await asyncio.to_thread(clean_sandboxes, self._paths)
         try:
             await self._images.repair()
-            await self._images.keep_in_memory()
+            await self._images.start()
             async with self._worker:
                 gc.freeze()
                 self._storage.moves.freezer = self._new_freezer()
@@ -412,7 +422,7 @@ class Agent:
     async def leave(self, *, purge: bool) -> None:
         """Remove every container and its resources. With `purge`, also remove volumes and images."""
         await asyncio.to_thread(self._reserve.files.remove)
-        await self._images.keep_in_memory()
+        await self._images.start()
         async with self._worker:
             await self._worker.remove_all()
         self._fence.disarm()

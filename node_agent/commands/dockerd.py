@@ -16,7 +16,8 @@ from pathlib import Path
 from urllib.parse import quote
 
 from node_agent.commands.exchange import Exchange, Handlers, on
-from node_agent.images.buildah import Images
+from node_agent.images.store.library import Library
+from node_agent.images.transfer.archive import Archives
 from node_agent.storage import confined
 from node_agent.storage.task_storage import Storage
 from node_agent.threads import entered, in_thread
@@ -28,10 +29,11 @@ from pyswarm.validation.validate import MAX_SECRET
 
 
 class DockerCommands:
-    def __init__(self, state: Path, images: Images, storage: Storage) -> None:
+    def __init__(self, state: Path, library: Library, archives: Archives, storage: Storage) -> None:
         """Create the handlers. `state` is the agent's state directory."""
         self._scratch = state / "scratch"
-        self._images = images
+        self._library = library
+        self._archives = archives
         self._volumes = DockerVolumes(state / "volumes", storage)
 
     def handlers(self) -> Handlers:
@@ -64,12 +66,12 @@ class DockerCommands:
                     async for data in saved:
                         await asyncio.to_thread(file.write, data)
                 await in_thread(file.flush)
-                async with self._images.ownership.adding():
-                    loaded = await self._images.load(Path(file.name), ())
-                    await self._images.ownership.give_to_user(loaded)
+                async with self._library.ownership.adding():
+                    loaded = await self._archives.load(Path(file.name), ())
+                    await self._library.ownership.give_to_user(loaded)
         except OSError as error:
             raise Invalid(f"cannot save image {request.name} in {self._scratch}: {error.strerror}") from None
-        await self._images.tag(loaded[0], request.name)
+        await self._library.tag(loaded[0], request.name)
         return {}
 
     async def _read_secret(self, request: ask.ReadDockerSecret, exchange: Exchange) -> ask.Nothing:

@@ -7,17 +7,26 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from node_agent.commands.exchange import Exchange, Handlers, on
-from node_agent.images.buildah import Images
+from node_agent.images.collection.clean import Cleaner
+from node_agent.images.store.library import Library
+from node_agent.images.store.listing import Listing
 from node_agent.storage.task_storage import Storage
 from pyswarm.api import node_commands as ask
 
 
 class MachineCommands:
     def __init__(
-        self, images: Images, storage: Storage, examine: Callable[[ask.Examine], Sequence[Mapping[str, Any]]]
+        self,
+        library: Library,
+        listing: Listing,
+        cleaner: Cleaner,
+        storage: Storage,
+        examine: Callable[[ask.Examine], Sequence[Mapping[str, Any]]],
     ) -> None:
         """Create the handlers. `examine` checks the machine's health (see `node_agent.health`)."""
-        self._images = images
+        self._library = library
+        self._listing = listing
+        self._cleaner = cleaner
         self._storage = storage
         self._run_checks = examine
 
@@ -28,9 +37,9 @@ class MachineCommands:
         return [dict(each) for each in await asyncio.to_thread(self._run_checks, request)]
 
     async def _disk_use(self, request: ask.DiskUse, exchange: Exchange) -> dict[str, ask.Struct]:
-        images = await self._images.list()
-        image_usage = self._images.images_size()
-        cache_entries, cache_size = await self._images.cache_size()
+        images = await self._listing.list()
+        image_usage = self._cleaner.images_size()
+        cache_entries, cache_size = await self._cleaner.cache_size()
         volumes = await asyncio.to_thread(self._storage.uses.list)
         sizes = await asyncio.to_thread(lambda: [self._storage.uses.size(v.volume.name) for v in volumes])
         layers = (await asyncio.to_thread(self._storage.layers)).values()
@@ -42,7 +51,7 @@ class MachineCommands:
                 "active": sum(1 for image in images if image.containers),
                 "size": image_usage,
                 "reclaimable": image_usage
-                - self._images.disk_use({image.id for image in images if image.containers}),
+                - self._library.disk_use({image.id for image in images if image.containers}),
             },
             "build_cache": {
                 "total": cache_entries,

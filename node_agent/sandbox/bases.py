@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from node_agent.images.buildah import Images
+from node_agent.images.store.image_store import ImageStore
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host import durable, json_records
@@ -40,7 +40,7 @@ def _dockerfile(context: Path, name: str) -> str:
     return ""
 
 
-def local(images: Images, names: Iterable[str]) -> dict[str, str]:
+def local(store: ImageStore, names: Iterable[str]) -> dict[str, str]:
     """Find the images that must be copied from the node's image store into a build's sandbox. Returns a mapping from
     full name to image id, for each of `names` that the store has.
 
@@ -51,7 +51,7 @@ def local(images: Images, names: Iterable[str]) -> dict[str, str]:
     for name in names:
         with suppress(Invalid, Conflict):
             full = parse(name).made_name
-            if (image := images.find(name)) is not None and full in image.names:
+            if (image := store.find(name)) is not None and full in image.names:
                 found[full] = image.id
     return found
 

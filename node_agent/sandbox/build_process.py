@@ -13,17 +13,22 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from node_agent.images.buildah import Images
+from node_agent.images.assembly import Builds, GarbageCollection, Store
 from node_agent.images.builds.remote_context import unpack_context
+from node_agent.images.collection.collector import ImageUsers
+from node_agent.images.transfer.archive import Archives
 from node_agent.interfaces import Paths
 from node_agent.sandbox.jail import STORE, WORK
 from pyswarm.api import node_commands
 from pyswarm.api.node_commands import BuildInSandbox
+from pyswarm.clock import SystemClock
 from pyswarm.errors import PyswarmError
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.dockerfiles import PACKED
 
 CONTEXT, BASES, RESULT = "context.tar", "bases.tar", "image.tar"
+_NO_TASKS = ImageUsers(references=list, unmount_unused=lambda: asyncio.sleep(0))
+"""No task runs an image of the sandbox's store."""
 
 
 def _print_progress(line: str) -> None:
@@ -45,17 +50,23 @@ def _unpacked(request: BuildInSandbox) -> BuildInSandbox:
 
 
 async def _build(request: BuildInSandbox, access: RegistryAccess) -> None:
-    images = Images(Paths(state=STORE, run=Path("/run/pyswarm")), access=access)
-    await images.collector.remove_leftovers()
+    paths = Paths(state=STORE, run=Path("/run/pyswarm"))
+    store = Store(paths, access, SystemClock())
+    builds = Builds(paths, store.library, memory_limit=0)  # the sandbox's cgroup limits the whole build
+    collector = GarbageCollection(paths, store, builds.mirrors, _NO_TASKS).collector
+    archives = Archives(store.library)
+    await collector.remove_leftovers()
     if (WORK / BASES).exists():
-        await images.load(WORK / BASES)
+        await archives.load(WORK / BASES)
     # Inside the sandbox, "host" is the sandbox's own network namespace, which is already the requested
     # network.
     request = replace(request, network="host")
     sent = request.context == "-"
-    image_id = await images.build(_unpacked(request) if sent else request, _print_progress, own_context=sent)
-    await images.collector.remove_superseded_stages(results=True)
-    await images.save([image_id], STORE / RESULT)
+    image_id = await builds.builder.build(
+        _unpacked(request) if sent else request, _print_progress, own_context=sent
+    )
+    await collector.remove_superseded_stages(results=True)
+    await archives.save([image_id], STORE / RESULT)
 
 
 def main() -> None:

@@ -16,10 +16,12 @@ from pathlib import Path
 from typing import TypeVar
 
 from node_agent.commands.exchange import Exchange, Handlers, on
-from node_agent.images.buildah import Images
 from node_agent.images.builds.build_memory import NODE_RAN_OUT
 from node_agent.images.builds.flags import with_host_gateway
-from node_agent.images.collection.disk_budget import BUILD
+from node_agent.images.collection.cache_directories import CacheDirectories
+from node_agent.images.collection.disk_budget import BUILD, DiskBudget
+from node_agent.images.store.library import Library
+from node_agent.images.transfer.archive import Archives
 from node_agent.interfaces import NetworkPort, Paths
 from node_agent.sandbox import bases, jail, result
 from node_agent.sandbox.build_process import BASES, CONTEXT, RESULT
@@ -63,7 +65,10 @@ class SandboxedBuilds:
     def __init__(
         self,
         paths: Paths,
-        images: Images,
+        library: Library,
+        archives: Archives,
+        budget: DiskBudget,
+        caches: CacheDirectories,
         network: NetworkPort,
         cgroups: BuildCgroups,
         limits: Limits,
@@ -71,7 +76,10 @@ class SandboxedBuilds:
     ) -> None:
         self._paths = paths
         self._directory = paths.state / "sandboxes"
-        self._images = images
+        self._library = library
+        self._archives = archives
+        self._budget = budget
+        self._caches = caches
         self._network = network
         self._cgroups = cgroups
         self._limits = limits
@@ -84,24 +92,26 @@ class SandboxedBuilds:
         if not request.owner.isalnum():
             raise Invalid(f"the build's owner {request.owner!r} is not a valid user id")
         await self._delete_old()
-        directory, images = self._directory / request.owner, self._images
+        directory = self._directory / request.owner
         build = partial(
-            images.ownership.record_build, request, partial(self._attempt, request, directory, exchange)
+            self._library.ownership.record_build,
+            request,
+            partial(self._attempt, request, directory, exchange),
         )
 
         async def receive_and_build() -> str:
             if request.context == "-":
-                async with images.room.receiving(BUILD):
+                async with self._budget.receiving(BUILD):
                     await exchange.save(directory / CONTEXT)
-            return await images.room.run(BUILD, build, exchange.progress, partial(_delete_cache, directory))
+            return await self._budget.run(BUILD, build, exchange.progress, partial(_delete_cache, directory))
 
-        async with images.cache_directories.lock(directory):
+        async with self._caches.lock(directory):
             try:
                 await asyncio.to_thread(_open_sandbox, directory)
                 image = await self._supervise(receive_and_build(), directory)
             finally:
                 await asyncio.to_thread(remove_tree, directory / CONTEXT)
-        return {"id": image, "digests": images.digests_of(image, request.tags)}
+        return {"id": image, "digests": self._library.digests_of(image, request.tags)}
 
     async def _attempt(self, request: BuildInSandbox, directory: Path, exchange: Exchange) -> str:
         """Run the build, load its image into the node's store, and return the image's id."""
@@ -109,12 +119,12 @@ class SandboxedBuilds:
             await unbroken(asyncio.to_thread(_prepare, directory))
             copied = await self._run(request, directory, exchange)
             inner_id = await unbroken(asyncio.to_thread(_take_result, directory))
-            (image,) = await self._images.load(directory / RESULT)
+            (image,) = await self._archives.load(directory / RESULT)
             image_id = image.removeprefix("sha256:")
             await asyncio.to_thread(bases.note_copied, directory / _BUILT, {image_id: inner_id})
             for tag in request.tags:
-                await self._images.tag(image, tag)
-            copied |= bases.local(self._images, request.tags)
+                await self._library.tag(image, tag)
+            copied |= bases.local(self._library.store, request.tags)
             await asyncio.to_thread(bases.note_copied, directory / _COPIED, copied)
             return image_id
         finally:
@@ -129,10 +139,10 @@ class SandboxedBuilds:
         """
         work, known = directory / "work", await in_thread(bases.copied, directory / _COPIED)
         needed = bases.local(
-            self._images, await asyncio.to_thread(bases.referenced_images, request, work / CONTEXT)
+            self._library.store, await asyncio.to_thread(bases.referenced_images, request, work / CONTEXT)
         )
         if missing := [name for name, id in needed.items() if known.get(name) != id]:
-            await self._images.save(missing, work / BASES)
+            await self._archives.save(missing, work / BASES)
             await in_thread(os.chown, work / BASES, jail.FIRST_ID, jail.FIRST_ID)
         return needed
 
@@ -144,7 +154,7 @@ class SandboxedBuilds:
                 remove_tree(mark.parent)
 
         for mark in await in_thread(lambda: list(self._directory.glob("*/root"))):
-            lock = self._images.cache_directories.lock(mark.parent)
+            lock = self._caches.lock(mark.parent)
             if not lock.locked():
                 async with lock:
                     await in_thread(delete_if_old, mark)
@@ -189,7 +199,7 @@ class SandboxedBuilds:
         inner_ids = await in_thread(bases.copied, directory / _BUILT)
         pins = {name: inner_ids.get(id, id) for name, id in request.pinned_images.items()}
         request = replace(request, pinned_images=pins)
-        job = json.dumps({"request": request.arguments(), "access": asdict(self._images.access)})
+        job = json.dumps({"request": request.arguments(), "access": asdict(self._library.access)})
         async with (
             self._own_network(connected=request.network != "none") as build_id,
             self._cgroups.create(build_id, self._limits) as in_cgroup,

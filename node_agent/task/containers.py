@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any
 
 from node_agent.archive.container_rootfs import ContainerFiles, Target
-from node_agent.images.buildah import Images
-from node_agent.images.builds.builder import Commit
+from node_agent.images.builds.builder import Builder, Commit
+from node_agent.interfaces import ImagePort
 from node_agent.network import namespaces
 from node_agent.runtime import users
 from node_agent.runtime.oci import Conmon
@@ -38,12 +38,18 @@ class Containers:
     """The containers on this node."""
 
     def __init__(
-        self, container_files: ContainerFiles, worker: Worker, runtime: Conmon, images: Images
+        self,
+        container_files: ContainerFiles,
+        worker: Worker,
+        runtime: Conmon,
+        images: ImagePort,
+        builder: Builder,
     ) -> None:
         self._container_files = container_files
         self._worker = worker
         self._runtime = runtime
         self._images = images
+        self._builder = builder
 
     async def pause(self, task: str, paused: bool) -> None:
         """Pause or unpause the container. Raises NotFound or Conflict."""
@@ -141,7 +147,7 @@ class Containers:
                 instructions=image.instructions,
             )
             async with self._while_paused(paths.task if image.pause else ""):
-                return await self._images.commit(paths.image_id, request)
+                return await self._builder.commit(paths.image_id, request)
 
     @asynccontextmanager
     async def _while_paused(self, task: str) -> AsyncGenerator[None]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import shutil
 import socket
 import subprocess
@@ -14,11 +15,16 @@ from pathlib import Path
 import pytest
 
 from deployer.builds.submit import build_on
-from node_agent.images.buildah import Images
+from node_agent.commands.images.handlers import image_handlers
+from node_agent.images.assembly import Images
+from node_agent.images.collection.collector import ImageUsers
 from node_agent.interfaces import Paths
 from node_agent.storage import mounts
 from pyswarm.api.node_commands import BuildImage
+from pyswarm.clock import SystemClock
+from pyswarm.errors import Unavailable
 from pyswarm.host import tmpfs
+from pyswarm.images.access import RegistryAccess
 from tests.unit.node_link import NodeLink
 
 BUSYBOX = Path("/bin/busybox")
@@ -74,24 +80,47 @@ def lab() -> Generator[Lab]:
     assert not left, f"still mounted: {left}"
 
 
+def _no_manager(reference, have):
+    raise Unavailable("this node is not connected to a manager")
+
+
+def open_images(paths: Paths, *, access=None, clock=None, in_use=(), fetch=None) -> Images:
+    """Open a node's image store. By default the node has no tasks and no manager."""
+    return Images(
+        paths,
+        access=access or RegistryAccess(),
+        clock=clock or SystemClock(),
+        users=ImageUsers(lambda: in_use, lambda: asyncio.sleep(0)),
+        fetch=fetch or _no_manager,
+        build_memory_limit=0,
+    )
+
+
+def link_to(images: Images, paths: Paths, direct=None) -> NodeLink:
+    """Connect a client to all image commands of a store."""
+    return NodeLink(image_handlers(images, paths, direct, str, dict))
+
+
 @pytest.fixture
 async def images(lab: Lab) -> AsyncGenerator[Images]:
     """An image store, which is unmounted and removed afterwards."""
-    images = Images(lab.paths)
+    images = open_images(lab.paths)
     yield images
     await images.stop(remove=True)
 
 
 async def built(lab: Lab, images: Images, tag: str = "demo:1") -> str:
     """Build the test image; returns its id."""
-    return await images.build(BuildImage(context=str(lab.context), tags=(tag,)), lambda line: None)
+    return await images.builds.builder.build(
+        BuildImage(context=str(lab.context), tags=(tag,)), lambda line: None
+    )
 
 
 async def build_from_client(
     lab: Lab, images: Images, request: BuildImage, say: Callable[[str], None] = print
 ) -> str:
     """Build as the command line does, which synchronises the context; returns the image's id."""
-    return (await build_on(NodeLink(images, lab.directory / "scratch").client, request, "", say))["id"]
+    return (await build_on(link_to(images, lab.paths).client, request, "", say))["id"]
 
 
 @dataclass(frozen=True)

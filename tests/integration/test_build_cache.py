@@ -13,12 +13,12 @@ import pytest
 
 from compose.builds import Build
 from deployer.builds import images as deploy_images
-from node_agent.images.buildah import Images
+from node_agent.images.assembly import Images
 from node_agent.images.store.program import Buildah
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from tests.integration.image_lab import *  # noqa: F403  fixtures
-from tests.integration.image_lab import Lab, NodeLink, build_from_client
+from tests.integration.image_lab import Lab, build_from_client, link_to, open_images
 from tests.integration.registry_front import serving
 
 pytestmark = pytest.mark.root
@@ -47,7 +47,7 @@ def _request(lab: Lab, text: str, tag: str = "app", **options: Any) -> BuildImag
 
 
 async def _file(images: Images, name: str, tag: str = "app") -> str:
-    return (await images.mount(await images.ensure(tag, "never", "")) / name).read_text()
+    return (await images.for_tasks.mount(await images.for_tasks.ensure(tag, "never", "")) / name).read_text()
 
 
 async def test_only_the_steps_from_the_first_change_on_run(
@@ -60,7 +60,7 @@ async def test_only_the_steps_from_the_first_change_on_run(
     given.clear()
     (lab.context / "unused").touch()
     lines: list[str] = []
-    images = Images(lab.paths)  # as after a restart
+    images = open_images(lab.paths)  # as after a restart
     assert await build_from_client(lab, images, request, lines.append) == first
     assert given == []
     assert lines[-2:] == [f"STEP 5/5: {text.splitlines()[-1]}", f"--> Using cache {first}"]
@@ -76,10 +76,10 @@ async def test_only_the_steps_from_the_first_change_on_run(
 
     (lab.context / "app").write_text("1\n")
     assert await build_from_client(lab, images, request) == first
-    assert (await images.ensure("app", "never", "")).id == first
-    await images.release([])
-    await images.prune(all_images=True)
-    assert not list(images.mirrors.directory.iterdir())
+    assert (await images.for_tasks.ensure("app", "never", "")).id == first
+    await images.for_tasks.release([])
+    await images.collection.cleaner.prune(all_images=True)
+    assert not list(images.builds.mirrors.directory.iterdir())
     await build_from_client(lab, images, request)
     assert await _file(images, "out") == "a 1\n"
 
@@ -89,7 +89,7 @@ async def test_a_continued_stage_keeps_its_command_and_runs_no_trigger(lab: Lab,
     for content, label in ("aa", "ba", "bb"):
         (lab.context / "app").write_text(content)
         image = await build_from_client(lab, images, _request(lab, text, labels={"l": label}))
-        config = (await images.inspect(image))["Config"]
+        config = (await images.store.listing.inspect(image))["Config"]
         assert (config["Cmd"], config["OnBuild"], config["Labels"]) == (["kept"], ["RUN false"], {"l": label})
 
 
@@ -129,8 +129,10 @@ async def test_a_selection_in_a_directory_of_the_node_follows_dockerignore(lab: 
     (lab.context / ".dockerignore").write_text("*\n!app*\n")
     for name in ("app", "app.md"):
         (lab.context / name).touch()
-    await images.build(_request(lab, "FROM scratch\nCOPY busy* /\nCOPY --exclude=*.md . /"), print)
-    root = await images.mount(await images.ensure("app", "never", ""))
+    await images.builds.builder.build(
+        _request(lab, "FROM scratch\nCOPY busy* /\nCOPY --exclude=*.md . /"), print
+    )
+    root = await images.for_tasks.mount(await images.for_tasks.ensure("app", "never", ""))
     assert [path.name for path in root.iterdir()] == ["app"]
 
 
@@ -142,17 +144,20 @@ async def test_a_download_is_verified_and_cached_by_its_checksum(lab: Lab, image
         request = _request(lab, f"FROM scratch\nADD --checksum=sha256:{checksum} {url} /opt/")
         (lab.directory / "tool").write_text("wrong")
         with pytest.raises(Invalid, match="digest mismatch"):
-            await images.build(request, print)
+            await images.builds.builder.build(request, print)
         (lab.directory / "tool").write_text("right")
-        first = await images.build(request, print)
-    assert await images.build(request, print) == first
+        first = await images.builds.builder.build(request, print)
+    assert await images.builds.builder.build(request, print) == first
     assert await _file(images, "opt/tool") == "right"
 
 
 async def test_concurrent_builds_take_turns_with_a_locked_cache(lab: Lab, images: Images) -> None:
     step = "RUN --mount=type=cache,target=/c,sharing=locked mkdir /c/held && sleep 1 && rmdir /c/held"
     await asyncio.gather(
-        *(images.build(_request(lab, f"{SHELL}{step} && echo {tag} >/out", tag), print) for tag in "xy")
+        *(
+            images.builds.builder.build(_request(lab, f"{SHELL}{step} && echo {tag} >/out", tag), print)
+            for tag in "xy"
+        )
     )
     assert [await _file(images, "out", tag) for tag in "xy"] == ["x\n", "y\n"]
 
@@ -163,7 +168,7 @@ async def test_a_deploy_builds_on_its_own_image_after_another_took_the_name(
     base, build_on = "FROM scratch\nCOPY <<E /target\n{}\nE\n", deploy_images.build_on
 
     async def after_staging(*arguments: Any) -> Any:
-        await images.build(_request(lab, base.format("staging"), "base"), print)
+        await images.builds.builder.build(_request(lab, base.format("staging"), "base"), print)
         return await build_on(*arguments)
 
     monkeypatch.setattr(deploy_images, "build_on", after_staging)
@@ -177,7 +182,5 @@ async def test_a_deploy_builds_on_its_own_image_after_another_took_the_name(
             additional_contexts={"extra": "docker-image://base:latest"},
         ),
     ]
-    await deploy_images.build_images(
-        NodeLink(images, lab.directory / "scratch").client, builds, print, logins={}
-    )
+    await deploy_images.build_images(link_to(images, lab.paths).client, builds, print, logins={})
     assert [await _file(images, name) for name in ("target", "copied")] == ["live\n", "live\n"]

@@ -16,13 +16,13 @@ from typing import Any
 
 import pytest
 
-from node_agent.images.buildah import Images
+from node_agent.images.assembly import Images
 from node_agent.images.builds.builder import Commit
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from tests.builds.corpus import CASES, FAILED, RECORDED, base_build, builds, describe
 from tests.integration.image_lab import *  # noqa: F403  fixtures
-from tests.integration.image_lab import Lab, build_from_client
+from tests.integration.image_lab import Lab, build_from_client, open_images
 from tests.integration.registry_front import serving
 
 pytestmark = pytest.mark.root
@@ -36,10 +36,10 @@ def base_archive(tmp_path_factory: pytest.TempPathFactory) -> Path:
 async def _provide_base(lab: Lab, images: Images, archive: Path) -> None:
     """Build the image `base` for the first test, and load it for the others."""
     if await asyncio.to_thread(archive.exists):
-        await images.load(archive)
+        await images.transfer.archives.load(archive)
     else:
-        await images.build(base_build(lab.directory / "base"), print)
-        await images.save(["base"], lab.directory / "base.tar")
+        await images.builds.builder.build(base_build(lab.directory / "base"), print)
+        await images.transfer.archives.save(["base"], lab.directory / "base.tar")
         shutil.move(lab.directory / "base.tar", archive)
 
 
@@ -50,7 +50,7 @@ async def test_the_image_equals_buildkits(title: str, lab: Lab, images: Images, 
     differences: list[str] = []
     for number, request in enumerate(builds(case, lab.directory / "case")):
         if request.tags != ("result",):
-            await images.build(request, print)
+            await images.builds.builder.build(request, print)
             continue
         expected = next(recorded)
         try:
@@ -72,9 +72,11 @@ async def test_an_unchanged_build_gives_the_same_image_after_a_restart(
 ) -> None:
     await _provide_base(lab, images, base_archive)
     parent, request, *_ = builds(CASES["inherited-volume"], lab.directory / "case")
-    await images.build(parent, print)
-    assert await images.build(request, print) == await Images(lab.paths).build(request, print)
-    assert sorted(image.names for image in await images.list()) == [
+    await images.builds.builder.build(parent, print)
+    assert await images.builds.builder.build(request, print) == await open_images(
+        lab.paths
+    ).builds.builder.build(request, print)
+    assert sorted(image.names for image in await images.store.listing.list()) == [
         ("base:latest",),
         ("parent:latest",),
         ("result:latest",),
@@ -97,30 +99,30 @@ async def test_a_mount_keeps_what_the_image_had_at_its_target(
         RUN --mount=type=cache,id=/apt,target=/late ls /late >> /seen
     """
     request, lines = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("result",)), []
-    image_id = await images.build(request, lines.append)
+    image_id = await images.builds.builder.build(request, lines.append)
     files = (await _described(images, request))["files"]
     assert files["/seen"] == r"0:0 644 'kept mounted mounted\ncached\n'"
     assert files["/apt/list"] == files["/file"] == r"0:0 644 'kept\n'"
     assert (files["/tmp"], files["/late"]) == ("0:0 1777 directory", "0:0 755 directory")
     assert not files.keys() & {"/new", "/apt/cached", "/tmp/gone", "/tmp/inner", "/dev/.pyswarm"}
     assert [line.split()[1] for line in lines if line.startswith("STEP ")] == [f"{n}/7:" for n in range(1, 8)]
-    assert await images.build(request, print) == image_id
+    assert await images.builds.builder.build(request, print) == image_id
 
 
 async def test_an_images_triggers_do_not_run_when_it_is_mounted(lab: Lab, images: Images) -> None:
     text = "FROM scratch\nCOPY Dockerfile /\nONBUILD COPY /etc/os-release /copied\nONBUILD RUN false\n"
-    image_id = await images.build(
+    image_id = await images.builds.builder.build(
         BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("a",)), print
     )
-    root = await images.mount(await images.ensure("a", "never", ""))
+    root = await images.for_tasks.mount(await images.for_tasks.ensure("a", "never", ""))
     assert [path.name for path in root.iterdir()] == ["Dockerfile"]
-    await images.release([image_id])
-    await images.prune(all_images=True)
+    await images.for_tasks.release([image_id])
+    await images.collection.cleaner.prune(all_images=True)
     assert (root / "Dockerfile").exists()
-    assert [(image.id, image.containers) for image in await images.list()] == [(image_id, 1)]
+    assert [(image.id, image.containers) for image in await images.store.listing.list()] == [(image_id, 1)]
     (upper := lab.directory / "upper").mkdir()
     commit = Commit(upper=upper, mounted=(), container="c", instructions=("ONBUILD RUN true",))
-    committed = await images.inspect(await images.commit(image_id, commit))
+    committed = await images.store.listing.inspect(await images.builds.builder.commit(image_id, commit))
     assert committed["Config"]["OnBuild"] == ["COPY /etc/os-release /copied", "RUN false", "RUN true"]
 
 
@@ -138,10 +140,10 @@ async def test_a_context_behind_a_url(path: str, lab: Lab, images: Images) -> No
     with serving(
         ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=served))
     ) as server:
-        image_id = await images.build(
+        image_id = await images.builds.builder.build(
             BuildImage(context=f"http://127.0.0.1:{server.server_port}/{path}"), print
         )
-    assert (await images.inspect(image_id))["Config"]["Labels"] == {"version": "1"}
+    assert (await images.store.listing.inspect(image_id))["Config"]["Labels"] == {"version": "1"}
 
 
 def _differences(
@@ -157,10 +159,10 @@ def _differences(
 
 
 async def _described(images: Images, request: BuildImage) -> Mapping[str, Any]:
-    root = await images.mount(await images.ensure("result", "never", ""))
+    root = await images.for_tasks.mount(await images.for_tasks.ensure("result", "never", ""))
     data = io.BytesIO()
     with tarfile.open(fileobj=data, mode="w") as archive:
         archive.add(root, ".", filter=lambda member: None if member.name.startswith("./bin/") else member)
     data.seek(0)
     with tarfile.open(fileobj=data) as archive:
-        return describe(await images.inspect("result"), archive, request)
+        return describe(await images.store.listing.inspect("result"), archive, request)

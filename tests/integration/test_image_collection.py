@@ -12,16 +12,14 @@ from collections.abc import AsyncGenerator, Generator
 import pytest
 
 from deployer.builds.submit import build_on
-from node_agent.images.buildah import Images
 from node_agent.images.collection.collector import Loss
 from node_agent.images.collection.space import GIB, MIB, Space
 from node_agent.images.store import cache_use
 from node_agent.storage import mounts
 from pyswarm.api.node_commands import BuildImage, CollectImages
 from pyswarm.errors import Invalid
-from tests.integration.image_lab import Lab, LocalRegistry, lab, registry
+from tests.integration.image_lab import Lab, LocalRegistry, lab, link_to, open_images, registry
 from tests.integration.test_images import AdvancedClock
-from tests.unit.node_link import NodeLink
 
 __all__ = ["lab", "registry"]
 pytestmark = pytest.mark.root
@@ -33,7 +31,7 @@ DATA = "FROM scratch\nCOPY data /\n"
 class Node:
     def __init__(self, lab: Lab) -> None:
         self.lab, self.clock, self.output = lab, AdvancedClock(), list[str]()
-        self.images = Images(lab.paths, clock=self.clock)
+        self.images = open_images(lab.paths, clock=self.clock)
 
     @property
     def free(self) -> int:
@@ -45,11 +43,13 @@ class Node:
         request = BuildImage(
             context=str(self.lab.context), dockerfile_inline=text, tags=(tag,), for_deploy=for_deploy
         )
-        client = NodeLink(self.images, self.lab.paths.state / "scratch").client
+        client = link_to(self.images, self.lab.paths).client
         return f"sha256:{(await build_on(client, request, '', self.output.append))['id']}"
 
     async def keep(self, *images: str, old: tuple[str, ...] = ()) -> None:
-        await self.images.collector.remove_obsolete(CollectImages(keep=(*images, *old), expendable=old))
+        await self.images.collection.collector.remove_obsolete(
+            CollectImages(keep=(*images, *old), expendable=old)
+        )
 
 
 @pytest.fixture
@@ -72,14 +72,18 @@ async def test_a_build_takes_the_space_of_old_releases_only(node: Node) -> None:
     manual = await node.build(DATA, for_deploy=False)
     first, second, current = [await node.build(DATA, size) for size in (16, 16, 1)]
     await node.keep(current, old=(manual, first, second))
-    async with node.images.ownership.adding():
-        await node.images.collector.free(Space(GIB, 0), Loss.OLD_RELEASE)
-    assert node.images.find(first)
-    node.images = Images(node.lab.paths)
+    async with node.images.store.library.ownership.adding():
+        await node.images.collection.collector.free(Space(GIB, 0), Loss.OLD_RELEASE)
+    assert node.images.store.library.store.find(first)
+    node.images = open_images(node.lab.paths)
     await node.build(DATA, 17)
-    assert not node.images.find(first)
-    await node.images.collector.free(Space(GIB, 0), Loss.RECENT_CACHE)
-    assert node.images.find(manual) and node.images.find(current) and not node.images.find(second)
+    assert not node.images.store.library.store.find(first)
+    await node.images.collection.collector.free(Space(GIB, 0), Loss.RECENT_CACHE)
+    assert (
+        node.images.store.library.store.find(manual)
+        and node.images.store.library.store.find(current)
+        and not node.images.store.library.store.find(second)
+    )
 
 
 @pytest.mark.parametrize(
@@ -101,41 +105,48 @@ async def test_stages_cache_mounts_and_a_removed_stacks_build_expire(node: Node)
     sizes = []
     for _ in range(cache_use.KEPT_BUILDS + 1):
         await node.keep(await node.build(text))
-        sizes.append(node.images.disk_use() // MIB)
+        sizes.append(node.images.store.library.disk_use() // MIB)
     assert sizes == [1, 2, 3, 3]
     await node.build(f"{SHELL}RUN --mount=type=cache,target=/c /busybox head -c 22000000 /dev/zero >/c/file")
     await node.keep()
-    await node.images.collector.collect()
-    assert (await node.images.cache_size())[1] > 20 * MIB and node.images.find("app")
-    async with node.images.ownership.adding():
-        assert (await node.images.prune(all_images=True, steps=True))[1] < 20 * MIB
-    assert (await node.images.prune(all_images=True, steps=True))[1] > 20 * MIB
+    await node.images.collection.collector.collect()
+    assert (await node.images.collection.cleaner.cache_size())[
+        1
+    ] > 20 * MIB and node.images.store.library.store.find("app")
+    async with node.images.store.library.ownership.adding():
+        assert (await node.images.collection.cleaner.prune(all_images=True, steps=True))[1] < 20 * MIB
+    assert (await node.images.collection.cleaner.prune(all_images=True, steps=True))[1] > 20 * MIB
     node.clock.hours = 31 * 24
     await node.keep()
-    await node.images.collector.collect()
-    assert (node.images.disk_use(), await node.images.cache_size()) == (0, (0, 0))
+    await node.images.collection.collector.collect()
+    assert (node.images.store.library.disk_use(), await node.images.collection.cleaner.cache_size()) == (
+        0,
+        (0, 0),
+    )
 
 
 async def test_superseded_pulls_are_removed(node: Node, registry: LocalRegistry) -> None:
     name, ids = f"{registry.address}/app", []
     for _ in range(3):
         await node.build(DATA, tag=name)
-        ids.append(f"{name}@{await node.images.push(name)}")
+        ids.append(f"{name}@{await node.images.transfer.pushes.push(name)}")
     await node.images.stop(remove=True)
-    node.images = Images(node.lab.paths, clock=node.clock)
+    node.images = open_images(node.lab.paths, clock=node.clock)
     for reference in ids:
-        await node.images.ensure(reference, "", "")
+        await node.images.for_tasks.ensure(reference, "", "")
     node.clock.hours = 2
     await node.keep(ids[0])
-    assert [bool(node.images.find(reference)) for reference in ids] == [True, False, True]
+    assert [bool(node.images.store.library.store.find(reference)) for reference in ids] == [True, False, True]
 
 
 async def test_the_next_agent_removes_leftovers(node: Node) -> None:
-    root = await node.images.mount(await node.images.ensure(await node.build(DATA), "never", ""))
-    await node.images.cache_directories.prune(float("inf"))
-    free, buildah = node.free, node.images._library.buildah
+    root = await node.images.for_tasks.mount(
+        await node.images.for_tasks.ensure(await node.build(DATA), "never", "")
+    )
+    await node.images.collection.directories.prune(float("inf"))
+    free, buildah = node.free, node.images.store.library.buildah
     unfinished = (await node.build(DATA, 4, tag="other")).removeprefix("sha256:")
-    await node.images.cache_directories.prune(float("inf"))
+    await node.images.collection.directories.prune(float("inf"))
     index = buildah.root / "overlay-images" / "images.json"  # a pull writes it after the layers
     index.write_text(
         json.dumps([image for image in json.loads(index.read_text()) if image["id"] != unfinished])
@@ -143,17 +154,17 @@ async def test_the_next_agent_removes_leftovers(node: Node) -> None:
     await buildah.run("from", "--name", "step", "scratch")
     await buildah.run("copy", "step", str(node.lab.context / "data"))
     await asyncio.to_thread(shutil.copytree, node.lab.context, buildah.tmp / "buildah123")
-    await Images(node.lab.paths).collector.remove_leftovers()
+    await open_images(node.lab.paths).collection.collector.remove_leftovers()
     assert node.free > free - MIB and (root / "data").exists()
 
 
 async def test_an_unlisted_build_is_removed_once_its_tasks_are_replaced(node: Node) -> None:
     first = await node.build(DATA)
-    await node.images.mount(await node.images.ensure("app", "never", ""))
+    await node.images.for_tasks.mount(await node.images.for_tasks.ensure("app", "never", ""))
     second = await node.build(DATA)
-    await node.images.release(())
+    await node.images.for_tasks.release(())
     await node.keep("app")
-    assert node.images.find(second) and not node.images.find(first)
+    assert node.images.store.library.store.find(second) and not node.images.store.library.store.find(first)
 
 
 async def test_a_pulled_base_image_is_evicted_once_nothing_is_built_on_it(
@@ -161,13 +172,13 @@ async def test_a_pulled_base_image_is_evicted_once_nothing_is_built_on_it(
 ) -> None:
     base = f"{registry.address}/base"
     await node.build(DATA, tag=base)
-    await node.images.push(base)
+    await node.images.transfer.pushes.push(base)
     await node.images.stop(remove=True)
-    node.images = Images(node.lab.paths, clock=node.clock)
+    node.images = open_images(node.lab.paths, clock=node.clock)
     await node.build(f"FROM {base}\nCOPY data /more", for_deploy=False)
     node.clock.hours = 2
-    await node.images.collector.free(Space(GIB, 0), Loss.RECENT_CACHE)
-    assert node.images.find(base)
-    await node.images.remove("app")
-    await node.images.collector.free(Space(GIB, 0), Loss.RECENT_CACHE)
-    assert not node.images.find(base)
+    await node.images.collection.collector.free(Space(GIB, 0), Loss.RECENT_CACHE)
+    assert node.images.store.library.store.find(base)
+    await node.images.collection.cleaner.remove("app")
+    await node.images.collection.collector.free(Space(GIB, 0), Loss.RECENT_CACHE)
+    assert not node.images.store.library.store.find(base)

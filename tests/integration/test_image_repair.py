@@ -12,14 +12,14 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.images.buildah import Images
+from node_agent.images.assembly import Images
 from node_agent.images.store.image_store import ImageStore, Layer
 from node_agent.images.store.syncing import MARKER
 from node_agent.storage import mounts
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from tests.integration.image_lab import *  # noqa: F403  fixtures
-from tests.integration.image_lab import Lab, built
+from tests.integration.image_lab import Lab, built, open_images
 
 pytestmark = pytest.mark.root
 
@@ -28,22 +28,24 @@ async def _build(lab: Lab, images: Images, name: str) -> Layer:
     """Build and mount an image, and return its top layer."""
     (lab.context / name).write_text(name)
     text = f"FROM scratch\nCOPY Dockerfile /\nCOPY {name} /page\n"
-    await images.build(BuildImage(context=str(lab.context), dockerfile_inline=text, tags=(name,)), print)
+    await images.builds.builder.build(
+        BuildImage(context=str(lab.context), dockerfile_inline=text, tags=(name,)), print
+    )
     assert (await _page(images, name)).read_text() == name
-    image = images.find(name)
+    image = images.store.library.store.find(name)
     assert image is not None
     return ImageStore(lab.paths.state / "images", lab.directory / "none").layers_of(image)[-1]
 
 
 async def _page(images: Images, name: str) -> Path:
-    return await images.mount(await images.ensure(name, "never", "")) / "page"
+    return await images.for_tasks.mount(await images.for_tasks.ensure(name, "never", "")) / "page"
 
 
 async def _restart(lab: Lab, *, reboot: bool = True) -> Images:
     if reboot:
         mounts.unmount_below(lab.paths.state)
         shutil.rmtree(lab.paths.run / "images")
-    images = Images(lab.paths)
+    images = open_images(lab.paths)
     await images.repair()
     return images
 
@@ -66,7 +68,7 @@ async def test_a_damaged_image_is_removed_alone_and_the_same_build_restores_it(
             marker.unlink()
         images = await _restart(lab, reboot=reboot)
         assert reboot or page.exists()
-        assert images.find("demo:1") is not None
+        assert images.store.library.store.find("demo:1") is not None
         with pytest.raises(Invalid, match="copy was damaged"):
             await _page(images, "app")
     await _build(lab, images, "app")
@@ -87,7 +89,7 @@ async def test_damaged_indexes_and_locks_lose_no_image(lab: Lab, images: Images)
             path.write_bytes(content)
         images = await _restart(lab)
         assert (await _page(images, "app")).read_text() == "app"
-    await images.release(())
+    await images.for_tasks.release(())
     await _build(lab, images, "next")
 
 
@@ -119,7 +121,7 @@ async def test_an_unusual_archive_is_not_taken_for_damage(lab: Lab, images: Imag
     manifest = json.dumps([{"Config": "c.json", "RepoTags": ["odd:1"], "Layers": ["l.tar"]}]).encode()
     archive = lab.directory / "odd.tar"
     archive.write_bytes(_tar(("l.tar", layer), ("c.json", config), ("manifest.json", manifest)))
-    await images.load(archive)
+    await images.transfer.archives.load(archive)
     (marker,) = lab.paths.state.glob(f"images/overlay/*/{MARKER}")
     marker.unlink()
     assert (await _page(await _restart(lab), "odd:1")).read_text() == "x"

@@ -14,16 +14,15 @@ from pathlib import Path
 import pytest
 
 from deployer.builds.submit import build_on
-from node_agent.images.buildah import Images
+from node_agent.images.assembly import Images
 from node_agent.images.transfer.direct import DirectImages
 from node_agent.images.transfer.pull import Fetch
 from node_agent.images.transfer.wire_format import Piece
 from pyswarm.api.node_commands import BuildImage, CollectImages, LocateImages, SendImage, TagImage
 from pyswarm.errors import Invalid, NotFound, Unavailable
 from pyswarm.remote.node_client import ask, named_pieces
-from tests.integration.image_lab import Lab, LocalRegistry, built, images, lab, registry
+from tests.integration.image_lab import Lab, LocalRegistry, built, images, lab, link_to, open_images, registry
 from tests.integration.test_volume_direct import Pair
-from tests.unit.node_link import NodeLink
 
 __all__ = ["images", "lab", "registry"]
 pytestmark = pytest.mark.root
@@ -33,9 +32,7 @@ pytestmark = pytest.mark.root
 async def another(lab: Lab, number: int, fetch: Fetch | None) -> AsyncGenerator[Images]:
     """The empty image store of another node."""
     paths = type(lab.paths)(state=lab.directory / f"state{number}", run=lab.paths.run / f"node{number}")
-    store = Images(paths)
-    if fetch is not None:
-        store.fetch_from(fetch)
+    store = open_images(paths, fetch=fetch)
     try:
         yield store
     finally:
@@ -44,23 +41,25 @@ async def another(lab: Lab, number: int, fetch: Fetch | None) -> AsyncGenerator[
 
 async def test_a_built_image_keeps_its_digest(lab: Lab, images: Images) -> None:
     image_id = await built(lab, images)
-    digest = await images.resolve("demo:1")
+    digest = await images.transfer.lookups.resolve("demo:1")
     pinned = f"demo:1@{digest}"
     asked: list[str] = []
 
     def fetch(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
         asked.append(reference)
-        return images.export(reference)
+        return images.transfer.copies.export(reference)
 
     async with another(lab, 2, fetch) as second:
-        configs = await asyncio.gather(*(second.ensure(pinned, "", "") for _ in range(3)))
+        configs = await asyncio.gather(*(second.for_tasks.ensure(pinned, "", "") for _ in range(3)))
         assert {config.id for config in configs} == {image_id}
         assert asked == [pinned], "concurrent requests for one image share a transfer"
-        assert await second.resolve("demo:1") == digest
-        assert (await second.mount(configs[0]) / "bin" / "busybox").exists()
-        assert (await second.ensure(pinned, "never", "")).id == image_id
-        async with another(lab, 3, second.export) as third:
-            assert (await third.ensure(pinned, "build", "")).id == image_id, "a copy can be passed on"
+        assert await second.transfer.lookups.resolve("demo:1") == digest
+        assert (await second.for_tasks.mount(configs[0]) / "bin" / "busybox").exists()
+        assert (await second.for_tasks.ensure(pinned, "never", "")).id == image_id
+        async with another(lab, 3, second.transfer.copies.export) as third:
+            assert (await third.for_tasks.ensure(pinned, "build", "")).id == image_id, (
+                "a copy can be passed on"
+            )
 
 
 async def test_an_image_of_a_registry_is_found_by_the_registrys_digest(
@@ -68,42 +67,44 @@ async def test_an_image_of_a_registry_is_found_by_the_registrys_digest(
 ) -> None:
     image_id = await built(lab, images)
     name = f"{registry.address}/demo:1"
-    await images.tag("demo:1", name)
-    digest = await images.push(name)
-    assert digest != await images.resolve("demo:1"), "a pushed image is compressed, and has another digest"
+    await images.store.library.tag("demo:1", name)
+    digest = await images.transfer.pushes.push(name)
+    assert digest != await images.transfer.lookups.resolve("demo:1"), (
+        "a pushed image is compressed, and has another digest"
+    )
     async with another(lab, 2, None) as second:
-        await second.ensure(f"{name}@{digest}", "", "")
+        await second.for_tasks.ensure(f"{name}@{digest}", "", "")
         gone = f"127.0.0.1:1/demo:1@{digest}"
-        async with another(lab, 3, second.export) as third:
-            assert (await third.ensure(gone, "", "")).id == image_id, (
+        async with another(lab, 3, second.transfer.copies.export) as third:
+            assert (await third.for_tasks.ensure(gone, "", "")).id == image_id, (
                 "the image comes from a node when the registry is down"
             )
-            async with another(lab, 4, third.export) as fourth:
-                assert (await fourth.ensure(gone, "", "")).id == image_id
-                await fourth.remove("127.0.0.1:1/demo:1")
+            async with another(lab, 4, third.transfer.copies.export) as fourth:
+                assert (await fourth.for_tasks.ensure(gone, "", "")).id == image_id
+                await fourth.collection.cleaner.remove("127.0.0.1:1/demo:1")
                 with pytest.raises(Invalid, match="no such image"):
-                    await fourth.ensure(gone, "never", "")
+                    await fourth.for_tasks.ensure(gone, "never", "")
 
 
 async def test_data_that_does_not_match_the_image_is_refused(lab: Lab, images: Images) -> None:
     await built(lab, images)
-    digest = await images.resolve("demo:1")
+    digest = await images.transfer.lookups.resolve("demo:1")
     wanted = f"demo:1@sha256:{'0' * 64}"
 
     def another_image(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
         del reference, have
-        return images.export("demo:1")
+        return images.transfer.copies.export("demo:1")
 
     async def a_path(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
         del reference, have
         yield "../../escaped", b"x"
 
     async def changed(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
-        async for name, data in images.export(f"demo:1@{digest}"):
+        async for name, data in images.transfer.copies.export(f"demo:1@{digest}"):
             yield name, data.replace(b"hello", b"HELLO")
 
     async def without_top_layer(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
-        async for name, data in images.export(f"demo:1@{digest}"):
+        async for name, data in images.transfer.copies.export(f"demo:1@{digest}"):
             if name == "manifest.json":
                 manifest = json.loads(data)
                 manifest["layers"][-1] = manifest["layers"][0]
@@ -115,8 +116,8 @@ async def test_data_that_does_not_match_the_image_is_refused(lab: Lab, images: I
     for fetch, reference in cases:
         async with another(lab, 2, fetch) as second:
             with pytest.raises(Invalid):
-                await second.ensure(reference, "build", "")
-            assert not await second.list(all_images=True)
+                await second.for_tasks.ensure(reference, "build", "")
+            assert not await second.store.listing.list(all_images=True)
     assert not list(lab.directory.rglob("escaped"))
 
 
@@ -127,7 +128,7 @@ async def test_both_failures_are_reported(lab: Lab) -> None:
 
     async with another(lab, 2, nobody) as store:
         with pytest.raises(Invalid, match=r"cannot pull image .*connection refused.*no other node has"):
-            await store.ensure(f"127.0.0.1:1/x@sha256:{'1' * 64}", "", "")
+            await store.for_tasks.ensure(f"127.0.0.1:1/x@sha256:{'1' * 64}", "", "")
 
 
 async def test_only_missing_layers_are_sent(lab: Lab, images: Images) -> None:
@@ -136,21 +137,25 @@ async def test_only_missing_layers_are_sent(lab: Lab, images: Images) -> None:
     (lab.context / "files").mkdir()
     (lab.context / "files" / odd).write_text("text")
     text = "FROM demo:1\nCOPY files /\nRUN rm -r /data && mkdir /data && ln /caf* /linked\n"
-    image_id = await images.build(
+    image_id = await images.builds.builder.build(
         BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("demo:2",)), print
     )
     sent: list[int] = []
 
     async def fetch(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
         sent.append(0)
-        async for name, data in images.export(reference, have):
+        async for name, data in images.transfer.copies.export(reference, have):
             sent[-1] += len(data)
             yield name, data
 
     async with another(lab, 2, fetch) as second:
-        await second.ensure(f"demo:1@{await images.resolve('demo:1')}", "build", "")
-        config = await second.ensure(f"demo:2@{await images.resolve('demo:2')}", "build", "")
-        root = await second.mount(config)
+        await second.for_tasks.ensure(
+            f"demo:1@{await images.transfer.lookups.resolve('demo:1')}", "build", ""
+        )
+        config = await second.for_tasks.ensure(
+            f"demo:2@{await images.transfer.lookups.resolve('demo:2')}", "build", ""
+        )
+        root = await second.for_tasks.mount(config)
         assert (config.id, (root / odd).read_text(), (root / "linked").read_text()) == (
             image_id,
             "text",
@@ -163,21 +168,23 @@ async def test_only_missing_layers_are_sent(lab: Lab, images: Images) -> None:
 @pytest.mark.parametrize("continues", [True, False], ids=["current sender", "sender before 0.3.0"])
 async def test_a_broken_transfer_continues(lab: Lab, images: Images, continues: bool) -> None:
     text = "FROM scratch\nCOPY busybox /one\nCOPY busybox /two\n"
-    image_id = await images.build(
+    image_id = await images.builds.builder.build(
         BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("a",)), print
     )
-    size, sent = images.export_size("a", ()), list[int]()
+    size, sent = images.transfer.copies.size("a", ()), list[int]()
 
     async def fetch(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
         sent.append(0)
-        async for name, data in images.export(reference, have if continues else ()):
+        async for name, data in images.transfer.copies.export(reference, have if continues else ()):
             if len(sent) < 3 and sent[-1] > size / 3:
                 raise Unavailable("broke off")
             sent[-1] += len(data)
             yield name, data
 
     async with another(lab, 2, fetch) as second:
-        assert (await second.ensure(f"a@{await images.resolve('a')}", "build", "")).id == image_id
+        assert (
+            await second.for_tasks.ensure(f"a@{await images.transfer.lookups.resolve('a')}", "build", "")
+        ).id == image_id
     assert len(sent) == 3
     assert sum(sent) < size + 10_000 if continues else sent[-1] > size
 
@@ -186,15 +193,19 @@ async def test_a_broken_transfer_continues(lab: Lab, images: Images, continues: 
 async def test_a_large_image_goes_directly_to_the_node_or_else_through_the_manager(
     lab: Lab, images: Images, tmp_path: Path, fault: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("node_agent.commands.images.MIN_DIRECT_SIZE", 1_000_000)
+    monkeypatch.setattr("node_agent.commands.images.transfer.MIN_DIRECT_SIZE", 1_000_000)
     request = BuildImage(
         context=str(lab.context), dockerfile_inline="FROM scratch\nCOPY busybox /", tags=("a",)
     )
-    image_id, pair, export = await images.build(request, print), Pair(tmp_path), images.export
-    link = NodeLink(images, lab.directory / "scratch", DirectImages(pair.ends["one"]))
+    image_id, pair, export = (
+        await images.builds.builder.build(request, print),
+        Pair(tmp_path),
+        images.transfer.copies.export,
+    )
+    link = link_to(images, lab.paths, DirectImages(pair.ends["one"]))
 
     async def breaking(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
-        images.export, sent = export, 0
+        images.transfer.copies.export, sent = export, 0
         async for name, data in export(reference, have):
             if (sent := sent + len(data)) > 1_000_000:
                 raise Unavailable("broke off")
@@ -213,16 +224,18 @@ async def test_a_large_image_goes_directly_to_the_node_or_else_through_the_manag
         return greeting
 
     if fault.startswith("breaks"):
-        images.export = breaking
+        images.transfer.copies.export = breaking
     if fault == "breaks before it is accepted":
         monkeypatch.setattr(pair.ends["two"], "_read_greeting", slow_greeting)
     async with another(lab, 2, partial(DirectImages(pair.ends["two"]).fetch, relay)) as second:
-        assert (await second.ensure(f"a@{await images.resolve('a')}", "build", "")).id == image_id
+        assert (
+            await second.for_tasks.ensure(f"a@{await images.transfer.lookups.resolve('a')}", "build", "")
+        ).id == image_id
     assert (link.bytes > 500_000) if fault else (link.bytes == 0)
 
 
 async def test_only_the_obsolete_images_of_deploys_are_collected(lab: Lab, images: Images) -> None:
-    builder, output = NodeLink(images, lab.directory / "scratch").client, list[str]()
+    builder, output = link_to(images, lab.paths).client, list[str]()
 
     async def build(tag: str, steps: str, *, for_deploy: bool = True) -> str:
         text = "FROM scratch\nCOPY Dockerfile /\n" + "".join(f"ENV {step}=1\n" for step in steps)
@@ -242,14 +255,14 @@ async def test_only_the_obsolete_images_of_deploys_are_collected(lab: Lab, image
     named, newest = await build("app:2", "g"), await build("app:3", "h")
     released = (manual, on_manual, kept, on_kept, tagged, named, newest)
     await ask(builder, TagImage(source=tagged, target="mine"))
-    async with another(lab, 2, images.export) as second:
+    async with another(lab, 2, images.transfer.copies.export) as second:
         for image in (manual, kept, newest):
-            await second.ensure(image, "build", "")
-        assert await collect(NodeLink(second, lab.directory / "scratch").client, kept) == {manual, kept}
-    async with images.ownership.adding():
+            await second.for_tasks.ensure(image, "build", "")
+        assert await collect(link_to(second, lab.paths).client, kept) == {manual, kept}
+    async with images.store.library.ownership.adding():
         assert await collect(builder) == set(released)
     assert await collect(builder, kept) == {manual, kept, tagged, newest}
-    assert images.find(unsent), "its deploy may still be running"
+    assert images.store.library.store.find(unsent), "its deploy may still be running"
     output.clear()
     await build("app:4", "hi")
     assert sum("Using cache" in line for line in output) == 2

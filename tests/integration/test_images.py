@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from node_agent.images.buildah import Images
+from node_agent.images.assembly import Images
 from node_agent.images.builds.builder import ImageMetadata
 from node_agent.images.store.program import Buildah
 from node_agent.storage import mounts
@@ -26,7 +26,7 @@ from pyswarm.images import registries
 from pyswarm.images.access import RegistryAccess
 from tests.e2e.cluster import until
 from tests.integration.image_lab import *  # noqa: F403  fixtures
-from tests.integration.image_lab import Lab, LocalRegistry, built
+from tests.integration.image_lab import Lab, LocalRegistry, built, open_images
 
 pytestmark = pytest.mark.root
 
@@ -40,9 +40,9 @@ async def test_build_ensure_mount(lab: Lab, images: Images) -> None:
     request = BuildImage(
         context=str(lab.context), tags=("demo:1", "demo:latest"), args={"GREETING": "moin"}, labels={"a": "b"}
     )
-    image_id = await images.build(request, lines.append)
+    image_id = await images.builds.builder.build(request, lines.append)
     assert any(line.startswith("STEP 1/") for line in lines)
-    config = await images.ensure("demo:1", "", "")
+    config = await images.for_tasks.ensure("demo:1", "", "")
     assert config.id == image_id
     assert config.cmd == ("/bin/sleep", "1000")
     assert config.volumes == ("/data",)
@@ -53,46 +53,46 @@ async def test_build_ensure_mount(lab: Lab, images: Images) -> None:
     assert config.healthcheck is not None
     assert (config.healthcheck.test, config.healthcheck.interval) == (("CMD-SHELL", "true"), 3.0)
     assert config.digest.startswith("sha256:")
-    assert (await images.ensure(f"demo@{config.digest}", "", "")).id == image_id
-    assert (await images.ensure(f"demo:1@{config.digest}", "always", "")).id == image_id
-    assert (await images.ensure(image_id[:12], "never", "")).id == image_id
+    assert (await images.for_tasks.ensure(f"demo@{config.digest}", "", "")).id == image_id
+    assert (await images.for_tasks.ensure(f"demo:1@{config.digest}", "always", "")).id == image_id
+    assert (await images.for_tasks.ensure(image_id[:12], "never", "")).id == image_id
 
-    root, again = await asyncio.gather(images.mount(config), images.mount(config))
+    root, again = await asyncio.gather(images.for_tasks.mount(config), images.for_tasks.mount(config))
     assert root == again
     assert (root / "data" / "greeting").read_text() == "moin\n"
     with pytest.raises(OSError, match="Read-only"):
         (root / "new").touch()
 
-    successor = Images(lab.paths)
-    assert await successor.mount(await successor.ensure("demo:1", "never", "")) == root
-    await successor.release((config.id,))
+    successor = open_images(lab.paths)
+    assert await successor.for_tasks.mount(await successor.for_tasks.ensure("demo:1", "never", "")) == root
+    await successor.for_tasks.release((config.id,))
     assert mounts.is_mount(root)
-    await asyncio.gather(*(successor.release(()) for _ in range(3)))
+    await asyncio.gather(*(successor.for_tasks.release(()) for _ in range(3)))
     assert not mounts.is_mount(root)
-    assert mounts.is_mount(await images.mount(config)), (
+    assert mounts.is_mount(await images.for_tasks.mount(config)), (
         "the image is mounted again after another process released it"
     )
 
-    _, root = await asyncio.gather(images.release(()), images.mount(config))
+    _, root = await asyncio.gather(images.for_tasks.release(()), images.for_tasks.mount(config))
     assert mounts.is_mount(root), "a release keeps an image that was requested after it began"
 
 
 async def test_an_ensure_with_nothing_to_do_is_cheap(lab: Lab, images: Images) -> None:
     await built(lab, images)
-    await images.ensure("demo:1", "", "")
+    await images.for_tasks.ensure("demo:1", "", "")
     start = time.perf_counter()
     for _ in range(100):
-        await images.ensure("demo:1", "", "")
+        await images.for_tasks.ensure("demo:1", "", "")
     assert time.perf_counter() - start < 2.0, "a hundred runs of buildah would take five seconds"
 
 
 async def test_a_rebuilt_tag_is_noticed(lab: Lab, images: Images) -> None:
     first = await built(lab, images)
-    assert (await images.ensure("demo:1", "", "")).id == first
+    assert (await images.for_tasks.ensure("demo:1", "", "")).id == first
     (lab.context / "Dockerfile").write_text("FROM scratch\nCOPY busybox /b\n")
-    second = await built(lab, Images(lab.paths))
+    second = await built(lab, open_images(lab.paths))
     assert second != first
-    assert (await images.ensure("demo:1", "", "")).id == second
+    assert (await images.for_tasks.ensure("demo:1", "", "")).id == second
 
 
 async def test_a_failed_build_names_its_step(lab: Lab, images: Images) -> None:
@@ -103,15 +103,17 @@ async def test_a_failed_build_names_its_step(lab: Lab, images: Images) -> None:
     )
     lines: list[str] = []
     with pytest.raises(Invalid, match=r'building at STEP "RUN echo oops >&2; exit 7".*exit status 7'):
-        await images.build(request, lines.append)
+        await images.builds.builder.build(request, lines.append)
     assert any("exit 7" in line for line in lines)
     assert [line for line in lines if line.startswith(RED)] == [f"{RED}oops"]
-    assert json.loads(await images._library.buildah.run("containers", "--json") or "null") is None, (
+    assert json.loads(await images.store.library.buildah.run("containers", "--json") or "null") is None, (
         "no build container is left"
     )
     assert not [line for line in lines if "building at STEP" in line], "the raised error is not also printed"
     with pytest.raises(Invalid, match=r"build\.network"):
-        await images.build(BuildImage(context=str(lab.context), network="bridge"), lines.append)
+        await images.builds.builder.build(
+            BuildImage(context=str(lab.context), network="bridge"), lines.append
+        )
 
 
 async def test_build_options(lab: Lab, images: Images) -> None:
@@ -150,15 +152,15 @@ RUN exit 1
     )
     lines: list[str] = []
     try:
-        await images.build(request, lines.append)
+        await images.builds.builder.build(request, lines.append)
     except Invalid as error:
         pytest.fail(f"{error}\n" + "\n".join(lines))
-    root = await images.mount(await images.ensure("options:1", "never", ""))
+    root = await images.for_tasks.mount(await images.for_tasks.ensure("options:1", "never", ""))
     assert (root / "file").read_text() == "from elsewhere"
     assert (root / "secrets").read_text() == "from a file and a value"
     assert list((lab.paths.run / "auth").iterdir()) == [], "secret values of a build are gone"
     with pytest.raises(Invalid, match="no file"):
-        await images.build(
+        await images.builds.builder.build(
             BuildImage(context=str(lab.context), secrets=(BuildSecret(id="x", source="/nope"),)), print
         )
 
@@ -172,146 +174,153 @@ async def test_a_build_with_its_own_network_and_shm(lab: Lab, images: Images) ->
     request = BuildImage(
         context=str(lab.context), dockerfile_inline=inline, network="none", shm_size=2 << 20, no_cache=True
     )
-    assert await images.build(request, lambda line: None)
+    assert await images.builds.builder.build(request, lambda line: None)
 
 
 async def test_push_and_pull(lab: Lab, images: Images, registry: LocalRegistry) -> None:
     await built(lab, images)
     name = f"{registry.address}/team/demo:1"
-    await images.tag("demo:1", name)
-    digest = await images.push(name)
-    assert await images.resolve(name) == digest
-    assert await images.resolve(f"{name}@{digest}") == digest
-    assert await images.resolve("demo:1") == (await images.ensure("demo:1", "", "")).digest
+    await images.store.library.tag("demo:1", name)
+    digest = await images.transfer.pushes.push(name)
+    assert await images.transfer.lookups.resolve(name) == digest
+    assert await images.transfer.lookups.resolve(f"{name}@{digest}") == digest
+    assert (
+        await images.transfer.lookups.resolve("demo:1")
+        == (await images.for_tasks.ensure("demo:1", "", "")).digest
+    )
 
     fresh_paths = type(lab.paths)(state=lab.directory / "state2", run=lab.paths.run / "second")
-    other = Images(fresh_paths)
+    other = open_images(fresh_paths)
     try:
-        pulls = await asyncio.gather(*(other.ensure(f"{name}@{digest}", "", "") for _ in range(4)))
+        pulls = await asyncio.gather(*(other.for_tasks.ensure(f"{name}@{digest}", "", "") for _ in range(4)))
         assert len({pulled.id for pulled in pulls}) == 1
-        assert (await other.ensure(name, "always", "")).id == pulls[0].id
-        assert (await other.pull(name)).newer is False
-        assert (await other.inspect(name))["RepoDigests"] == [f"{registry.address}/team/demo@{digest}"]
+        assert (await other.for_tasks.ensure(name, "always", "")).id == pulls[0].id
+        assert (await other.transfer.pulls.pull(name)).newer is False
+        assert (await other.store.listing.inspect(name))["RepoDigests"] == [
+            f"{registry.address}/team/demo@{digest}"
+        ]
         lines: list[str] = []
-        await other.pull(name, progress=lines.append, platform="linux/" + _architecture())
+        await other.transfer.pulls.pull(name, progress=lines.append, platform="linux/" + _architecture())
         assert lines
-        assert (await other.ensure(name, "daily", "")).id == pulls[0].id
-        assert (await other.ensure(name, "every_12h", "")).id == pulls[0].id
+        assert (await other.for_tasks.ensure(name, "daily", "")).id == pulls[0].id
+        assert (await other.for_tasks.ensure(name, "every_12h", "")).id == pulls[0].id
         with pytest.raises(Invalid, match="unknown pull policy"):
-            await other.ensure(name, "sometimes", "")
+            await other.for_tasks.ensure(name, "sometimes", "")
     finally:
         await other.stop(remove=True)
 
 
 async def test_a_failed_pull_shows_the_registrys_message(images: Images, registry: LocalRegistry) -> None:
     with pytest.raises(Invalid, match="manifest unknown"):
-        await images.ensure(f"{registry.address}/team/none:1", "", "")
+        await images.for_tasks.ensure(f"{registry.address}/team/none:1", "", "")
     with pytest.raises(NotFound, match="manifest unknown"):
-        await images.resolve(f"{registry.address}/team/none:1")
+        await images.transfer.lookups.resolve(f"{registry.address}/team/none:1")
     with pytest.raises(Unavailable, match="cannot reach registry"):
-        await images.resolve("127.0.0.1:1/team/none:1")
+        await images.transfer.lookups.resolve("127.0.0.1:1/team/none:1")
     with pytest.raises(Invalid, match="pull_policy is never"):
-        await images.ensure("nothing-here", "never", "")
+        await images.for_tasks.ensure("nothing-here", "never", "")
     with pytest.raises(Invalid, match="is built, not pulled"):
-        await images.ensure("nothing-here", "build", "")
+        await images.for_tasks.ensure("nothing-here", "build", "")
     with pytest.raises(Invalid, match="invalid reference format"):
-        await images.ensure("Not Valid", "", "")
+        await images.for_tasks.ensure("Not Valid", "", "")
 
 
 async def test_logins(lab: Lab, images: Images, locked_registry: LocalRegistry) -> None:
     await built(lab, images)
     name = f"{locked_registry.address}/demo:1"
-    await images.tag("demo:1", name)
+    await images.store.library.tag("demo:1", name)
     with pytest.raises(PermissionDenied):
-        await images.check_login(locked_registry.address, "alice", "wrong")
+        await images.transfer.lookups.check_login(locked_registry.address, "alice", "wrong")
     with pytest.raises(PermissionDenied, match="authentication required"):
-        await images.push(name)
-    await images.check_login(locked_registry.address, "alice", "wonderland")
+        await images.transfer.pushes.push(name)
+    await images.transfer.lookups.check_login(locked_registry.address, "alice", "wonderland")
     header = registries.header({"username": "alice", "password": "wonderland"})
-    digest = await images.push(name, auth=header)
-    assert await images.resolve(name, header) == digest
+    digest = await images.transfer.pushes.push(name, auth=header)
+    assert await images.transfer.lookups.resolve(name, header) == digest
     with pytest.raises(PermissionDenied):
-        await Images(lab.paths).resolve(f"{locked_registry.address}/other:1")
-    await images.remove(name)
-    assert (await images.ensure(name, "always", header)).digest
+        await open_images(lab.paths).transfer.lookups.resolve(f"{locked_registry.address}/other:1")
+    await images.collection.cleaner.remove(name)
+    assert (await images.for_tasks.ensure(name, "always", header)).digest
     assert list((lab.paths.run / "auth").iterdir()) == [], "no credentials are left"
 
 
 async def test_list_inspect_remove_prune(lab: Lab, images: Images) -> None:
     await built(lab, images)
-    await images.tag("demo:1", "demo:2")
-    (only,) = [summary for summary in await images.list() if summary.names]
+    await images.store.library.tag("demo:1", "demo:2")
+    (only,) = [summary for summary in await images.store.listing.list() if summary.names]
     assert sorted(only.names) == ["demo:1", "demo:2"]
     assert only.size > 1_000_000
     assert only.containers == 0
-    inspected = await images.inspect("demo:1")
+    inspected = await images.store.listing.inspect("demo:1")
     assert inspected["Id"] == f"sha256:{only.id}"
     assert inspected["Config"]["Cmd"] == ["/bin/sleep", "1000"]
     with pytest.raises(NotFound, match="no such image: nope"):
-        await images.inspect("nope")
+        await images.store.listing.inspect("nope")
 
-    root = await images.mount(await images.ensure("demo:1", "", ""))
-    assert await images.remove("demo:2") == ["Untagged: demo:2"]
+    root = await images.for_tasks.mount(await images.for_tasks.ensure("demo:1", "", ""))
+    assert await images.collection.cleaner.remove("demo:2") == ["Untagged: demo:2"]
     with pytest.raises(Conflict, match="uses it"):
-        await images.remove("demo:1")
-    removed, _ = await images.prune(all_images=True)
+        await images.collection.cleaner.remove("demo:1")
+    removed, _ = await images.collection.cleaner.prune(all_images=True)
     assert only.id not in removed
     assert (root / "bin" / "sh").exists()
-    await images.release(())
-    removed, freed = await images.prune(all_images=True)
+    await images.for_tasks.release(())
+    removed, freed = await images.collection.cleaner.prune(all_images=True)
     assert only.id in removed
     assert freed > 1_000_000
-    assert await images.list() == []
+    assert await images.store.listing.list() == []
 
 
 async def test_images_survive_a_reboot(lab: Lab, images: Images) -> None:
     await built(lab, images)
-    config = await images.ensure("demo:1", "", "")
-    await images.mount(config)
+    config = await images.for_tasks.ensure("demo:1", "", "")
+    await images.for_tasks.mount(config)
     mounts.unmount_below(lab.paths.state / "images")
     tmpfs.remove(lab.paths.run)
     tmpfs.ensure(lab.paths.run)
-    successor = Images(lab.paths)
-    again = await successor.mount(await successor.ensure("demo:1", "never", ""))
+    successor = open_images(lab.paths)
+    again = await successor.for_tasks.mount(await successor.for_tasks.ensure("demo:1", "never", ""))
     assert (again / "bin" / "sh").exists()
     assert mounts.is_mount(again)
 
 
 async def test_save_and_load(lab: Lab, images: Images) -> None:
     image_id = await built(lab, images)
-    await images.tag("demo:1", "team/other:2")
+    await images.store.library.tag("demo:1", "team/other:2")
     file = lab.directory / "demo.tar"
-    pinned = f"demo:1@{await images.resolve('demo:1')}"
-    await images.save(["demo:1", "team/other:2", image_id], file)
+    pinned = f"demo:1@{await images.transfer.lookups.resolve('demo:1')}"
+    await images.transfer.archives.save(["demo:1", "team/other:2", image_id], file)
     for name in ("demo:1", "team/other:2"):
-        await images.remove(name)
-    assert await images.load(file) == ["demo:1", "team/other:2", f"sha256:{image_id}"]
-    found = await images.inspect(image_id)
+        await images.collection.cleaner.remove(name)
+    assert await images.transfer.archives.load(file) == ["demo:1", "team/other:2", f"sha256:{image_id}"]
+    found = await images.store.listing.inspect(image_id)
     assert sorted(found["RepoTags"]) == ["demo:1", "team/other:2"]
-    assert (await images.ensure(pinned, "never", "")).id == image_id, (
+    assert (await images.for_tasks.ensure(pinned, "never", "")).id == image_id, (
         "services stay pinned to the digest from before the save"
     )
-    assert f"demo:1@{await images.resolve('demo:1')}" == pinned, "the next deploy resolves the same digest"
+    assert f"demo:1@{await images.transfer.lookups.resolve('demo:1')}" == pinned, (
+        "the next deploy resolves the same digest"
+    )
     with pytest.raises(Invalid, match="not an archive of images"):
         (lab.directory / "bad.tar").write_bytes(b"nothing")
-        await images.load(lab.directory / "bad.tar")
+        await images.transfer.archives.load(lab.directory / "bad.tar")
 
 
 async def test_history(lab: Lab, images: Images) -> None:
     image_id = await built(lab, images)
-    steps = await images.history("demo:1")
+    steps = await images.store.listing.history("demo:1")
     assert steps[0]["Id"] == f"sha256:{image_id}" and steps[0]["Tags"] == ["demo:1"]
     assert any("COPY" in step["CreatedBy"] for step in steps)
-    assert sum(step["Size"] for step in steps) == (await images.inspect("demo:1"))["Size"] > 0
+    assert sum(step["Size"] for step in steps) == (await images.store.listing.inspect("demo:1"))["Size"] > 0
 
 
 async def test_prune_chooses_by_label_and_age(lab: Lab, images: Images) -> None:
     request = BuildImage(context=str(lab.context), tags=("labelled:1",), labels={"team": "a"})
-    image_id = await images.build(request, lambda line: None)
+    image_id = await images.builds.builder.build(request, lambda line: None)
     now = time.time()
 
     async def pruned(**chosen: Any) -> bool:
-        return image_id in (await images.prune(all_images=True, **chosen))[0]
+        return image_id in (await images.collection.cleaner.prune(all_images=True, **chosen))[0]
 
     assert not await pruned(before=now - 3600)
     assert not await pruned(labels=["team=b"])
@@ -339,31 +348,32 @@ async def test_a_full_disk_evicts_images_that_can_be_pulled_again(
     await built(lab, images)
     names = [f"{registry.address}/x:{number}" for number in range(4)]
     for number, name in enumerate(names):
-        await images.build(
+        await images.builds.builder.build(
             BuildImage(context=str(lab.context), tags=(name,), labels={"n": str(number)}), silent
         )
-        await images.push(name)
-        await images.remove(name)
-        await images.pull(name)
+        await images.transfer.pushes.push(name)
+        await images.collection.cleaner.remove(name)
+        await images.transfer.pulls.pull(name)
     clock = AdvancedClock()
-    successor = Images(lab.paths, clock=clock)
-    assert await successor.collector.collect(lambda: 0.99) == []  # all were pulled a moment ago
+    in_use = []
+    successor = open_images(lab.paths, clock=clock, in_use=in_use)
+    assert await successor.collection.collector.collect(lambda: 0.99) == []  # all were pulled a moment ago
     clock.hours = 2
-    assert await successor.collector.collect(lambda: 0.84) == []
-    await successor.prune()  # removes cached build steps
-    mounted = await successor.ensure(names[0], "never", "")
-    await successor.mount(mounted)
+    assert await successor.collection.collector.collect(lambda: 0.84) == []
+    await successor.collection.cleaner.prune()  # removes cached build steps
+    mounted = await successor.for_tasks.ensure(names[0], "never", "")
+    await successor.for_tasks.mount(mounted)
     fills = iter((0.9, 0.9, 0.79))
-    successor.collector.in_use = lambda: [names[1]]
-    gone = await successor.collector.collect(lambda: next(fills))
-    left = {name for image in await images.list() for name in image.names}
+    in_use.append(names[1])
+    gone = await successor.collection.collector.collect(lambda: next(fills))
+    left = {name for image in await images.store.listing.list() for name in image.names}
     assert len(gone) == 1 and left == {"demo:1", names[0], names[1], names[3]}
 
 
 async def test_missing_buildah(lab: Lab, images: Images, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(lab.directory))
     with pytest.raises(MissingProgram, match="apt-get install buildah"):
-        await images.ensure("127.0.0.1:1/x", "", "")
+        await images.for_tasks.ensure("127.0.0.1:1/x", "", "")
 
 
 async def test_a_cancelled_build_ends_its_step(lab: Lab, images: Images) -> None:
@@ -372,7 +382,9 @@ async def test_a_cancelled_build_ends_its_step(lab: Lab, images: Images) -> None
         context=str(lab.context),
         dockerfile_inline=f"FROM scratch\nCOPY busybox /bin/sh\nRUN echo pid $$; sleep {seconds}; true\n",
     )
-    task = asyncio.create_task(images.build(request, lambda line: running.set() if line == "pid 1" else None))
+    task = asyncio.create_task(
+        images.builds.builder.build(request, lambda line: running.set() if line == "pid 1" else None)
+    )
     await asyncio.wait_for(running.wait(), 60)
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
@@ -394,49 +406,53 @@ async def test_a_base_image_is_pulled_when_it_is_missing(
 ) -> None:
     name = f"{registry.address}/base:1"
     await built(lab, images, name)
-    await images.push(name)
-    await images.remove(name)
+    await images.transfer.pushes.push(name)
+    await images.collection.cleaner.remove(name)
     request = BuildImage(
         context=str(lab.context), dockerfile_inline=f"FROM {name}\nRUN test -e /data/greeting\n"
     )
-    assert await images.build(request, lambda line: None)
+    assert await images.builds.builder.build(request, lambda line: None)
     with pytest.raises(Invalid, match="cannot build for several platforms at once"):
-        await images.build(replace(request, platforms=("linux/amd64", "linux/arm64")), lambda line: None)
+        await images.builds.builder.build(
+            replace(request, platforms=("linux/amd64", "linux/arm64")), lambda line: None
+        )
 
 
 async def test_one_name_means_one_image(lab: Lab, images: Images) -> None:
     """This holds for every spelling: Docker's clients send `docker.io/library/app` where users type `app`."""
     first, second = await built(lab, images, "app:1"), await _other(images, "app:2")
-    shown = {name: image.id for image in await images.list() for name in image.names}
+    shown = {name: image.id for image in await images.store.listing.list() for name in image.names}
     assert shown == {"app:1": first, "app:2": second}
 
     async def newest() -> tuple[str, str]:
-        return (await images.ensure("app", "", "")).id, (
-            await images.ensure("docker.io/library/app", "", "")
+        return (await images.for_tasks.ensure("app", "", "")).id, (
+            await images.for_tasks.ensure("docker.io/library/app", "", "")
         ).id
 
-    await images.tag("app:1", "app:latest")
+    await images.store.library.tag("app:1", "app:latest")
     assert await newest() == (first, first)
-    await images.tag("docker.io/library/app:2", "docker.io/library/app:latest")
+    await images.store.library.tag("docker.io/library/app:2", "docker.io/library/app:latest")
     assert await newest() == (second, second)
-    await images._library.buildah.run("tag", first, "docker.io/library/app:latest")  # as a pull writes it
-    await images._library.names.settle("docker.io/library/app:latest")
+    await images.store.library.buildah.run(
+        "tag", first, "docker.io/library/app:latest"
+    )  # as a pull writes it
+    await images.store.library.names.settle("docker.io/library/app:latest")
     assert await newest() == (first, first)
-    assert images.built_here("app") is None, "the image counts as pulled, not as built here"
+    assert images.transfer.lookups.built_here("app") is None, "the image counts as pulled, not as built here"
     file = lab.directory / "app.tar"
-    await images.tag("app:2", "app")
-    await images.save(["app"], file)
-    await images.tag("app:1", "app")
-    assert await images.load(file) == ["app:latest"]
+    await images.store.library.tag("app:2", "app")
+    await images.transfer.archives.save(["app"], file)
+    await images.store.library.tag("app:1", "app")
+    assert await images.transfer.archives.load(file) == ["app:latest"]
     assert await newest() == (second, second)
-    names = [name for image in await images.list() for name in image.names]
+    names = [name for image in await images.store.listing.list() for name in image.names]
     assert sorted(names) == ["app:1", "app:2", "app:latest"]
-    assert await images.remove("app") == ["Untagged: app:latest"]
+    assert await images.collection.cleaner.remove("app") == ["Untagged: app:latest"]
 
 
 async def _other(images: Images, tag: str) -> str:
     request = BuildImage(context=".", dockerfile_inline="FROM app:1\nLABEL second=1\n", tags=(tag,))
-    return await images.build(request, lambda line: None)
+    return await images.builds.builder.build(request, lambda line: None)
 
 
 async def test_modern_dockerfile_syntax(lab: Lab, images: Images) -> None:
@@ -489,11 +505,11 @@ RUN grep CapEff /proc/self/status > /capabilities
         extra_hosts=("gateway:host-gateway",),
     )
     lines: list[str] = []
-    await images.build(request, lines.append)
+    await images.builds.builder.build(request, lines.append)
     assert any("RUN <<EOF (set -e for each in 1 2;" in line for line in lines), lines
-    config = await images.ensure("today", "never", "")
+    config = await images.for_tasks.ensure("today", "never", "")
     assert config.labels == {}
-    root = await images.mount(config)
+    root = await images.for_tasks.mount(config)
     assert sorted(path.name for path in (root / "context").iterdir()) == [
         ".dockerignore",
         "Dockerfile",
@@ -513,7 +529,7 @@ RUN grep CapEff /proc/self/status > /capabilities
         "capabilities": "CapEff:\t00000000a80425fb\n",
     }, "capabilities are docker's, with CAP_NET_RAW"
     with pytest.raises(Invalid, match=r'"RUN <<EOF \(exit 7\)": exit status 7'):
-        await images.build(
+        await images.builds.builder.build(
             BuildImage(context=str(lab.context), dockerfile_inline="FROM today\nRUN <<EOF\nexit 7\nEOF\n"),
             lines.append,
         )
@@ -535,17 +551,17 @@ async def test_import(lab: Lab, images: Images) -> None:
         link.type, link.linkname = tarfile.SYMTYPE, "busybox"
         archive.addfile(link)
     instructions = ("ENV A=1", 'CMD ["/bin/sh"]')
-    image_id = await images.take(
+    image_id = await images.builds.builder.take(
         root, ImageMetadata(name="root:1", comment="from a file", instructions=instructions)
     )
-    config = await images.ensure("root:1", "never", "")
+    config = await images.for_tasks.ensure("root:1", "never", "")
     assert (config.id, config.cmd, "A=1" in config.env) == (image_id, ("/bin/sh",), True)
-    assert (await images.mount(config) / "bin" / "sh").readlink() == Path("busybox")
-    assert (await images.history("root:1"))[0]["Comment"] == "from a file"
-    bare = await images.take(root, ImageMetadata())
-    assert (await images.inspect(bare))["RepoTags"] == []
+    assert (await images.for_tasks.mount(config) / "bin" / "sh").readlink() == Path("busybox")
+    assert (await images.store.listing.history("root:1"))[0]["Comment"] == "from a file"
+    bare = await images.builds.builder.take(root, ImageMetadata())
+    assert (await images.store.listing.inspect(bare))["RepoTags"] == []
     with pytest.raises(Invalid, match="not an archive of files"):
-        await images.take(lab.context / "Dockerfile", ImageMetadata())
+        await images.builds.builder.take(lab.context / "Dockerfile", ImageMetadata())
 
 
 async def test_no_terminal_is_left_open_when_buildah_does_not_start(

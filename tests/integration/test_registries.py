@@ -19,7 +19,7 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.images.buildah import Images
+from node_agent.images.assembly import Images
 from node_agent.images.store.platforms import node_architecture, node_platform
 from node_agent.images.store.registry import MANIFEST_TYPES, Registry
 from node_agent.interfaces import Paths
@@ -29,7 +29,7 @@ from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import parse
 from pyswarm.images.registries import header
 from pyswarm.images.registry_http import Credentials
-from tests.integration.image_lab import Lab, LocalRegistry, lab, registry
+from tests.integration.image_lab import Lab, LocalRegistry, lab, open_images, registry
 from tests.integration.registry_front import (
     IDENTITY_TOKEN,
     PASSWORD,
@@ -69,9 +69,11 @@ def certificates(front: Front, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
 
 
 @asynccontextmanager
-async def node(lab: Lab, proxy: Proxy, name: str = "one", *mirrors: str) -> AsyncGenerator[Images]:
+async def node(
+    lab: Lab, proxy: Proxy, name: str = "one", *mirrors: str, fetch=None
+) -> AsyncGenerator[Images]:
     paths = Paths(state=lab.directory / name, run=lab.paths.run / name)
-    images = Images(paths, access=RegistryAccess(proxy=proxy.url, mirrors=mirrors))
+    images = open_images(paths, access=RegistryAccess(proxy=proxy.url, mirrors=mirrors), fetch=fetch)
     try:
         yield images
     finally:
@@ -129,28 +131,30 @@ async def test_a_private_ca_and_tokens_through_a_proxy(
 ) -> None:
     digest, name = publish(registry, "app:1", node_architecture()), f"{front.address}/app:1"
     async with node(lab, proxy) as images:
-        await images.check_login(front.address, USER, PASSWORD)
+        await images.transfer.lookups.check_login(front.address, USER, PASSWORD)
         with pytest.raises(PermissionDenied, match="incorrect username or password"):
-            await images.check_login(front.address, USER, "wrong")
+            await images.transfer.lookups.check_login(front.address, USER, "wrong")
         with pytest.raises(PermissionDenied, match="pyswarm login"):
-            await images.resolve(name)
-        assert await images.resolve(name, header({"identitytoken": IDENTITY_TOKEN})) == digest
-        assert (await images.pull(name, auth=LOGIN)).digest == digest
-        await images.remove(name)
+            await images.transfer.lookups.resolve(name)
+        assert (
+            await images.transfer.lookups.resolve(name, header({"identitytoken": IDENTITY_TOKEN})) == digest
+        )
+        assert (await images.transfer.pulls.pull(name, auth=LOGIN)).digest == digest
+        await images.collection.cleaner.remove(name)
         request = BuildImage(
             context=str(lab.context),
             dockerfile_inline=f"ARG V=1\nFROM {front.address}/app:$V\nENV A=b\n",
             auths={front.address: header({"identitytoken": IDENTITY_TOKEN})},
         )
-        assert await images.build(request, print)
+        assert await images.builds.builder.build(request, print)
         (certificates / "ca.crt").unlink()
         with pytest.raises(
             Unavailable, match=f"CERTIFICATE_VERIFY_FAILED.*/etc/docker/certs.d/{front.address}/ca.crt"
         ):
-            await images.check_login(front.address, USER, PASSWORD)
+            await images.transfer.lookups.check_login(front.address, USER, PASSWORD)
         (certificates / "ca.crt").write_text("not PEM")
         with pytest.raises(Invalid, match=r"ca\.crt: it must be a readable PEM certificate"):
-            await images.check_login(front.address, USER, PASSWORD)
+            await images.transfer.lookups.check_login(front.address, USER, PASSWORD)
 
 
 async def test_a_client_certificate(
@@ -162,10 +166,10 @@ async def test_a_client_certificate(
     front.tls.verify_mode = ssl.CERT_REQUIRED
     async with node(lab, proxy) as images:
         with pytest.raises(Unavailable, match="cannot reach registry"):
-            await images.resolve(name, LOGIN)
+            await images.transfer.lookups.resolve(name, LOGIN)
         for file in ("client.cert", "client.key"):
             shutil.copy(tmp_path / file, certificates)
-        assert (await images.pull(name, auth=LOGIN)).digest == digest
+        assert (await images.transfer.pulls.pull(name, auth=LOGIN)).digest == digest
 
 
 @pytest.mark.usefixtures("certificates")
@@ -188,20 +192,20 @@ async def test_a_rate_limit_and_an_expired_login(
     async with node(lab, proxy) as images:
         front.limited = 1_000
         with pytest.raises(Unavailable, match=r"answered 429.*rate limit"):
-            await images.resolve(name, LOGIN)
+            await images.transfer.lookups.resolve(name, LOGIN)
         front.limited = 1
-        await images.ensure(name, "", LOGIN)
+        await images.for_tasks.ensure(name, "", LOGIN)
         new = publish(registry, "app:1", node_architecture(), "s390x")
         front.limited = 2
-        pin = await images.pin(name, LOGIN)
+        pin = await images.transfer.lookups.pin(name, LOGIN)
         assert (pin.digest, pin.warning) == (new, ""), "a short rate limit is waited out"
         for limited, auth, reason in (
             (1_000, LOGIN, "429"),
             (0, header({"username": USER}), "refused access"),
         ):
             front.limited = limited
-            pin = await images.pin(name, auth)
-            assert images._library.store.find(pin.digest) == images._library.store.find(old)
+            pin = await images.transfer.lookups.pin(name, auth)
+            assert images.store.library.store.find(pin.digest) == images.store.library.store.find(old)
             assert "may be out of date" in pin.warning and reason in pin.warning
 
 
@@ -209,15 +213,15 @@ async def test_a_mirror_serves_docker_hubs_images(lab: Lab, registry: LocalRegis
     digest = publish(registry, "library/app:1", node_architecture())
     publish(registry, "library/fedora:40", node_architecture())
     async with node(lab, proxy, "one", "http://127.0.0.1:1", f"http://{registry.address}") as images:
-        assert await images.resolve("app:1") == digest
-        assert await images.platforms(f"app:1@{digest}") == [node_platform()]
-        await images.ensure(f"app:1@{digest}", "", "")
+        assert await images.transfer.lookups.resolve("app:1") == digest
+        assert await images.transfer.lookups.platforms(f"app:1@{digest}") == [node_platform()]
+        await images.for_tasks.ensure(f"app:1@{digest}", "", "")
         # The machine's own configuration has an alias for this name.
         request = BuildImage(context=str(lab.context), dockerfile_inline="FROM fedora:40\nENV A=b\n")
-        assert await images.build(request, print)
+        assert await images.builds.builder.build(request, print)
         assert proxy.hosts == []
         with pytest.raises(Unavailable, match=r"cannot reach registry registry-1\.docker\.io"):
-            await images.resolve("absent:1")
+            await images.transfer.lookups.resolve("absent:1")
         assert proxy.hosts == ["registry-1.docker.io"]
 
 
@@ -226,15 +230,17 @@ async def test_each_node_gets_its_own_member_of_an_index(
 ) -> None:
     digest = publish(registry, "library/app:1", "s390x", node_architecture(), "unknown")
     pinned, mirror = f"app:1@{digest}", f"http://{registry.address}"
-    async with node(lab, proxy, "other", mirror) as other, node(lab, proxy, "own", mirror) as own:
-        assert await own.platforms(pinned) == sorted([node_platform(), "linux/s390x"])
-        await other.pull("app:1", platform="linux/s390x")
-        assert await other.platforms(pinned) == sorted([node_platform(), "linux/s390x"]), (
+    async with (
+        node(lab, proxy, "other", mirror) as other,
+        node(lab, proxy, "own", mirror, fetch=other.transfer.copies.export) as own,
+    ):
+        assert await own.transfer.lookups.platforms(pinned) == sorted([node_platform(), "linux/s390x"])
+        await other.transfer.pulls.pull("app:1", platform="linux/s390x")
+        assert await other.transfer.lookups.platforms(pinned) == sorted([node_platform(), "linux/s390x"]), (
             "the platforms are read from the local store"
         )
-        own.fetch_from(other.export)
-        assert (await own.ensure(pinned, "", "")).architecture == node_architecture()
-        assert (await other.ensure(pinned, "", "")).architecture == node_architecture(), (
+        assert (await own.for_tasks.ensure(pinned, "", "")).architecture == node_architecture()
+        assert (await other.for_tasks.ensure(pinned, "", "")).architecture == node_architecture(), (
             "the node's own platform is used even if another one was pulled"
         )
 
@@ -245,10 +251,14 @@ async def test_the_platforms_of_an_image_without_an_index(
     async with node(lab, proxy) as images:
         for architecture, nodes in (("s390x", ["linux/s390x"]), ("arm", ["linux/arm", "linux/arm64"])):
             digest = publish(registry, "app:1", architecture, index=False)
-            assert await images.platforms(f"{registry.address}/app@{digest}") == nodes
+            assert await images.transfer.lookups.platforms(f"{registry.address}/app@{digest}") == nodes
         request = BuildImage(context=str(lab.context), dockerfile_inline="FROM scratch\nCOPY Dockerfile /\n")
-        await images.build(replace(request, tags=("cross",), platforms=("linux/s390x",)), print)
-        assert await images.platforms(f"cross@{await images.resolve('cross')}") == ["linux/s390x"]
+        await images.builds.builder.build(
+            replace(request, tags=("cross",), platforms=("linux/s390x",)), print
+        )
+        assert await images.transfer.lookups.platforms(
+            f"cross@{await images.transfer.lookups.resolve('cross')}"
+        ) == ["linux/s390x"]
         assert proxy.hosts == []
 
 
@@ -258,9 +268,9 @@ async def test_a_built_image_is_found_by_its_digest_after_save_and_load(lab: Lab
     )
     archive = lab.directory / "app.tar"
     async with node(lab, proxy, "old") as old, node(lab, proxy, "new") as new:
-        image_id = await old.build(request, print)
-        pinned = f"app:latest@{await old.resolve('app')}"
-        await old.save(["app"], archive)
-        await new.load(archive)
-        assert (await new.ensure(pinned, "", "")).id == image_id
+        image_id = await old.builds.builder.build(request, print)
+        pinned = f"app:latest@{await old.transfer.lookups.resolve('app')}"
+        await old.transfer.archives.save(["app"], archive)
+        await new.transfer.archives.load(archive)
+        assert (await new.for_tasks.ensure(pinned, "", "")).id == image_id
         assert proxy.hosts == []

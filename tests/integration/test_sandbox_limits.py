@@ -14,7 +14,7 @@ from typing import Any, cast
 import pytest
 
 from node_agent.commands.exchange import Exchange
-from node_agent.images.buildah import Images
+from node_agent.images.assembly import Images
 from node_agent.interfaces import Paths
 from node_agent.runtime import cgroups
 from node_agent.sandbox.builds import SandboxedBuilds
@@ -83,7 +83,15 @@ async def build_in_sandbox(
     network = cast("Any", EmptyNetwork(lab.paths))
     lab.paths.state.mkdir(exist_ok=True)
     builds = SandboxedBuilds(
-        lab.paths, images, network, BuildCgroups(layout, parent, systemd=False), limits, SystemClock()
+        lab.paths,
+        images.store.library,
+        images.transfer.archives,
+        images.collection.budget,
+        images.collection.directories,
+        network,
+        BuildCgroups(layout, parent, systemd=False),
+        limits,
+        SystemClock(),
     )
     exchange = Exchange(NodeCommand(data=context.getvalue(), eof=True), no_more_input())
     build = asyncio.ensure_future(builds.handlers()[BuildInSandbox](request, exchange))
@@ -109,7 +117,9 @@ async def test_a_build_selects_files_of_a_pinned_image_whose_name_has_moved(lab:
         RUN --mount=from=base,target=/base,rw --mount=src=busybox,dst=/busybox ["/busybox", "rm", "/base/etc/live"]
         COPY --from=base --parents --chmod=a=r /etc/* /out/"""
     await build("app", text, base=live)
-    (file,) = (await images.mount(await images.ensure("app", "never", "")) / "out/etc").iterdir()
+    (file,) = (
+        await images.for_tasks.mount(await images.for_tasks.ensure("app", "never", "")) / "out/etc"
+    ).iterdir()
     assert (file.name, file.stat().st_uid, file.stat().st_mode) == ("live", 5, 0o100444)
 
 
@@ -134,7 +144,7 @@ async def test_a_slow_build_is_stopped_and_its_cache_deleted(lab: Lab, images: I
 async def test_a_build_cannot_fill_the_disk(lab: Lab, small_disk: None, images: Images) -> None:
     script = "while true; do /busybox head -c 1000000 /dev/zero >>/big; done"
     assert "not enough space" in await failure_of(lab, images, script, Limits(memory=MEMORY))
-    assert (await images.cache_size())[1] < 100_000
+    assert (await images.collection.cleaner.cache_size())[1] < 100_000
 
 
 async def test_a_sandbox_keeps_only_its_recent_builds(lab: Lab, images: Images) -> None:

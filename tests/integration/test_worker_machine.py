@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from node_agent.images.buildah import Images
+from node_agent.images.assembly import Images
 from node_agent.interfaces import LogSelection, Paths
 from node_agent.logs.log_files import Logs
 from node_agent.network.manager import NetworkManager
@@ -52,7 +52,7 @@ from pyswarm.specs import (
 )
 from tests.agent_fakes import FakeProxy, never_stalled, offline_bundles, reachable_managers
 from tests.integration.image_lab import *  # noqa: F403  fixtures
-from tests.integration.image_lab import Lab, built
+from tests.integration.image_lab import Lab, built, open_images
 
 pytestmark = pytest.mark.root
 
@@ -95,7 +95,7 @@ class Agent:
             paths=self.paths,
             node=NODE,
             runtime=runtime,
-            images=Images(self.paths),
+            images=open_images(self.paths).for_tasks,
             storage=Storage(self.paths, NODE),
             bundles=offline_bundles(self.paths.state / "bundles"),
             network=self.network,

@@ -4,21 +4,16 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, nullcontext
-from pathlib import Path
 from typing import Any
 
-from node_agent.commands.images import ImageCommands
+from node_agent.commands.exchange import Handlers
 from node_agent.commands.run import Commands
-from node_agent.images.transfer.direct import DirectImages
 from pyswarm.api import NodeCommand, NodeReply
 
 
 class NodeLink:
-    def __init__(self, images: Any, scratch: Path, direct: DirectImages | None = None) -> None:
-        async def release() -> None:
-            pass
-
-        self._commands = Commands(ImageCommands(images, scratch, list, release, Path, str, direct).handlers())
+    def __init__(self, handlers: Handlers) -> None:
+        self._commands = Commands(handlers)
         self.client: Any = self
         self.bytes = 0
         self.breaks_after: int | None = None
@@ -45,7 +40,7 @@ class NoOwnership:
         return await build()
 
 
-class EndlessRoom:
+class EndlessBudget:
     """Runs the builds of a fake image store, which takes no space."""
 
     receiving = nullcontext

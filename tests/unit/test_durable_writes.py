@@ -15,7 +15,7 @@ PACKAGES = ("cli", "compose", "deployer", "engine_api", "manager", "node_agent",
 EXCEPTIONS = {
     "pyswarm/host/durable.py": "the implementation",
     "node_agent/bundles/cache.py": "unpacked trees are discarded at boot",
-    "node_agent/commands/images.py": "a build's scratch files",
+    "node_agent/commands/images/builds.py": "a build's scratch files",
     "node_agent/images/builds/remote_context.py": "a build's scratch files",
     "node_agent/sandbox/build_process.py": "a build's scratch files",
     "node_agent/logs/log_files.py": "log rotation",

@@ -79,7 +79,8 @@ class Commit(ImageMetadata):
 class Builder:
     """Creates container images with buildah, in one local image store."""
 
-    def __init__(self, library: Library) -> None:
+    def __init__(self, library: Library, memory_limit: int) -> None:
+        """`memory_limit` is the bytes that a step may use unless its build has its own limit; 0 means unlimited."""
         self._library = library
         self._buildah = library.buildah
         self._store = library.store
@@ -87,11 +88,7 @@ class Builder:
         self._private = library.auth_dir
         self._insecure = library.access.insecure
         self._steps = StepCache(library.buildah.conf / "steps.json", library.store)
-        self._default_limits: dict[str, str] = {}
-
-    def limit_memory(self, limit: int) -> None:
-        """Set the bytes that a step may use unless its build has its own limit; 0 means unlimited."""
-        self._default_limits = {"memory": str(limit)} if limit else {}
+        self._default_limits = {"memory": str(memory_limit)} if memory_limit else {}
 
     async def build(
         self,

@@ -55,6 +55,16 @@ class _Candidate:
     """An image id or a cache directory."""
 
 
+@dataclass(frozen=True, slots=True)
+class ImageUsers:
+    """The node's tasks, whose images must not be removed."""
+
+    references: Callable[[], Sequence[str]]
+    """Returns the images that the tasks need, mounted or not."""
+    unmount_unused: Callable[[], Awaitable[None]]
+    """Unmounts the images that no task uses, so that they can be removed."""
+
+
 class Collector:
     def __init__(
         self,
@@ -62,12 +72,14 @@ class Collector:
         holders: Holders,
         cleaner: Cleaner,
         directories: CacheDirectories,
+        users: ImageUsers,
     ) -> None:
         self._library = library
         self._store, self._ownership, self._clock = library.store, library.ownership, library.clock
         self._holders = holders
         self._cleaner = cleaner
         self._directories = directories
+        self._users = users
         self._needs_file = library.buildah.conf / "needs.json"
         saved = json_records.read(self._needs_file, dict[str, list[str]]) or {}
         self._needs = CollectImages(
@@ -79,10 +91,6 @@ class Collector:
         self._has_leftovers = True
         self._measured_cache: Mapping[Path, float] = {}
         self._evicting = asyncio.Lock()
-        self.in_use: Callable[[], Sequence[str]] = list
-        """Returns the images of this node's tasks."""
-        self.unmount: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0)
-        """Unmounts all other images."""
 
     def expect_leftovers(self) -> None:
         self._has_leftovers = True
@@ -108,7 +116,7 @@ class Collector:
         self._unreferenced = self._ownership.obsolete(kept, cache_lifetime=MIN_AGE)
         obsolete = (*self._ownership.obsolete(kept), *self._superseded_pulls() - kept)
         if due := [id for id in obsolete if not self._ownership.in_grace(id)]:
-            await self.unmount()
+            await self._users.unmount_unused()
         for id in due:
             await self._remove_image(id)
         await self.remove_superseded_stages()
@@ -167,8 +175,8 @@ class Collector:
         tried: set[str | Path] = set()
         removed: list[str | Path] = []
         async with self._evicting:
-            await self.unmount()
-            tried.update(await self._holders.used(), self._ids(self.in_use()))
+            await self._users.unmount_unused()
+            tried.update(await self._holders.used(), self._ids(self._users.references()))
             while not await is_enough():
                 # Choose anew each time: a removal exposes the image's parent, and the cluster's needs change.
                 candidates = [
@@ -260,7 +268,7 @@ class Collector:
         async with ownership.removing() as idle:
             if not idle:
                 return False
-            used = {*await self._holders.used(), *self._ids(self.in_use())}
+            used = {*await self._holders.used(), *self._ids(self._users.references())}
             if id in used or not self._store.has(id) or ownership.in_grace(id) or ownership.is_from_user(id):
                 return False
             others = (i.id for i in self._store.images() if not i.cache or ownership.has_owner(i.id))

@@ -8,7 +8,7 @@ from collections.abc import Collection, Sequence
 
 from node_agent.images.store.auth import Credentials
 from node_agent.images.store.cache_use import CacheUse
-from node_agent.images.store.image_store import ImageStore, StoredImage
+from node_agent.images.store.image_store import StoredImage
 from node_agent.images.store.naming import Names
 from node_agent.images.store.origins import Origins
 from node_agent.images.store.ownership import Ownership
@@ -20,7 +20,7 @@ from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.host import durable, json_records
 from pyswarm.images.access import RegistryAccess
-from pyswarm.images.references import Reference, insecure, parse
+from pyswarm.images.references import Reference, insecure, parse, tagged
 
 
 class Library:
@@ -31,8 +31,7 @@ class Library:
         self.auth_dir = paths.run / "auth"
         self.access = access
         self.clock = clock
-        self.store = ImageStore(self.buildah.root, self.buildah.conf / "manifests")
-        self.buildah.after_command = self.store.refresh
+        self.store = self.buildah.store
         self.names = Names(self.buildah, self.store, clock, self.buildah.conf / "named.json")
         self.origins = Origins(self.buildah.conf / "origins.json", self.store)
         self._writing = asyncio.Lock()
@@ -77,6 +76,13 @@ class Library:
         if name.digest:
             raise Invalid(f"cannot tag {target}: a tag cannot carry a digest")
         await self.names.give(image.id, name.made_name)
+
+    def digests_of(self, image_id: str, names: Sequence[str]) -> dict[str, str]:
+        """Return the digest that pins each name to this image, even if the name has moved to another image."""
+        image = self.store.find(f"sha256:{image_id.removeprefix('sha256:')}")
+        if image is None:
+            raise NoSuchObject("image", image_id)
+        return {tagged(name): self.origins.digest(image, parse(name)) for name in names}
 
     def manifest_size(self, digest: str) -> int:
         """Return the size in bytes of a manifest in the store; 0 if it is not there."""

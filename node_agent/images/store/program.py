@@ -13,10 +13,11 @@ import signal
 import termios
 import threading
 import urllib.parse
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, closing, nullcontext, suppress
 from pathlib import Path
 
+from node_agent.images.store.image_store import ImageStore
 from node_agent.images.store.operation_counter import OperationCounter
 from node_agent.images.store.syncing import StoreSync, copy_indexes
 from node_agent.interfaces import Paths
@@ -53,8 +54,8 @@ class Buildah:
         self.commands = OperationCounter()
         self.scratch_directories: set[Path] = set()
         """The directories in `tmp` that are in use."""
-        self.after_command: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0)
-        """Awaited after each command, even a failed one."""
+        self.store = ImageStore(self.root, self.conf / "manifests")
+        """Refreshed after each command, even a failed one."""
         self._preparing = threading.Lock()
         self._access = access
         self._sync = StoreSync(self.root)
@@ -166,7 +167,7 @@ class Buildah:
         environment = environment or await in_thread(self.prepare)
         with self.commands, closing(_Terminal()) if bars else nullcontext() as terminal:
             async with (
-                self._reporting_end(),
+                self._refreshing_store(),
                 spawn(
                     *self._argv(command, arguments),
                     stderr=terminal.end if terminal is not None else asyncio.subprocess.PIPE,
@@ -192,11 +193,11 @@ class Buildah:
         return "\n".join(output)
 
     @asynccontextmanager
-    async def _reporting_end(self) -> AsyncGenerator[None]:
+    async def _refreshing_store(self) -> AsyncGenerator[None]:
         try:
             yield
         finally:
-            await unbroken(self.after_command())
+            await unbroken(self.store.refresh())
 
     async def version(self) -> tuple[int, ...]:
         """Return buildah's major and minor version."""

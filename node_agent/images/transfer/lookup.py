@@ -17,8 +17,8 @@ from node_agent.images.store.platforms import known_platforms, node_platforms
 from node_agent.images.store.registry import MANIFEST_TYPES, Manifest, Registry
 from node_agent.threads import in_thread
 from pyswarm.api.node_commands import Located
-from pyswarm.errors import NoSuchObject, PyswarmError
-from pyswarm.images.references import HUB_INDEX, Reference, parse, tagged
+from pyswarm.errors import PyswarmError
+from pyswarm.images.references import HUB_INDEX, Reference, parse
 
 _PLATFORMS_CACHED = 1_000
 
@@ -144,13 +144,6 @@ class Lookups:
         with suppress(OSError):  # a node with a full disk can still supply its images
             await ownership.end_grace(image.id for image in present.values())
         return {"present": list(present), "local": local}
-
-    def digests_of(self, image_id: str, names: Sequence[str]) -> dict[str, str]:
-        """Return the digest that pins each name to this image, even if the name has moved to another image."""
-        image = self._library.store.find(f"sha256:{image_id.removeprefix('sha256:')}")
-        if image is None:
-            raise NoSuchObject("image", image_id)
-        return {tagged(name): self._library.origins.digest(image, parse(name)) for name in names}
 
     async def search(self, term: str, limit: int, auth: str = "") -> Sequence[Mapping[str, Any]]:
         """Search Docker Hub, or another registry if the term begins with its name."""

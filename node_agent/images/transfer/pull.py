@@ -57,18 +57,18 @@ class Pulled:
 
 Fetch = Callable[[str, Sequence[str]], AsyncGenerator[Piece]]
 """Asks the managers for an image from another node. The arguments are the image's reference, which includes a digest,
-and the digests of the layers that need not be sent. Raises NotFound if no node has the image.
+and the digests of the layers that need not be sent. Raises NotFound if no node has the image, and
+Unavailable while no manager is connected.
 """
 
 
 class Pulls:
     """Brings images into the store. Concurrent requests for one image share a download."""
 
-    def __init__(self, library: Library, budget: DiskBudget) -> None:
+    def __init__(self, library: Library, budget: DiskBudget, fetch: Fetch) -> None:
         self._budget = budget
         self._library = library
-        self.fetch: Fetch | None = None
-        """Fetches images from other nodes; None while there is no connection to a manager."""
+        self._fetch_from_node = fetch
         self._configs: dict[str, tuple[tuple[int, int, int] | None, ImageConfig]] = {}
         self._pulls = SingleFlight[str, None]()
 
@@ -257,11 +257,9 @@ class Pulls:
         """Receive an image's files and return its manifests. An interrupted transfer is resumed."""
         check, received, failures = partial(_check_platform, parse(reference).digest), 0, 0
         while True:
-            if self.fetch is None:
-                raise Unavailable("this node is not connected to a manager")
             have = [*self._library.store.layer_digests()[:_MAX_LISTED_LAYERS], *download.have()]
             try:
-                async with aclosing(self.fetch(reference, have)) as arriving:
+                async with aclosing(self._fetch_from_node(reference, have)) as arriving:
                     return await download.receive(arriving, check)
             except Unavailable:
                 failures = 0 if download.size > received else failures + 1

@@ -16,6 +16,7 @@ from compose.builds import Build
 from deployer.builds import context_sync
 from deployer.builds.parallel import predecessors, run_builds
 from deployer.builds.submit import build_on
+from node_agent.commands.images.builds import BuildCommands
 from node_agent.images.builds.context_files import read_listing
 from node_agent.images.builds.mirror_update import MirrorUpdate, read_part
 from node_agent.images.builds.mirrors import Mirrors
@@ -23,7 +24,7 @@ from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.images.context_listing import Entry, hash_file, part_of, sources_digest
-from tests.unit.node_link import EndlessRoom, NodeLink, NoOwnership
+from tests.unit.node_link import EndlessBudget, NodeLink, NoOwnership
 
 
 class Node:
@@ -31,7 +32,11 @@ class Node:
 
     def __init__(self, directory: Path) -> None:
         self.mirrors = Mirrors(directory / "mirrors", SystemClock())
-        self.link = NodeLink(self, directory / "scratch")
+        self.link = NodeLink(
+            BuildCommands(
+                self, self, self.mirrors, EndlessBudget(), directory / "scratch", Path, str
+            ).handlers()
+        )
         self.seen: list[dict[str, Entry]] = []
         self.request = BuildImage(context="")
         self.may_finish = asyncio.Event()
@@ -47,7 +52,7 @@ class Node:
             assert await files.digest(request.context, ["."]) == sources_digest(self.seen[-1], "", ["."])
         return "id"
 
-    ownership, room = NoOwnership(), EndlessRoom()
+    ownership = NoOwnership()
 
     def digests_of(self, image, names):
         return {}

@@ -7,17 +7,19 @@ import json
 import tarfile
 from collections.abc import AsyncIterator, Mapping
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
 import pytest
 
-from node_agent.commands.images import ImageCommands
+from node_agent.commands.images.builds import BuildCommands
+from node_agent.commands.images.registries import RegistryCommands
+from node_agent.commands.images.store import StoreCommands
 from node_agent.commands.run import Commands
 from node_agent.images.transfer.lookup import Pin
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import NotFound
-from tests.unit.node_link import EndlessRoom, NoOwnership
+from tests.unit.node_link import EndlessBudget, NoOwnership
 
 
 class Images:
@@ -32,7 +34,7 @@ class Images:
         self.built.append((request, files))
         return "id"
 
-    ownership, room = NoOwnership(), EndlessRoom()
+    ownership = NoOwnership()
 
     def digests_of(self, image, names):
         return {}
@@ -62,14 +64,12 @@ async def run(
     return [reply async for reply in commands.run(NodeCommand(verb=verb, args=text), more())]
 
 
-async def release() -> None:
-    """No task uses an image."""
-
-
 def made(path: Path) -> tuple[Commands, Images]:
     images = Images()
     return Commands(
-        ImageCommands(cast("Any", images), path / "scratch", list, release, Path, str).handlers()
+        StoreCommands(images, images, None, None, None, dict).handlers(),
+        RegistryCommands(images, images, images, None).handlers(),
+        BuildCommands(images, images, None, EndlessBudget(), path / "scratch", Path, str).handlers(),
     ), images
 
 

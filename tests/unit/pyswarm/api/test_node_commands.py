@@ -15,7 +15,10 @@ from hypothesis import strategies as st
 
 from node_agent.commands.containers import ContainerCommands
 from node_agent.commands.dockerd import DockerCommands
-from node_agent.commands.images import ImageCommands
+from node_agent.commands.images.builds import BuildCommands
+from node_agent.commands.images.registries import RegistryCommands
+from node_agent.commands.images.store import StoreCommands
+from node_agent.commands.images.transfer import TransferCommands
 from node_agent.commands.machine import MachineCommands
 from node_agent.commands.node import NodeCommands
 from node_agent.commands.paths import PathCommands
@@ -111,12 +114,15 @@ def test_each_command_has_exactly_one_handler() -> None:
     nothing: Any = None
     config: Any = SimpleNamespace(state=Path())
     handlers = (
-        ImageCommands(nothing, Path(), list, nothing, Path, str),
-        SandboxedBuilds(config, *[nothing] * 5),
+        StoreCommands(*[nothing] * 6),
+        RegistryCommands(*[nothing] * 4),
+        BuildCommands(*[nothing] * 7),
+        TransferCommands(*[nothing] * 7),
+        SandboxedBuilds(config, *[nothing] * 8),
         VolumeCommands(nothing, nothing, nothing),
         PathCommands(nothing),
-        DockerCommands(Path(), nothing, nothing),
-        MachineCommands(nothing, nothing, nothing),
+        DockerCommands(Path(), *[nothing] * 3),
+        MachineCommands(*[nothing] * 5),
         ProxyCommands(Path()),
         ContainerCommands(*[nothing] * 6),
         NodeCommands(config, nothing, nothing),

@@ -1,0 +1,1 @@
+"""Node commands for images. `handlers` gives each group of commands its image components."""

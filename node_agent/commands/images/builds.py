@@ -1,0 +1,140 @@
+"""Node commands that create images: from a Dockerfile, or from an archive of files."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import AsyncExitStack
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.commands.images.scratch import temporary_directory
+from node_agent.images.builds.builder import Builder, ImageMetadata
+from node_agent.images.builds.flags import with_host_gateway
+from node_agent.images.builds.mirrors import Mirrors
+from node_agent.images.builds.remote_context import download, unpack_context
+from node_agent.images.collection.disk_budget import BUILD, DiskBudget
+from node_agent.images.collection.space import NoSpace
+from node_agent.images.store.library import Library
+from node_agent.threads import in_thread
+from pyswarm.api import node_commands as ask
+from pyswarm.concurrency import unbroken
+from pyswarm.errors import Invalid, NotFound
+from pyswarm.images.access import RegistryAccess
+from pyswarm.images.context_listing import MAIN
+from pyswarm.images.dockerfiles import PACKED
+
+
+class BuildCommands:
+    def __init__(
+        self,
+        library: Library,
+        builder: Builder,
+        mirrors: Mirrors,
+        budget: DiskBudget,
+        scratch: Path,
+        netns: Callable[[str], Path],
+        host_address: Callable[[], str],
+    ) -> None:
+        """`netns` returns the path of a task's network namespace. `host_address` returns the address at which
+        containers reach this machine."""
+        self._library = library
+        self._builder = builder
+        self._mirrors = mirrors
+        self._budget = budget
+        self._scratch = scratch
+        self._netns = netns
+        self._host_address = host_address
+
+    def handlers(self) -> Handlers:
+        return {
+            **on(ask.BuildImage, self._build),
+            **on(ask.ImportImage, self._import),
+        }
+
+    async def _build(self, request: ask.BuildImage, exchange: Exchange) -> ask.Built:
+        try:
+            async with AsyncExitStack() as resources:
+                build = await self._prepare_build(request, exchange, resources)
+                recorded = partial(self._library.ownership.record_build, request, build)
+                image = await self._budget.run(BUILD, recorded, exchange.progress)
+        except NoSpace:
+            if request.mirror:
+                await self._mirrors.remove(request.mirror)
+            raise
+        return {"id": image, "digests": self._library.digests_of(image, request.tags)}
+
+    async def _prepare_build(
+        self, request: ask.BuildImage, exchange: Exchange, resources: AsyncExitStack
+    ) -> Callable[[], Awaitable[str]]:
+        """Receive the build context, and return a function that runs the build and can be repeated."""
+        kind, _, task = request.network.partition(":")
+        if kind == "container":
+            if not task.isalnum() or not self._netns(task).exists():
+                raise NotFound(
+                    f"build.network: task {task} is not on this node, or has no network namespace of its own"
+                )
+            request = replace(request, network=f"ns:{self._netns(task)}")
+            request = with_host_gateway(request, self._host_address())
+        if request.context != "-":
+            return partial(self._builder.build, request, exchange.progress)
+        async with self._budget.receiving(BUILD):
+            if request.mirror:
+                mirror = self._mirrors.updated(request.mirror, exchange.send, exchange.messages())
+                files = await resources.enter_async_context(mirror)
+                return partial(
+                    self._builder.build,
+                    _with_context_root(request, files.root),
+                    exchange.progress,
+                    files=files,
+                )
+            archive = (
+                await resources.enter_async_context(temporary_directory(self._scratch, "upload-"))
+                / "context.tar"
+            )
+            await exchange.save(archive)
+            return partial(self._build_archive, request, archive, exchange)
+
+    async def _build_archive(self, request: ask.BuildImage, archive: Path, exchange: Exchange) -> str:
+        async with temporary_directory(self._scratch, "context-") as work:
+            context = work / MAIN
+            await in_thread(context.mkdir)
+            await unbroken(asyncio.to_thread(unpack_context, archive, context))
+            if await in_thread((context / PACKED).is_dir):
+                await in_thread((context / PACKED).rename, work / PACKED)
+            return await self._builder.build(
+                _with_context_root(request, work), exchange.progress, own_context=True
+            )
+
+    async def _import(self, request: ask.ImportImage, exchange: Exchange) -> ask.Identified:
+        async with temporary_directory(self._scratch, "import-") as work:
+            if request.source == "-":
+                await exchange.save(work / "files.tar")
+            else:
+                await asyncio.to_thread(_download, request.source, work / "files.tar", self._library.access)
+            metadata = ImageMetadata(
+                name=request.name,
+                comment=request.message or f"Imported from {request.source}",
+                instructions=request.changes,
+                platform=request.platform,
+            )
+            return {"id": await self._builder.take(work / "files.tar", metadata)}
+
+
+def _with_context_root(request: ask.BuildImage, root: Path) -> ask.BuildImage:
+    """Return the build request with its context paths pointing into `root`, where the client's upload was unpacked."""
+    extra_contexts = {
+        name: str(root / location) if location.startswith(f"{PACKED}/") else location
+        for name, location in request.additional_contexts.items()
+    }
+    return replace(request, context=str(root / MAIN), additional_contexts=extra_contexts)
+
+
+def _download(url: str, target: Path, access: RegistryAccess) -> None:
+    if not url.startswith(("http://", "https://")):
+        raise Invalid(
+            f"cannot import from {url!r}: give a file, a URL (http:// or https://), or - for standard input"
+        )
+    download(url, target, access)

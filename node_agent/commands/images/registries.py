@@ -1,0 +1,90 @@
+"""Node commands that resolve image references, pull and push images, and query registries."""
+
+from __future__ import annotations
+
+from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.images.store.library import Library
+from node_agent.images.transfer.lookup import Lookups, Pin
+from node_agent.images.transfer.pull import Pulls
+from node_agent.images.transfer.push import Pushes
+from node_agent.threads import in_thread
+from pyswarm.api import node_commands as ask
+from pyswarm.errors import NotFound
+from pyswarm.images.references import tagged
+
+
+class RegistryCommands:
+    def __init__(self, library: Library, lookups: Lookups, pulls: Pulls, pushes: Pushes) -> None:
+        self._library = library
+        self._lookups = lookups
+        self._pulls = pulls
+        self._pushes = pushes
+
+    def handlers(self) -> Handlers:
+        return {
+            **on(ask.PullImage, self._pull),
+            **on(ask.PushImage, self._push),
+            **on(ask.EnsureImage, self._ensure),
+            **on(ask.ResolveImage, self._resolve),
+            **on(ask.LocateImages, self._locate),
+            **on(ask.DescribeImage, self._describe),
+            **on(ask.ListTags, self._tags),
+            **on(ask.SearchImages, self._search),
+            **on(ask.CheckLogin, self._login),
+        }
+
+    async def _pull(self, request: ask.PullImage, exchange: Exchange) -> ask.Pulled:
+        pulled = await self._pulls.pull(
+            request.reference,
+            auth=request.auth,
+            progress=exchange.progress,
+            platform=request.platform,
+            bars=request.bars,
+        )
+        return {"id": pulled.id, "digest": pulled.digest, "newer": pulled.newer}
+
+    async def _push(self, request: ask.PushImage, exchange: Exchange) -> ask.Pushed:
+        digest = await self._pushes.push(
+            request.reference, auth=request.auth, progress=exchange.progress, bars=request.bars
+        )
+        return {"digest": digest, "size": await in_thread(self._library.manifest_size, digest)}
+
+    async def _ensure(self, request: ask.EnsureImage, exchange: Exchange) -> ask.Identified:
+        return {"id": (await self._pulls.ensure(request.reference, request.policy, request.auth)).id}
+
+    async def _resolve(self, request: ask.ResolveImage, exchange: Exchange) -> ask.Resolved:
+        reference = request.reference
+        if request.built:
+            found = await in_thread(self._lookups.built_here, reference)
+            if found is None:
+                raise NotFound(f"no image {reference} was built on this node")
+            pin, created = Pin(found[0]), found[1]
+        else:
+            pin, created = await self._lookups.pin(reference, request.auth), 0.0
+        pinned = f"{tagged(reference.partition('@')[0])}@{pin.digest}"
+        platforms = list(await self._lookups.platforms(pinned, request.auth))
+        return {
+            "pinned": pinned,
+            "digest": pin.digest,
+            "created": created,
+            "platforms": platforms,
+            "warning": pin.warning,
+        }
+
+    async def _locate(self, request: ask.LocateImages, exchange: Exchange) -> ask.Located:
+        return await self._lookups.locate(request.references)
+
+    async def _describe(self, request: ask.DescribeImage, exchange: Exchange) -> ask.Struct:
+        return await self._lookups.described(request.reference, request.auth)
+
+    async def _tags(self, request: ask.ListTags, exchange: Exchange) -> list[str]:
+        return list(await self._lookups.tags(request.repository, request.auth))
+
+    async def _search(self, request: ask.SearchImages, exchange: Exchange) -> list[ask.Struct]:
+        return list(await self._lookups.search(request.term, request.limit or 25, request.auth))
+
+    async def _login(self, request: ask.CheckLogin, exchange: Exchange) -> ask.Nothing:
+        await self._lookups.check_login(
+            request.server, request.username, request.password, request.identity_token
+        )
+        return {}

@@ -1,0 +1,139 @@
+"""Creates the components that work on a node's images, in one group for each package.
+
+buildah's locks make it safe for several processes to open the store. An image that was built on this node is in the
+same store, so the node's tasks can use it without a registry.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import shutil
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from node_agent.images.builds.builder import Builder
+from node_agent.images.builds.mirrors import Mirrors
+from node_agent.images.collection.cache_directories import CacheDirectories
+from node_agent.images.collection.clean import Cleaner
+from node_agent.images.collection.collector import Collector, ImageUsers
+from node_agent.images.collection.disk_budget import DiskBudget
+from node_agent.images.collection.repair import repair
+from node_agent.images.store.library import Library
+from node_agent.images.store.listing import Listing
+from node_agent.images.store.mounts import Holders
+from node_agent.images.transfer.archive import Archives
+from node_agent.images.transfer.copies import Copies
+from node_agent.images.transfer.lookup import Lookups
+from node_agent.images.transfer.pull import Fetch, Pulls
+from node_agent.images.transfer.push import Pushes
+from node_agent.interfaces import ImageConfig, Paths
+from node_agent.storage import mounts
+from node_agent.threads import in_thread
+from pyswarm.clock import Clock
+from pyswarm.errors import PyswarmError
+from pyswarm.images.access import RegistryAccess
+
+log = logging.getLogger(__name__)
+
+
+class Store:
+    def __init__(self, paths: Paths, access: RegistryAccess, clock: Clock) -> None:
+        self.library = Library(paths, access, clock)
+        self.holders = Holders(self.library)
+        self.listing = Listing(self.library, self.holders)
+
+
+class Builds:
+    def __init__(self, paths: Paths, library: Library, memory_limit: int) -> None:
+        self.builder = Builder(library, memory_limit)
+        self.mirrors = Mirrors(paths.state / "build-contexts", library.clock)
+
+
+class GarbageCollection:
+    def __init__(self, paths: Paths, store: Store, mirrors: Mirrors, users: ImageUsers) -> None:
+        self.users = users
+        self.directories = CacheDirectories(store.library, mirrors, paths.state / "sandboxes")
+        self.cleaner = Cleaner(store.library, store.holders, self.directories)
+        self.collector = Collector(store.library, store.holders, self.cleaner, self.directories, users)
+        self.budget = DiskBudget(store.library, self.collector)
+
+
+class Transfer:
+    def __init__(self, library: Library, budget: DiskBudget, fetch: Fetch) -> None:
+        self.lookups = Lookups(library)
+        self.pulls = Pulls(library, budget, fetch)
+        self.pushes = Pushes(library)
+        self.archives = Archives(library)
+        self.copies = Copies(library)
+
+
+class TaskImages:
+    """Implements `ImagePort`, which is all that tasks may do with images."""
+
+    def __init__(self, pulls: Pulls, holders: Holders) -> None:
+        self._pulls = pulls
+        self._holders = holders
+
+    async def ensure(self, reference: str, policy: str, auth: str) -> ImageConfig:
+        return await self._pulls.ensure(reference, policy, auth)
+
+    async def mount(self, image: ImageConfig) -> Path:
+        return await self._holders.mount(image)
+
+    async def release(self, in_use: Sequence[str]) -> None:
+        await self._holders.release(in_use)
+
+
+class Images:
+    """All image components of an agent. Only wiring code holds this object; it passes each user the parts it needs."""
+
+    def __init__(
+        self,
+        paths: Paths,
+        *,
+        access: RegistryAccess,
+        clock: Clock,
+        users: ImageUsers,
+        fetch: Fetch,
+        build_memory_limit: int,
+    ) -> None:
+        self.store = Store(paths, access, clock)
+        self.builds = Builds(paths, self.store.library, build_memory_limit)
+        self.collection = GarbageCollection(paths, self.store, self.builds.mirrors, users)
+        self.transfer = Transfer(self.store.library, self.collection.budget, fetch)
+        self.for_tasks = TaskImages(self.transfer.pulls, self.store.holders)
+
+    async def repair(self) -> None:
+        """Remove damaged images. Call this before anything else uses the store."""
+        library = self.store.library
+        try:
+            await asyncio.to_thread(repair, library.buildah.root, library.clock)
+        except Exception:  # the intact images can still run
+            log.exception("cannot check the image store")
+
+    async def start(self) -> None:
+        """Read the store's indexes into memory, so that lookups do not block on the disk."""
+        await self.store.library.store.keep_in_memory()
+
+    async def stop(self, *, remove: bool) -> None:
+        """Unmount all images. With `remove`, also delete the whole store."""
+        holders, library = self.store.holders, self.store.library
+        buildah = library.buildah
+        await self.transfer.pulls.end()
+        await holders.end()
+        with suppress(PyswarmError):
+            await holders.release(())
+        await in_thread(mounts.unmount_below, buildah.root)
+        await in_thread(mounts.unmount_below, buildah.runroot)
+        if remove:
+            for directory in (
+                buildah.root,
+                buildah.runroot,
+                buildah.conf,
+                buildah.tmp,
+                library.auth_dir,
+                self.builds.mirrors.directory,
+            ):
+                await asyncio.to_thread(shutil.rmtree, directory, ignore_errors=True)
