@@ -451,7 +451,7 @@ class NetworkPort(Protocol):
         networks: Mapping[str, NetworkTable],
         ingress: Sequence[IngressPort],
         tasks: Mapping[str, Task],
-        peers: PeerTable | None = None,
+        peers: PeerTable | None,
     ) -> None:
         """Update the kernel's network state and the tasks' DNS to match the arguments, changing only what differs.
 

@@ -36,7 +36,7 @@ Target = tuple[str, int]
 class TcpProxy:
     """Accepts connections on listening sockets, by port, and proxies them."""
 
-    def __init__(self, on_accepted: Callable[[], None] = lambda: None) -> None:
+    def __init__(self, on_accepted: Callable[[], None]) -> None:
         """Create the proxy. `on_accepted` is called for each accepted connection."""
         self._on_accepted = on_accepted
         self._listeners: dict[int, tuple[socket.socket, Target]] = {}

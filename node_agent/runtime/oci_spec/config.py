@@ -59,8 +59,8 @@ def build(
     launch: Launch,
     *,
     cgroup: CgroupLayout,
+    host: Host,
     systemd: bool = False,
-    host: Host | None = None,
     devices: Mapping[str, Sequence[DeviceNode]] | None = None,
 ) -> Bundle:
     """Build the OCI configuration of a task's container.
@@ -69,7 +69,7 @@ def build(
     directory, and none for a missing path. If an option of the task cannot be satisfied, raises Invalid with the name
     of that option.
     """
-    context = Context(launch, cgroup, host or Host(), devices or {})
+    context = Context(launch, cgroup, host, devices or {})
     spec = launch.task.spec.container
     _refuse_unsupported(spec, launch.joined)
     context.security = read_security(context)

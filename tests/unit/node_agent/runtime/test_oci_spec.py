@@ -59,7 +59,9 @@ def build(
     systemd: bool = False,
     **fields: Any,
 ) -> oci_config.Bundle:
-    return oci_config.build(launch_of(**fields), cgroup=layout, host=host, devices=devices, systemd=systemd)
+    return oci_config.build(
+        launch_of(**fields), cgroup=layout, host=host or Host(), devices=devices, systemd=systemd
+    )
 
 
 def config(**fields: Any) -> dict[str, Any]:
@@ -399,7 +401,7 @@ def test_cgroup_path(parent: str, systemd: bool, path: str, cgroup: str) -> None
     assert made.cgroup == cgroup
     spec = ContainerSpec(command=("/x",), cgroup_parent="other")
     launch = replace(launch_of(), task=Task(id="t1", spec=TaskSpec(container=spec)))
-    assert oci_config.build(launch, cgroup=V2).cgroup == "/other/t1"
+    assert oci_config.build(launch, cgroup=V2, host=Host()).cgroup == "/other/t1"
 
 
 # ------------------------------------------------------------------------------------------------ resources
@@ -520,7 +522,7 @@ def test_devices() -> None:
     linux = config(devices={"/dev/sda": [DISK], "/dev/snd": SOUND})["linux"]
     assert "devices" not in linux
     made = oci_config.build(
-        launch_of(devices=wanted), cgroup=V1, devices={"/dev/sda": [DISK], "/dev/snd": SOUND}
+        launch_of(devices=wanted), cgroup=V1, host=Host(), devices={"/dev/sda": [DISK], "/dev/snd": SOUND}
     ).config["linux"]
     assert [d["path"] for d in made["devices"]] == ["/dev/disk", "/dev/snd/pcm0", "/dev/snd/pcm1"]
     assert made["resources"]["devices"][0] == {"allow": False, "access": "rwm"}
@@ -544,13 +546,13 @@ def test_devices() -> None:
 )
 def test_bad_devices(mapping: DeviceMapping) -> None:
     with pytest.raises(Invalid, match=r"devices\[0\]"):
-        oci_config.build(launch_of(devices=(mapping,)), cgroup=V1, devices={"/dev/sda": [DISK]})
+        oci_config.build(launch_of(devices=(mapping,)), cgroup=V1, host=Host(), devices={"/dev/sda": [DISK]})
 
 
 def test_privileged_has_every_device() -> None:
     launch = launch_of(privileged=True)
     assert oci_config.device_paths(launch) == ("/dev",)
-    linux = oci_config.build(launch, cgroup=V1, devices={"/dev": [NULL, DISK]}).config["linux"]
+    linux = oci_config.build(launch, cgroup=V1, host=Host(), devices={"/dev": [NULL, DISK]}).config["linux"]
     assert [d["path"] for d in linux["devices"]] == ["/dev/sda"]
     assert linux["resources"]["devices"] == [{"allow": True, "access": "rwm"}]
 
