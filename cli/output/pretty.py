@@ -220,7 +220,7 @@ def node(found: Node) -> str:
         lines += [
             "Manager Status:",
             f" Address:\t\t{manager.addr}",
-            f" Raft Status:\t\t{manager.routing.reachability.capitalize()}",
+            f" Raft Status:\t\t{manager.reachability.capitalize()}",
             f" Leader:\t\t{'Yes' if manager.leader else 'No'}",
         ]
     platform = description.platform

@@ -61,7 +61,7 @@ def watched(obj: Object | None) -> Watched:
         case Node():
             manager = obj.manager_status
             of_manager = (
-                {"leader": str(manager.leader).lower(), "reachability": manager.routing.reachability}
+                {"leader": str(manager.leader).lower(), "reachability": manager.reachability}
                 if manager
                 else {}
             )
