@@ -1,9 +1,12 @@
-"""Accepts a deploy: checks its order, stages its changes, and records it as a revision, in one store transaction."""
+"""Accepts a deploy: checks its order, stages its changes, and records it as a revision, in one store transaction.
+
+What a deploy would change is known only once it is staged. Staged changes are in memory, so two cases take them back:
+a trial that fails (`_try_keeping_all_scaling`), and a deploy that must wait for its commands (`_start_pre_deploy`)."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence, Set
-from dataclasses import replace
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
 
 from manager.auth.rbac import Access, stack_of
 from manager.changes import leftovers, stacks
@@ -13,6 +16,7 @@ from manager.planner import Transaction
 from manager.releases import content as contents
 from manager.releases import history, logs, order, pre_deploy, scope
 from manager.releases.scope import Baseline
+from manager.releases.views import RevisionProgress, RevisionScope, updated, views
 from manager.state import View
 from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse, Release, RevisionContent
 from pyswarm.errors import Conflict, Invalid
@@ -28,6 +32,19 @@ from pyswarm.status.revisions import (
 
 MAX_MESSAGE = 200
 """The maximum length of a revision's commit id and of its description."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Staged:
+    """A deploy whose changes are in the transaction, but not yet in the stack's history."""
+
+    mark: int
+    """The number of changes that the transaction had before the deploy."""
+    response: DeployResponse
+    content: RevisionContent
+    """The stack with the deploy's changes."""
+    commands: tuple[str, ...]
+    """The services whose `pre_deploy` command is due, in order."""
 
 
 def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, access: Access) -> DeployResponse:
@@ -47,39 +64,97 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, acce
     if not request.dry_run and not tx.view.revisions(stack):
         history.adopt(tx, factory, stack)
     before = history.baseline(tx, factory, stack)
+    staged = _stage(tx, factory, request, before)
+    if request.dry_run:
+        return staged.response
+    revision = _new_revision(tx.view, factory, request, access, staged.content)
+    if (live := _repeated(factory, before, release, staged)) is not None:
+        revision = _note_repetition(tx, live, revision, before)
+    elif staged.commands:
+        _refuse_unjudged_atomic(before)
+        access.authorize(tx.view, tx.changes[staged.mark :])
+        revision = _start_pre_deploy(tx, factory, revision, before, staged)
+    else:
+        revision = updated(revision, RevisionProgress.of(revision).applied(tx.now))
+        revision = history.record(tx, factory, revision, before, staged.content)
+    response = replace(staged.response, stack_revision=history.summary(revision))
+    return _with_warnings(response, warnings(revision))
+
+
+def _stage(tx: Transaction, factory: ObjectFactory, request: DeployRequest, before: Baseline) -> _Staged:
     mark = len(tx.changes)
-    response = _stage(tx, factory, request, before)
+    response = _try_keeping_all_scaling(tx, factory, request, before)
+    if response is None:
+        response = _stage_keeping_later_scaling(tx, factory, request)
     content, response = _deployed(tx.view, factory, request, response)
     commands = pre_deploy.due(tx.changes[mark:], content.services)
     response = _with_warnings(response, _check_leftovers(request, before, commands))
-    if request.dry_run:
+    return _Staged(mark, response, content, commands)
+
+
+def _try_keeping_all_scaling(
+    tx: Transaction, factory: ObjectFactory, request: DeployRequest, before: Baseline
+) -> DeployResponse | None:
+    """Stage a new commit whose only effect would be to revert manual scaling, such as one that edits a README, so that
+    it changes nothing. For any other deploy, leave the transaction as it was and return None."""
+    live, mark = before.revision, len(tx.changes)
+    as_scaled = contents.with_current_scale(tx.view, request.services, before.running)
+    if live is None or as_scaled == request.services or not _is_new_commit(request.release, live):
+        return None
+    if live.declared_replicas != contents.replica_counts(request.services):
+        return None
+    response = stacks.deploy(tx, factory, replace(request, services=as_scaled))
+    if _changes_nothing(before, response, contents.snapshot(tx.view, request.stack)):
         return response
-    revision = _new_revision(tx.view, factory, request, access)
-    revision = replace(revision, services=scope.retried(tx.view.revisions(stack), contents.digest(content)))
-    if (same := _repeated(factory, before, release, response, content)) is not None:
-        same = replace(same, declared_replicas=revision.declared_replicas)
-        tx.put(same)
-        order.note_change(tx, replace(revision, number=same.number))
-        revision = same if in_progress(same) else _excusing(same, before.health.failing)
-    elif commands:
-        _refuse_unjudged_atomic(before)
-        access.authorize(tx.view, tx.changes[mark:])
-        _keep_only_new_resources(tx, mark)
-        revision = replace(revision, state="pre_deploy", pre_deploy=commands)
-        revision = pre_deploy.start(
-            tx, history.record(tx, factory, revision, before, content), content.services
-        )
-        tx.put(revision)
-    else:
-        revision = history.record(tx, factory, replace(revision, applied_at=tx.now), before, content)
-    return _with_warnings(replace(response, stack_revision=history.summary(revision)), warnings(revision))
+    tx.undo(mark)
+    return None
+
+
+def _stage_keeping_later_scaling(
+    tx: Transaction, factory: ObjectFactory, request: DeployRequest
+) -> DeployResponse:
+    """Stage the deploy with the replica counts in its files, except for services that were scaled after it started."""
+    scaled = order.scaled_since(order.of_stack(tx.view, request.stack), request.release.start)
+    services = contents.with_current_scale(tx.view, request.services, scaled)
+    notes = (
+        f"service {kept.name} was scaled after this deploy started, and keeps that scale"
+        for kept, requested in zip(services, request.services, strict=True)
+        if kept != requested
+    )
+    return _with_warnings(stacks.deploy(tx, factory, replace(request, services=services)), notes)
+
+
+def _note_repetition(
+    tx: Transaction, live: StackRevision, repetition: StackRevision, before: Baseline
+) -> StackRevision:
+    """Let the current revision stand for a deploy that repeats it. Returns that revision as the client should see it:
+    if it has ended, the services that are failing now are excused."""
+    live = replace(live, declared_replicas=repetition.declared_replicas)
+    tx.put(live)
+    order.note_change(tx, replace(repetition, number=live.number))
+    if in_progress(live):
+        return live
+    return updated(live, RevisionScope.of(live).excusing(before.health.failing))
+
+
+def _start_pre_deploy(
+    tx: Transaction, factory: ObjectFactory, revision: StackRevision, before: Baseline, staged: _Staged
+) -> StackRevision:
+    """Take back the staged changes to services, record the revision, and start its first command. After the last
+    command, `steps` applies the changes from the revision's content."""
+    _keep_only_new_resources(tx, staged.mark)
+    revision = updated(revision, RevisionProgress.of(revision).waiting_for(staged.commands))
+    revision = history.record(tx, factory, revision, before, staged.content)
+    revision = pre_deploy.start(tx, revision, staged.content.services)
+    tx.put(revision)
+    return revision
 
 
 def _new_revision(
-    view: View, factory: ObjectFactory, request: DeployRequest, access: Access
+    view: View, factory: ObjectFactory, request: DeployRequest, access: Access, content: RevisionContent
 ) -> StackRevision:
     release = request.release
-    return StackRevision(
+    revision = StackRevision(
         id="",
         stack=request.stack,
         author=access.name,
@@ -95,33 +170,8 @@ def _new_revision(
         start=order.effective_start(order.of_stack(view, request.stack), release.start),
         declared_replicas=contents.replica_counts(request.services),
     )
-
-
-def _stage(
-    tx: Transaction, factory: ObjectFactory, request: DeployRequest, before: Baseline
-) -> DeployResponse:
-    """Stage the deploy's changes. Manual scaling stays if it followed the deploy's start, or if the deploy is a commit
-    that changes nothing else."""
-    live, mark = before.revision, len(tx.changes)
-    as_scaled = contents.with_current_scale(tx.view, request.services, before.running)
-    if (
-        live is not None
-        and as_scaled != request.services
-        and _is_new_commit(request.release, live)
-        and live.declared_replicas == contents.replica_counts(request.services)
-    ):
-        response = stacks.deploy(tx, factory, replace(request, services=as_scaled))
-        if _changes_nothing(before, response, contents.snapshot(tx.view, request.stack)):
-            return response
-        tx.undo(mark)
-    scaled = order.scaled_since(order.of_stack(tx.view, request.stack), request.release.start)
-    services = contents.with_current_scale(tx.view, request.services, scaled)
-    notes = (
-        f"service {kept.name} was scaled after this deploy started, and keeps that scale"
-        for kept, requested in zip(services, request.services, strict=True)
-        if kept != requested
-    )
-    return _with_warnings(stacks.deploy(tx, factory, replace(request, services=services)), notes)
+    retried = scope.retried(view.revisions(request.stack), contents.digest(content))
+    return updated(revision, RevisionScope(awaited=retried))
 
 
 def _check_leftovers(request: DeployRequest, before: Baseline, commands: Sequence[str]) -> list[str]:
@@ -149,7 +199,7 @@ def _check_leftovers(request: DeployRequest, before: Baseline, commands: Sequenc
 def _refuse_unjudged_atomic(before: Baseline) -> None:
     """Keep `pre_deploy` commands from starting while an automatic rollback may still be needed."""
     live = before.revision
-    if live is not None and in_progress(live) and scope.guarded(live):
+    if live is not None and in_progress(live) and views(live).guarded:
         raise Conflict(
             f"stack {live.stack}: pre_deploy commands cannot start while revision {live.number} may still be rolled "
             f"back: wait for it, or cancel it with `pyswarm stack cancel {live.stack}`"
@@ -168,32 +218,23 @@ def _changes_nothing(before: Baseline, response: DeployResponse, content: Revisi
 
 
 def _repeated(
-    factory: ObjectFactory,
-    before: Baseline,
-    release: Release,
-    response: DeployResponse,
-    content: RevisionContent,
+    factory: ObjectFactory, before: Baseline, release: Release, staged: _Staged
 ) -> StackRevision | None:
     """If the deploy is no new release, return the current revision with the deploy's commit and files noted."""
     live = before.revision
-    if live is None or not _changes_nothing(before, response, content):
+    if live is None or not _changes_nothing(before, staged.response, staged.content):
         return None
     if scope.same_versions(before.recorded, before.running) != set(before.running):
         return None
     same_wait = (live.state, live.atomic, live.timeout) == ("deploying", release.atomic, release.timeout)
     if live.state != "succeeded" and not same_wait:
         return None
-    recorded, sources = contents.unpack(factory, live.content), content.sources
+    recorded, sources = contents.unpack(factory, live.content), staged.content.sources
     if _is_new_commit(release, live):
         live = history.with_content(factory, live, replace(recorded, sources=sources or recorded.sources))
     elif sources and (not recorded.sources or replace(recorded.sources, root=sources.root) != sources):
         return None
     return replace(live, live_commit=one_line(release.commit) or live.live_commit)
-
-
-def _excusing(revision: StackRevision, failing: Set[str]) -> StackRevision:
-    services = tuple(name for name in revision.services if name not in failing)
-    return replace(revision, services=services, excused=tuple(sorted(failing)))
 
 
 def _with_warnings(response: DeployResponse, notes: Iterable[str]) -> DeployResponse:

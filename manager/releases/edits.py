@@ -9,6 +9,7 @@ from manager.changes.factory import ObjectFactory
 from manager.planner import Transaction
 from manager.releases import content as contents
 from manager.releases import history, order, scope
+from manager.releases.views import RevisionScope, updated
 from pyswarm.objects import (
     GitSource,
     Service,
@@ -82,21 +83,10 @@ def _continues(last: StackRevision, new: StackRevision) -> bool:
     return (
         (last.trigger, last.author) == (new.trigger, new.author)
         and new.applied_at - last.applied_at <= SAME_DEPLOY_WINDOW
-        and not set(last.changed) & set(new.changed)
+        and RevisionScope.of(last).changed.isdisjoint(RevisionScope.of(new).changed)
     )
 
 
 def _merged(last: StackRevision, new: StackRevision) -> StackRevision:
-    still_judged = set(new.excused) & set(last.services)
-    return replace(
-        new,
-        id=last.id,
-        meta=last.meta,
-        number=last.number,
-        started_at=last.started_at,
-        changed=tuple(sorted({*last.changed, *new.changed})),
-        created=(*last.created, *new.created),
-        rescaled=(*last.rescaled, *new.rescaled),
-        services=tuple(sorted({*new.services, *still_judged})),
-        excused=tuple(sorted(set(new.excused) - still_judged)),
-    )
+    merged = updated(new, RevisionScope.of(last).merged_with(RevisionScope.of(new)))
+    return replace(merged, id=last.id, meta=last.meta, number=last.number, started_at=last.started_at)

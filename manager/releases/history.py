@@ -14,6 +14,7 @@ from manager.releases import content as contents
 from manager.releases import order, scope
 from manager.releases.outcome import health
 from manager.releases.scope import Baseline, Specs
+from manager.releases.views import RevisionRequest, RevisionScope
 from manager.state import View
 from pyswarm.api import RevisionContent
 from pyswarm.errors import NoSuchObject, NotFound
@@ -103,7 +104,8 @@ def complete_old_revisions(tx: Transaction, factory: ObjectFactory, stack: str) 
     for revision in history:
         content = contents.unpack(factory, revision.content)
         after = contents.specs_by_name(content)
-        if revision.applied_at and revision.trigger not in ("service", "image"):
+        is_edit = RevisionRequest.of(revision).edits_services
+        if revision.applied_at and not is_edit:
             declared = contents.replica_counts(content.services)
         if not revision.digest:
             changed = {name: spec for name, spec in after.items() if name in revision.changed}
@@ -113,9 +115,7 @@ def complete_old_revisions(tx: Transaction, factory: ObjectFactory, stack: str) 
                     digest=contents.digest(content),
                     automatic=revision.number in automatic,
                     created=tuple(sorted(changed.keys() - before.keys())),
-                    rescaled=()
-                    if revision.trigger in ("service", "image")
-                    else scope.rescalings(before, changed),
+                    rescaled=() if is_edit else scope.rescalings(before, changed),
                     declared_replicas=declared,
                 )
             )
@@ -160,7 +160,7 @@ def _needed(history: Sequence[StackRevision]) -> Iterable[StackRevision | None]:
         since = live.guard.since if live.guard else live.number
         earlier = [revision for revision in history if revision.number < since]
         yield from history[len(earlier) :]
-    for name in {*live.services, *live.excused, *live.changed, *scope.guarded(live)}:
+    for name in RevisionScope.of(live).involved:
         yield last_good(earlier, name)
 
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from manager.releases.scope import Health
+from manager.releases.views import RevisionProgress, RevisionScope
 from manager.state import View
 from pyswarm.objects import Reason, Service, StackRevision
 from pyswarm.specs import update_config
@@ -72,10 +73,11 @@ def _awaited(view: View, revision: StackRevision) -> list[Service]:
 def _command_outcome(
     view: View, revision: StackRevision, now: float, deadline: ProgressDeadline
 ) -> Outcome | None:
-    service, job = revision.pre_deploy[0], view.get(Service, revision.job)
+    progress = RevisionProgress.of(revision)
+    service, job = progress.commands[0], view.get(Service, progress.job)
     if job is None or job.pending_delete:
         return Outcome(reason(Code.PRE_DEPLOY_FAILED, reason(Code.PRE_DEPLOY_CANCELLED), service=service))
-    started = filter(None, (view.get(Service, id) for id in revision.started_early))
+    started = filter(None, (view.get(Service, id) for id in progress.started_early))
     outcome = _rollout_outcome(view, revision, [job, *started], now, deadline)
     if outcome is None:
         return None
@@ -100,7 +102,7 @@ def _rollout_outcome(
     if not unsettled:
         return Outcome()
     # An inherited atomic change is judged first, so that another service's failure cannot leave it unjudged.
-    inherited = revision.guard.services if revision.guard else ()
+    inherited = RevisionScope.of(revision).inherited
     unsettled = [state for state in unsettled if state.name in inherited] or unsettled
     if failed := next((state for state in unsettled if state.verdict == "failed"), None):
         return _failure(failed, failed.failure or reason(Code.ERROR, detail=failed.why))

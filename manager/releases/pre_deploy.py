@@ -9,6 +9,7 @@ from dataclasses import replace
 from manager.changes import leftovers
 from manager.changes.desired import new_service
 from manager.planner import Transaction
+from manager.releases.views import RevisionProgress, updated
 from manager.state import Changed
 from pyswarm.objects import Service, StackRevision
 from pyswarm.one_off import one_off
@@ -61,19 +62,19 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
     has no database. Missing dependencies are therefore created too, unless they must wait for another `pre_deploy`
     command."""
     by_name = {spec.name: spec for spec in specs}
-    service = by_name[revision.pre_deploy[0]]
+    progress = RevisionProgress.of(revision)
+    service = by_name[progress.commands[0]]
     dependencies = _dependencies(by_name, service.name)
     missing = {name for name in dependencies if name in by_name and tx.view.service_named(name) is None}
-    held = missing & set(revision.pre_deploy)
+    held = missing.intersection(progress.commands)
     early = sorted(name for name in missing - held if not held & _dependencies(by_name, name).keys())
     started = tuple(new_service(tx, by_name[name]).id for name in early)
     leftovers.start_after_removed(tx, started)
     awaited = (each for each in dependencies.values() if tx.view.service_named(each.service) is not None)
-    job = one_off(service, f"pre-deploy-{revision.number}-{len(revision.pre_deploy)}", service.pre_deploy)
+    job = one_off(service, f"pre-deploy-{revision.number}-{len(progress.commands)}", service.pre_deploy)
     job = replace(job, depends_on=tuple(replace(each, restart=False) for each in awaited))
-    absent = (name for name in by_name if name != service.name and tx.view.service_named(name) is None)
-    revision = replace(revision, not_started=tuple(absent))
-    return replace(revision, job=new_service(tx, job).id, started_early=(*revision.started_early, *started))
+    absent = [name for name in by_name if name != service.name and tx.view.service_named(name) is None]
+    return updated(revision, progress.command_started(new_service(tx, job).id, started, absent))
 
 
 def remove(tx: Transaction, ids: Iterable[str]) -> None:

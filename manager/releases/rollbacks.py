@@ -15,6 +15,7 @@ from manager.planner import Transaction
 from manager.releases import content as contents
 from manager.releases import history, order, rotated_secrets, scope
 from manager.releases.scope import Baseline, Specs
+from manager.releases.views import RevisionOutcome, RevisionRequest, RevisionScope, updated
 from manager.state import View
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse, RevisionContent
 from pyswarm.errors import Invalid, NoSuchObject
@@ -56,8 +57,7 @@ def rollback(
     recorded = contents.specs_by_name(contents.unpack(factory, target.content))
     origins = dict.fromkeys(recorded, target)
     if target.state == "succeeded":  # it may have succeeded beside a service that never worked
-        working = scope.same_versions(recorded, before.running) & before.health.proven
-        for name in recorded.keys() - good_services(target) - working:
+        for name in recorded.keys() - good_services(target) - before.proven(recorded):
             origins[name] = last_good(earlier, name) or last_good(undone, name) or target
     plan = _Plan(target, origins, before.running.keys() - recorded.keys(), undone, keep_secrets=keep_secrets)
     return _restore(tx, factory, plan, before, access)
@@ -67,9 +67,10 @@ def undo(
     tx: Transaction, factory: ObjectFactory, failed: StackRevision, names: Set[str], access: Access
 ) -> DeployResponse:
     """Return the named services of a failed revision to their last good versions, and remove those that it created."""
-    tx.put(replace(failed, rolled_back_by=tx.view.revisions(failed.stack)[-1].number + 1))
-    before, guard = history.baseline(tx, factory, failed.stack), failed.guard
-    since = guard.since if guard and names & set(guard.services) else failed.number
+    number = tx.view.revisions(failed.stack)[-1].number + 1
+    tx.put(updated(failed, replace(RevisionOutcome.of(failed), rolled_back_by=number)))
+    before = history.baseline(tx, factory, failed.stack)
+    since = RevisionScope.of(failed).inherited_since(names) or failed.number
     earlier, undone = _split(tx.view.revisions(failed.stack), since)
     created = {name for name in names if _was_created(name, undone)}
     origins = {name: origin for name in names - created if (origin := last_good(earlier, name))}
@@ -101,7 +102,10 @@ def _split(
 
 
 def _was_created(name: str, revisions: Sequence[StackRevision]) -> bool:
-    return next((name in revision.created for revision in revisions if name in revision.changed), False)
+    """Return whether the first of these revisions to change the service created it."""
+    return next(
+        (name in each.created for each in map(RevisionScope.of, revisions) if name in each.changed), False
+    )
 
 
 def _default_target(view: View, stack: str) -> StackRevision:
@@ -176,7 +180,7 @@ def _restored_commit(
     origins = {
         name: revision
         for revision in later
-        if revision.applied_at and revision.trigger not in ("service", "image")
+        if revision.applied_at and not RevisionRequest.of(revision).edits_services
         for name in revision.changed
     } | dict(plan.origins)
     different = restored.keys() - scope.same_versions(recorded, restored)

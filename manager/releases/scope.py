@@ -1,6 +1,7 @@
-"""Decides what a release answers for: the services that judge it, and the changes that its failure undoes.
+"""Decides what a new revision answers for, and what it takes over from the current one.
 
-All functions are pure."""
+A change to a stack first ends the current revision (`closed`), and then gets its own scope (`scoped`). All functions
+are pure. docs/contributing/architecture.md has worked examples."""
 
 from __future__ import annotations
 
@@ -8,9 +9,9 @@ from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 
 from manager.releases.content import comparable_spec
-from pyswarm.objects import Guard, Reason, Rescaling, StackRevision
+from manager.releases.views import RevisionScope, RevisionViews, updated, views
+from pyswarm.objects import Guard, Rescaling, StackRevision
 from pyswarm.specs import ServiceSpec
-from pyswarm.status.codes import Code
 from pyswarm.status.revisions import good_services
 
 Specs = Mapping[str, ServiceSpec]
@@ -39,6 +40,10 @@ class Baseline:
     running: Specs
     health: Health
 
+    def proven(self, specs: Specs) -> set[str]:
+        """Return the services that run in the version that `specs` has, and have proven to be healthy."""
+        return same_versions(specs, self.running) & self.health.proven
+
 
 def same_versions(first: Specs, second: Specs) -> set[str]:
     """Return the services that differ at most in their scale."""
@@ -63,91 +68,72 @@ def closed(baseline: Baseline, now: float) -> StackRevision | None:
     revision = baseline.revision
     if revision is None:
         return None
-    working = same_versions(baseline.recorded, baseline.running) & baseline.health.proven
-    if revision.state == "deploying":
-        state = "succeeded" if working.issuperset(revision.services) else "superseded"
-        revision = replace(revision, state=state, finished_at=now)
-    if revision.state == "superseded":
-        working -= guarded(revision)  # they stand or fall together
-    elif revision.rolled_back_by and revision.reason:
-        working -= undone(revision, revision.reason)
-    return replace(revision, worked=tuple(sorted({*revision.worked, *working})))
+    live, working = views(revision), baseline.proven(baseline.recorded)
+    if live.progress.state == "deploying":
+        state = "succeeded" if working >= live.scope.awaited else "superseded"
+        revision = updated(revision, live.progress.ended(state, now))
+    return updated(revision, live.outcome.with_worked(working - views(revision).in_doubt))
 
 
 def scoped(revision: StackRevision, baseline: Baseline, after: Specs) -> StackRevision:
-    """Return a new revision with its scope, which includes any `services` that it has.
+    """Return a new revision with its scope. It keeps awaiting any services that it already awaits.
 
-    `baseline.revision` must be `closed`."""
+    `baseline.revision` must be `closed`. `after` is the stack with the new revision's changes."""
     previous, before = baseline.revision or StackRevision(id="", state="succeeded"), baseline.running
-    changed = changed_services(before, after)
-    revision = replace(
-        revision, created=tuple(sorted(after.keys() - before.keys())), rescaled=rescalings(before, after)
-    )
-    guard = inherited_guard(previous, changed if revision.restores else changed - after.keys())
-    awaited = {*revision.services, *judged(baseline, changed, guard)} & after.keys()
-    if not changed and previous.state != "succeeded" and not (previous.restores or revision.restores):
-        # Another attempt at a release answers for that release's changes.
-        changed = set(previous.changed)
-        revision = replace(revision, created=previous.created, rescaled=previous.rescaled)
-    worked = good_services(previous) & same_versions(baseline.recorded, after)
-    return replace(
-        revision,
-        changed=tuple(sorted(changed)),
-        services=tuple(sorted(awaited)),
-        excused=tuple(sorted(after.keys() - awaited)),
-        worked=tuple(sorted({*revision.worked, *worked})),
+    new, changed = views(revision), changed_services(before, after)
+    # An atomic change needs no guard once its service is rolled back or removed.
+    guard = inherited_guard(previous, changed if new.request.is_rollback else changed - after.keys())
+    awaited = new.scope.awaited.union(judged(baseline, changed, guard)).intersection(after)
+    scope = RevisionScope(
+        awaited=awaited,
+        excused=frozenset(after) - awaited,
+        changed=frozenset(changed),
+        created=frozenset(after).difference(before),
+        rescaled=rescalings(before, after),
         guard=guard,
-        timeout=revision.timeout or (previous.timeout if guard else 0.0),
     )
+    if not changed and _is_another_attempt(new, views(previous)):
+        scope = scope.with_changes_of(RevisionScope.of(previous))
+    still_good = good_services(previous) & same_versions(baseline.recorded, after)
+    revision = updated(revision, scope, new.outcome.with_worked(still_good))
+    return replace(revision, timeout=new.request.timeout or (previous.timeout if guard else 0.0))
+
+
+def _is_another_attempt(new: RevisionViews, previous: RevisionViews) -> bool:
+    """Return whether a revision that changes nothing tries the previous one again."""
+    rollback = new.request.is_rollback or previous.request.is_rollback
+    return previous.progress.state != "succeeded" and not rollback
 
 
 def judged(baseline: Baseline, changed: Set[str], guard: Guard | None) -> set[str]:
     """Return the services that decide a release's outcome: those that it changes, those that it could break, and those
     of the previous release that it takes over."""
     names = {*changed, *baseline.health.healthy, *(guard.services if guard else ())}
-    previous = baseline.revision
-    if previous is None:
+    if baseline.revision is None:
         return names if changed else set(baseline.running)
-    if previous.state != "succeeded" and not changed:
-        return names | set(previous.services)
-    if previous.state == "superseded":
-        return names | (set(previous.services) - baseline.health.failing)
+    previous = views(baseline.revision)
+    if previous.progress.state != "succeeded" and not changed:
+        return names | previous.scope.awaited
+    if previous.progress.state == "superseded":
+        return names | (previous.scope.awaited - baseline.health.failing)
     return names
 
 
-def retried(history: Sequence[StackRevision], digest: str) -> tuple[str, ...]:
-    """If a deploy repeats the last one, and that did not succeed, return the services that had to converge."""
-    last = next(
-        (revision for revision in reversed(history) if revision.trigger in ("deploy", "web", "git")), None
-    )
-    return last.services if last and last.digest == digest and last.state in ("failed", "superseded") else ()
-
-
-def guarded(revision: StackRevision) -> set[str]:
-    """Return the services that a failure of the revision can roll back."""
-    return {
-        *(revision.changed if revision.atomic else ()),
-        *(revision.guard.services if revision.guard else ()),
-    }
+def retried(history: Sequence[StackRevision], digest: str) -> frozenset[str]:
+    """If a deploy repeats the last one, and that did not succeed, return the services that it awaited."""
+    last = next((revision for revision in reversed(history) if views(revision).request.deploys_files), None)
+    if last is None or last.digest != digest or last.state not in ("failed", "superseded"):
+        return frozenset()
+    return RevisionScope.of(last).awaited
 
 
 def inherited_guard(previous: StackRevision, released: Set[str]) -> Guard | None:
     """Return the atomic changes that the next revision takes over unjudged, except those to the `released` services."""
-    services = guarded(previous) - released
+    services = views(previous).guarded - released
     if previous.state != "superseded" or not services:
         return None
     own = Guard(since=previous.number, author=previous.author, author_id=previous.author_id)
     return replace(previous.guard or own, services=tuple(sorted(services)))
-
-
-def undone(revision: StackRevision, failure: Reason) -> set[str]:
-    """Return the services that are rolled back after this failure."""
-    inherited = set(revision.guard.services if revision.guard else ())
-    if failure.code == Code.RELEASE_CANCELLED:
-        return inherited if revision.restores else inherited | set(revision.changed)
-    own = set(revision.changed if revision.atomic else ())
-    only_own_failed = failure.argument("service") in set(revision.changed) - inherited
-    return own if only_own_failed and not own & inherited else own | inherited
 
 
 def restored_count(service: str, count: int, undone_revisions: Sequence[StackRevision]) -> int:

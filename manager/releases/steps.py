@@ -11,8 +11,9 @@ from manager.changes.factory import ObjectFactory
 from manager.planner import Transaction
 from manager.release_images.plan import refuse_lost_images
 from manager.releases import content as contents
-from manager.releases import history, order, pre_deploy, rollbacks, scope
+from manager.releases import history, order, pre_deploy, rollbacks
 from manager.releases.outcome import Outcome
+from manager.releases.views import RevisionOutcome, RevisionProgress, RevisionScope, updated, views
 from pyswarm.api import DeployResponse
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Reason, StackRevision
@@ -53,17 +54,17 @@ def conclude(
     those permissions. Raises RemovalPending if the step would create an object while an old one of the same name is
     still being removed."""
     if revision.state == "pre_deploy":
-        pre_deploy.remove(tx, [revision.job])
-        revision = replace(revision, job="")
+        progress = RevisionProgress.of(revision)
+        pre_deploy.remove(tx, [progress.job])
+        revision = updated(revision, progress.job_removed())
         failure = outcome.failure or _attempt(tx, author, lambda _: _continue(tx, factory, revision))
         if failure is not None:
-            pre_deploy.remove(tx, revision.started_early)
-            tx.put(replace(revision, state="failed", reason=failure, finished_at=tx.now))
+            pre_deploy.remove(tx, progress.started_early)
+            tx.put(_ended(revision, failure, tx.now))
         return
-    state = "succeeded" if outcome.failure is None else "failed"
-    ended = replace(revision, state=state, reason=outcome.failure, finished_at=tx.now)
+    ended = _ended(revision, outcome.failure, tx.now)
     tx.put(ended)
-    if outcome.failure is not None and (names := scope.undone(ended, outcome.failure)):
+    if names := views(ended).undone:
 
         def undo(access: Access) -> None:
             rollbacks.undo(tx, factory, ended, names, access)
@@ -71,23 +72,26 @@ def conclude(
 
         refusal = _attempt(tx, author, undo)
         if refusal is not None:
-            tx.put(replace(ended, rollback_refusal=refusal))
+            tx.put(updated(ended, replace(RevisionOutcome.of(ended), rollback_refusal=refusal)))
+
+
+def _ended(revision: StackRevision, failure: Reason | None, now: float) -> StackRevision:
+    progress = RevisionProgress.of(revision).ended("succeeded" if failure is None else "failed", now)
+    return updated(revision, progress, replace(RevisionOutcome.of(revision), failure=failure))
 
 
 def _continue(tx: Transaction, factory: ObjectFactory, revision: StackRevision) -> None:
     """Start the revision's next `pre_deploy` command or, after the last one, update its services."""
     content = contents.unpack(factory, revision.content)
-    revision = replace(revision, pre_deploy=revision.pre_deploy[1:])
-    if revision.pre_deploy:
-        tx.put(pre_deploy.start(tx, revision, content.services))
+    scope, progress = RevisionScope.of(revision), RevisionProgress.of(revision).command_succeeded()
+    if progress.commands:
+        tx.put(pre_deploy.start(tx, updated(revision, progress), content.services))
         return
     scaled = order.scaled_since(order.of_stack(tx.view, revision.stack), revision.start)
-    specs = (spec for spec in content.services if spec.name in revision.services)
+    specs = (spec for spec in content.services if spec.name in scope.awaited)
     deployed = contents.with_current_scale(tx.view, specs, scaled)
-    rescaled = tuple(change for change in revision.rescaled if change.service not in scaled)
-    pruned = set(revision.changed) - set(revision.services)
-    rollbacks.apply_stored(tx, factory, revision.stack, replace(content, services=deployed), pruned)
-    revision = replace(revision, state="deploying", applied_at=tx.now, started_early=(), rescaled=rescaled)
+    rollbacks.apply_stored(tx, factory, revision.stack, replace(content, services=deployed), scope.removed)
+    revision = updated(revision, progress.applied(tx.now), scope.without_rescaling(scaled))
     content = replace(contents.snapshot(tx.view, revision.stack), sources=content.sources)
     tx.put(history.with_content(factory, revision, content))
 
