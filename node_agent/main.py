@@ -19,25 +19,13 @@ from pathlib import Path
 from typing import Any
 
 from node_agent import address_change, shutdown
-from node_agent.archive.container_rootfs import ContainerFiles
-from node_agent.archive.files import Files
 from node_agent.bundles.cache import BundleCache
 from node_agent.cluster_settings import ClusterSettings
-from node_agent.commands.after_cleanup import after_cleanup
-from node_agent.commands.containers import ContainerCommands
-from node_agent.commands.dockerd import DockerCommands
-from node_agent.commands.images.handlers import image_handlers
-from node_agent.commands.machine import MachineCommands
-from node_agent.commands.node import NodeCommands
-from node_agent.commands.paths import PathCommands
-from node_agent.commands.proxy import ProxyCommands
-from node_agent.commands.run import Commands
-from node_agent.commands.volumes import VolumeCommands
+from node_agent.commands.assembly import node_commands
 from node_agent.description import describe
 from node_agent.description_monitor import DescriptionMonitor
 from node_agent.docker_socket.docker_relay import DockerRelay
 from node_agent.fence import Fence
-from node_agent.health import as_struct
 from node_agent.health.report import HealthMonitor
 from node_agent.health.stalls import StallDetector
 from node_agent.health.usage import MachineUsage
@@ -59,8 +47,7 @@ from node_agent.proxy.service import Proxy
 from node_agent.runtime import cdi, memory
 from node_agent.runtime.oci import Conmon
 from node_agent.runtime.oom_ranking import OomRanking
-from node_agent.sandbox.builds import SandboxedBuilds, clean_sandboxes
-from node_agent.sandbox.limits import BuildCgroups, Limits
+from node_agent.sandbox.builds import clean_sandboxes
 from node_agent.session.lifecycle import Session
 from node_agent.session.listener import NodeListener
 from node_agent.session.registration import NodeRegistration
@@ -69,10 +56,10 @@ from node_agent.session.requests import RequestServer
 from node_agent.session.tasks import Outbox, TaskSync
 from node_agent.storage.task_storage import Storage
 from node_agent.stream_handlers import StreamHandlers
-from node_agent.task.containers import Containers
 from node_agent.task.offline_restart import ManagerLink
 from node_agent.threads import ThreadPool, in_thread
 from node_agent.volumes.freeze import VolumeFreezer
+from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.store import remove_tree
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
@@ -115,7 +102,11 @@ SPANS = {
 
 
 class Agent:
-    """Wires together and runs the components of a node's agent."""
+    """Wires together and runs the components of a node's agent.
+
+    The constructor creates the components in the order of their dependencies. Two of those run backwards, and are
+    callbacks: image collection asks the worker what is in use, and the worker calls the fence and the OOM ranking.
+    `run` adopts the containers, and only then creates the parts that accept requests."""
 
     def __init__(self, config: NodeConfig) -> None:
         self._settings = NodeSettings(config)
@@ -129,7 +120,8 @@ class Agent:
         for directory in (self._paths.state, self._paths.run):
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._connection = ManagerConnection(self._clock)
-        self._outbox = Outbox()
+
+        # The machine.
         self._stalls = StallDetector(self._paths.state, self._clock)
         self._runtime = Conmon(
             self._paths,
@@ -142,25 +134,20 @@ class Agent:
         description = replace(
             describe(config, self._runtime.cgroup, cdi.read()), findings=self._health.findings()
         )
-        node = Node(
+        node = self._node = Node(
             id=config.node_id,
             spec=NodeSpec(name=description.hostname),
             description=description,
             data_path_addr=config.data_path_addr,
         )
-        access = RegistryAccess(
-            insecure=config.insecure_registries,
-            mirrors=config.registry_mirrors,
-            proxy=config.http_proxy,
-            no_proxy=config.no_proxy,
-        )
-        self._direct = PeerTransfers(config.certs, self._data_path, self._clock)
-        self._direct_images = DirectImages(self._direct)
+
+        # What tasks need: images, storage, networks and logs.
+        self._peers = PeerTransfers(config.certs, self._data_path, self._clock)
+        self._direct_images = DirectImages(self._peers)
         self._images = Images(
             self._paths,
-            access=access,
+            access=_registry_access(config),
             clock=self._clock,
-            # The worker needs the images to run tasks, so it is created after them.
             users=ImageUsers(self._images_in_use, lambda: self._worker.release_images()),
             fetch=partial(self._direct_images.fetch, self._connection.fetch_image),
             build_memory_limit=memory.build_limit(self._runtime.layout, self._runtime.oom_scale.memory),
@@ -175,7 +162,10 @@ class Agent:
         )
         self._proxy = Proxy(self._paths.run / "proxy", self._paths.access_log, self._network.open_to_proxy)
         self._logs = Logs(self._paths, clock=self._clock)
-        self._managers = ManagerLink(
+
+        # The worker, which runs the tasks, and the components that watch them.
+        self._outbox = Outbox()
+        self._manager_link = ManagerLink(
             self._connection.heartbeat,
             lambda task_id: self._fence.forbids(task_id) or clones.is_clone(config.run),
         )
@@ -188,12 +178,11 @@ class Agent:
             bundles=BundleCache(self._paths.state / "bundles", self._connection.fetch_bundle),
             network=timed(self._network, SPANS),
             clock=self._clock,
-            report=self._report,
-            managers=self._managers,
+            report=self._on_task_status,
+            managers=self._manager_link,
             proxy=self._proxy,
             disk_stalled=self._stalls.excuses,
         )
-        self._node = node
         self._housekeeping = Housekeeping(
             self._paths,
             self._worker,
@@ -212,6 +201,8 @@ class Agent:
             self._worker.stop_task,
             self._runtime.kill_command,
         )
+
+        # The node as a member of the cluster.
         self._description = DescriptionMonitor(
             description,
             connection=self._connection,
@@ -239,97 +230,10 @@ class Agent:
     def _config(self) -> NodeConfig:
         return self._settings.current
 
-    def _report(self, update: TaskStatusUpdate) -> None:
+    def _on_task_status(self, update: TaskStatusUpdate) -> None:
         self._outbox.put(update)
         self._fence.task_changed()
         self._oom_ranking.task_changed()
-
-    def _new_freezer(self) -> VolumeFreezer:
-        return VolumeFreezer(self._paths.run / "still", self._storage.uses.users_of, self._worker)
-
-    def _session(self) -> Session:
-        images, library = self._images, self._images.store.library
-        container_files = ContainerFiles(self._paths, self._worker, images.for_tasks, self._storage)
-        containers = Containers(
-            container_files, self._worker, self._runtime, images.for_tasks, images.builds.builder
-        )
-        handlers = (
-            image_handlers(
-                images,
-                self._paths,
-                self._direct_images,
-                self._network.host_address,
-                self._worker.tasks_per_image,
-            ),
-            SandboxedBuilds(
-                self._paths,
-                library,
-                images.transfer.archives,
-                images.collection.budget,
-                images.collection.directories,
-                self._network,
-                BuildCgroups(self._runtime.layout, self._paths.cgroup_parent, self._runtime.uses_systemd),
-                Limits(memory=self._runtime.oom_scale.memory // 2),
-                self._clock,
-            ).handlers(),
-            VolumeCommands(self._storage, self._worker.removal, self._worker.tasks).handlers(),
-            PathCommands(self._storage).handlers(),
-            DockerCommands(self._paths.state, library, images.transfer.archives, self._storage).handlers(),
-            MachineCommands(
-                library,
-                images.store.listing,
-                images.collection.cleaner,
-                self._storage,
-                lambda request: [*map(as_struct, self._stalls.findings), *self._health.examine(request)],
-            ).handlers(),
-            NodeCommands(self._config, self._settings.save, self._network).handlers(),
-            ProxyCommands(self._paths.access_log).handlers(),
-            ContainerCommands(
-                self._storage,
-                Files(container_files, self._paths.engine_socket),
-                containers,
-                self._runtime.kill,
-                self._worker.restart,
-                self._worker.set_stop_options,
-            ).handlers(),
-        )
-        with_reserve = map(self._reserve.lend_to, handlers)
-        commands = Commands(*(after_cleanup(each, self._worker.wait_for_cleanup) for each in with_reserve))
-        streams = StreamHandlers(self._runtime, self._logs, commands, self._worker.added_groups)
-        self._local_control = LocalControl(
-            config=self._config,
-            node=self._node,
-            worker=self._worker,
-            storage=self._storage,
-            reserve=self._reserve,
-            path_reports=self._network.path_reports,
-            streams=streams,
-            commands=commands,
-        )
-        return Session(
-            self._connection,
-            registration=NodeRegistration(self._settings, self._description, self._worker),
-            listener=NodeListener(
-                settings=self._settings,
-                cluster_settings=self._cluster_settings,
-                description=self._description,
-                identity=self._identity,
-                docker_relay=self._docker_relay,
-                fence=self._fence,
-                manager_link=self._managers,
-                worker=self._worker,
-                clock=self._clock,
-            ),
-            tasks=TaskSync(self._worker, self._outbox),
-            requests=RequestServer(streams),
-            reports=(
-                partial(usage_reports, self._worker, self._runtime, MachineUsage(self._config.state)),
-                self._description.reports.stream,
-                partial(proxy_reports, self._proxy),
-                partial(path_reports, self._network),
-            ),
-            clock=self._clock,
-        )
 
     def _data_path(self) -> tuple[str, int]:
         """Return the address and port at which other nodes send overlay traffic to this node."""
@@ -363,15 +267,10 @@ class Agent:
             await self._images.start()
             async with self._worker:
                 gc.freeze()
-                self._storage.moves.freezer = self._new_freezer()
-                await self._storage.moves.freezer.recover()
-                await self._storage.moves.recover()
-                self._storage.moves.direct = self._direct
-                session = self._session()
+                session, local_control = self._new_servers(await self._recover_volumes())
+                parts = self._parts(session, local_control)
                 async with asyncio.TaskGroup() as group:
-                    work = [
-                        group.create_task(restart_on_resource_error(part)) for part in self._parts(session)
-                    ]
+                    work = [group.create_task(restart_on_resource_error(part)) for part in parts]
                     await stop.wait()
                     if await asyncio.to_thread(daemons.is_shutting_down):
                         log.info("the machine is shutting down: stopping its containers")
@@ -385,7 +284,79 @@ class Agent:
             await self._network.stop(remove=False)
             self._runtime.close()
 
-    def _parts(self, session: Session) -> Sequence[Part]:
+    async def _recover_volumes(self) -> VolumeMoves:
+        """Finish the snapshots and moves that the previous agent left, and return the component for new ones."""
+        users = self._storage.uses.users_of
+        freezer = VolumeFreezer(self._paths.run / "still", users, self._worker)
+        moves = VolumeMoves(
+            self._paths.state / "volumes",
+            users,
+            self._clock,
+            freezer=freezer,
+            peers=self._peers,
+            trash=self._storage.trash,
+        )
+        await freezer.recover()
+        await moves.recover()
+        return moves
+
+    def _new_servers(self, moves: VolumeMoves) -> tuple[Session, LocalControl]:
+        """Return the two ways in which requests reach this node: from a manager, and from the local socket."""
+        commands = node_commands(
+            paths=self._paths,
+            settings=self._settings,
+            worker=self._worker,
+            runtime=self._runtime,
+            images=self._images,
+            direct_images=self._direct_images,
+            storage=self._storage,
+            moves=moves,
+            network=self._network,
+            reserve=self._reserve,
+            health=self._health,
+            stalls=self._stalls,
+            clock=self._clock,
+        )
+        streams = StreamHandlers(self._runtime, self._logs, commands, self._worker.added_groups)
+        local_control = LocalControl(
+            config=self._config,
+            node=self._node,
+            worker=self._worker,
+            storage=self._storage,
+            reserve=self._reserve,
+            path_reports=self._network.path_reports,
+            streams=streams,
+            commands=commands,
+        )
+        return self._new_session(streams), local_control
+
+    def _new_session(self, streams: StreamHandlers) -> Session:
+        return Session(
+            self._connection,
+            registration=NodeRegistration(self._settings, self._description, self._worker),
+            listener=NodeListener(
+                settings=self._settings,
+                cluster_settings=self._cluster_settings,
+                description=self._description,
+                identity=self._identity,
+                docker_relay=self._docker_relay,
+                fence=self._fence,
+                manager_link=self._manager_link,
+                worker=self._worker,
+                clock=self._clock,
+            ),
+            tasks=TaskSync(self._worker, self._outbox),
+            requests=RequestServer(streams),
+            reports=(
+                partial(usage_reports, self._worker, self._runtime, MachineUsage(self._config.state)),
+                self._description.reports.stream,
+                partial(proxy_reports, self._proxy),
+                partial(path_reports, self._network),
+            ),
+            clock=self._clock,
+        )
+
+    def _parts(self, session: Session, local_control: LocalControl) -> Sequence[Part]:
         """Return the loops that run for as long as the agent does."""
         parts: list[Part] = [
             session.run,
@@ -393,7 +364,7 @@ class Agent:
             self._settings.run,
             lambda: self._stalls.run(self._description.reports.update),
             self._reserve.run,
-            self._local_control.serve,
+            local_control.serve,
             self._oom_ranking.run,
             self._proxy.run,
             self._identity.run,
@@ -432,6 +403,15 @@ class Agent:
         self._runtime.close()
         if purge:
             await asyncio.to_thread(shutil.rmtree, self._paths.state, True)
+
+
+def _registry_access(config: NodeConfig) -> RegistryAccess:
+    return RegistryAccess(
+        insecure=config.insecure_registries,
+        mirrors=config.registry_mirrors,
+        proxy=config.http_proxy,
+        no_proxy=config.no_proxy,
+    )
 
 
 async def restart_on_resource_error(part: Part) -> None:

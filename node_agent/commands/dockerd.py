@@ -19,7 +19,6 @@ from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.images.store.library import Library
 from node_agent.images.transfer.archive import Archives
 from node_agent.storage import confined
-from node_agent.storage.task_storage import Storage
 from node_agent.threads import entered, in_thread
 from node_agent.volumes.docker_volumes import DockerVolumes
 from pyswarm.api import node_commands as ask
@@ -29,12 +28,12 @@ from pyswarm.validation.validate import MAX_SECRET
 
 
 class DockerCommands:
-    def __init__(self, state: Path, library: Library, archives: Archives, storage: Storage) -> None:
+    def __init__(self, state: Path, library: Library, archives: Archives, volumes: DockerVolumes) -> None:
         """Create the handlers. `state` is the agent's state directory."""
         self._scratch = state / "scratch"
         self._library = library
         self._archives = archives
-        self._volumes = DockerVolumes(state / "volumes", storage)
+        self._volumes = volumes
 
     def handlers(self) -> Handlers:
         return {

@@ -9,10 +9,10 @@ from pathlib import Path
 
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.storage.project import record
-from node_agent.storage.task_storage import Storage
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.copy import TAR, digest
+from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.programs import output
 from pyswarm.api import node_commands as ask
 from pyswarm.bundles import CONTENT
@@ -21,8 +21,8 @@ from pyswarm.host.path_status import path_status
 
 
 class PathCommands:
-    def __init__(self, storage: Storage) -> None:
-        self._storage = storage
+    def __init__(self, moves: VolumeMoves) -> None:
+        self._moves = moves
 
     def handlers(self) -> Handlers:
         return {
@@ -33,35 +33,34 @@ class PathCommands:
         }
 
     async def _copy(self, request: ask.CopyPaths, exchange: Exchange) -> ask.Nothing:
-        moves = self._storage.moves
         await in_thread(self._require_new, request.name)
         sources = {Path(subpath): Path(source).resolve() for subpath, source in request.sources.items()}
         if any(subpath.is_absolute() or ".." in subpath.parts for subpath in sources):
             raise Invalid(f"volume {request.name}: a subpath must be relative, without `..`")
-        await moves.make_space(request.name, sum([await disk.usage(source) for source in sources.values()]))
-        async with moves.receive_locally(request.name) as directory:
+        await self._moves.make_space(
+            request.name, sum([await disk.usage(source) for source in sources.values()])
+        )
+        async with self._moves.receive_locally(request.name) as directory:
             for subpath, source in sources.items():
                 target, before = directory / subpath, await digest(source)
                 await in_thread(target.parent.mkdir, parents=True, exist_ok=True)
                 await output("cp", "--archive", "--reflink=auto", "-T", str(source), str(target))
                 if await digest(source) != before:
                     raise Conflict(f"{source} changed during the copy: stop the program that writes to it")
-        await moves.settle(request.name, request.labels)
+        await self._moves.settle(request.name, request.labels)
         return {}
 
     async def _fill(self, request: ask.FillVolume, exchange: Exchange) -> ask.Nothing:
         await in_thread(self._require_new, request.name)
         pieces = ((TAR, data) async for _, data in exchange.parts())
-        await self._storage.moves.receive(request.name, "filled", "", pieces)
-        await self._storage.moves.settle(request.name, request.labels)
-        await _record_uploader(
-            await in_thread(self._storage.moves.data, request.name), request.uid, request.gid
-        )
+        await self._moves.receive(request.name, "filled", "", pieces)
+        await self._moves.settle(request.name, request.labels)
+        await _record_uploader(await in_thread(self._moves.data, request.name), request.uid, request.gid)
         return {}
 
     def _require_new(self, name: str) -> None:
         try:
-            self._storage.moves.data(name)
+            self._moves.data(name)
         except NotFound:
             return
         raise Conflict(f"volume {name} already exists on this node")

@@ -16,6 +16,7 @@ from node_agent.volumes import disk
 from node_agent.volumes.backup import BackupJob
 from node_agent.volumes.copy import TAR
 from node_agent.volumes.freeze import FreezeHooks
+from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.store import LocalVolume
 from node_agent.volumes.uses import VolumeUse
 from pyswarm.api import node_commands as ask
@@ -31,6 +32,7 @@ class VolumeCommands:
     def __init__(
         self,
         storage: Storage,
+        moves: VolumeMoves,
         removal: Callable[[Collection[str]], Awaitable[None]],
         tasks: Callable[[], Mapping[str, Task]],
     ) -> None:
@@ -41,6 +43,7 @@ class VolumeCommands:
         """
         self._tasks = tasks
         self._storage = storage
+        self._moves = moves
         self._removal = removal
 
     def handlers(self) -> Handlers:
@@ -126,15 +129,15 @@ class VolumeCommands:
     # ------------------------------------------------------------------------------ moving
 
     async def _measure(self, request: ask.MeasureVolume, exchange: Exchange) -> int:
-        return await disk.usage(await in_thread(self._storage.moves.data, request.name))
+        return await disk.usage(await in_thread(self._moves.data, request.name))
 
     async def _make_space(self, request: ask.MakeSpace, exchange: Exchange) -> ask.Nothing:
-        await self._storage.moves.make_space(request.name, request.size)
+        await self._moves.make_space(request.name, request.size)
         return {}
 
     async def _snapshot(self, request: ask.SnapshotVolumes, exchange: Exchange) -> ask.Nothing:
         hooks = {name: _freeze_hooks(freeze) for name, freeze in request.hooks.items()}
-        async with self._storage.moves.snapshot(
+        async with self._moves.snapshot(
             request.number, request.since, hooks, blocks=request.blocks
         ) as frozen:
             await exchange.send(str(frozen).encode())
@@ -143,12 +146,12 @@ class VolumeCommands:
         return {}
 
     async def _settle_group(self, request: ask.SettleVolumes, exchange: Exchange) -> Mapping[str, str]:
-        return await self._storage.moves.settle_group(request.labels, request.copied)
+        return await self._moves.settle_group(request.labels, request.copied)
 
     async def _send(self, request: ask.SendVolume, exchange: Exchange) -> ask.Nothing:
         freeze = None if request.still is None else _freeze_hooks(request.still)
         to = Target(node=request.to, at=request.at) if request.at else None
-        sent = self._storage.moves.send(
+        sent = self._moves.send(
             request.name,
             request.number,
             request.since,
@@ -163,42 +166,43 @@ class VolumeCommands:
         return {}
 
     async def _receive(self, request: ask.ReceiveVolume, exchange: Exchange) -> ask.Nothing:
-        moves, parts = self._storage.moves, exchange.parts()
+        parts = exchange.parts()
         if request.source:
-            await moves.receive_from(
+            await self._moves.receive_from(
                 request.source, request.name, request.number, request.since, parts, blocks=request.blocks
             )
         else:
-            await moves.receive(request.name, request.number, request.since, parts, blocks=request.blocks)
+            await self._moves.receive(
+                request.name, request.number, request.since, parts, blocks=request.blocks
+            )
         return {}
 
     async def _digest(self, request: ask.DigestVolume, exchange: Exchange) -> ask.Digest:
-        digest = await self._storage.moves.digest(
+        digest = await self._moves.digest(
             request.name, arriving=request.arriving, links=request.links, of=request.of
         )
         return {"digest": digest}
 
     async def _settle(self, request: ask.SettleVolume, exchange: Exchange) -> ask.Settled:
-        return {"kept": await self._storage.moves.settle(request.name, request.labels, request.copied)}
+        return {"kept": await self._moves.settle(request.name, request.labels, request.copied)}
 
     async def _keep_replica(self, request: ask.KeepReplica, exchange: Exchange) -> ask.Nothing:
-        await asyncio.to_thread(self._storage.moves.keep_replica, request.name)
+        await asyncio.to_thread(self._moves.keep_replica, request.name)
         return {}
 
     async def _discard(self, request: ask.DiscardVolume, exchange: Exchange) -> ask.Nothing:
-        await self._storage.moves.discard(request.name)
+        await self._moves.discard(request.name)
         return {}
 
     # ------------------------------------------------------------------------------ backups
 
     async def _save(self, request: ask.SaveVolume, exchange: Exchange) -> ask.Nothing:
-        moves = self._storage.moves
         hooks = {
             name: _freeze_hooks(freeze)
             for name, freeze in {request.name: request.still, **request.others}.items()
         }
-        archives = moves.backups.archive(
-            {name: await in_thread(moves.data, name) for name in hooks}, moves.hold(hooks)
+        archives = self._moves.backups.archive(
+            {name: await in_thread(self._moves.data, name) for name in hooks}, self._moves.hold(hooks)
         )
         async with aclosing(archives) as pieces:
             async for name, data in pieces:
@@ -207,8 +211,8 @@ class VolumeCommands:
 
     async def _load(self, request: ask.LoadVolume, exchange: Exchange) -> ask.Settled:
         pieces = ((TAR, data) async for data in exchange.received())
-        await self._storage.moves.receive(request.name, "loaded", "", pieces)
-        return {"kept": await self._storage.moves.settle(request.name, request.labels)}
+        await self._moves.receive(request.name, "loaded", "", pieces)
+        return {"kept": await self._moves.settle(request.name, request.labels)}
 
     async def _back_up(self, request: ask.BackUpVolume, exchange: Exchange) -> ask.BackedUp:
         done = await self._back_up_group(ask.BackUpVolumes(volumes=(request.arguments(),)), exchange)
@@ -217,13 +221,13 @@ class VolumeCommands:
         return {"snapshot": done["snapshots"][0]}
 
     async def _back_up_group(self, request: ask.BackUpVolumes, exchange: Exchange) -> ask.GroupBackedUp:
-        moves, volumes = self._storage.moves, [ask.read(ask.BackUpVolume, each) for each in request.volumes]
+        volumes = [ask.read(ask.BackUpVolume, each) for each in request.volumes]
         jobs = [
             BackupJob(
                 repository=Repository(
                     to=volume.to, secret=volume.secret, volume=volume.name, series=volume.series
                 ),
-                data=await in_thread(moves.data, volume.name),
+                data=await in_thread(self._moves.data, volume.name),
                 keep=volume.keep,
                 provisional=volume.provisional,
                 expects_repository=volume.expects_repository,
@@ -231,11 +235,13 @@ class VolumeCommands:
             for volume in volumes
         ]
         freezes: list[float] = []
-        freeze = moves.hold({volume.name: _freeze_hooks(volume.still) for volume in volumes}, freezes.append)
-        snapshots, errors = await moves.backups.save(jobs, freeze), list[str]()
+        freeze = self._moves.hold(
+            {volume.name: _freeze_hooks(volume.still) for volume in volumes}, freezes.append
+        )
+        snapshots, errors = await self._moves.backups.save(jobs, freeze), list[str]()
         for job in jobs:  # Prune last: the previous backups must stay until all volumes have a newer one.
             try:
-                await moves.backups.prune(job)
+                await self._moves.backups.prune(job)
             except Invalid as error:
                 errors.append(str(error))
         return {"snapshots": snapshots, "freeze": sum(freezes), "prune_error": next(iter(errors), "")}
@@ -243,7 +249,7 @@ class VolumeCommands:
     async def _list_backups(self, request: ask.ListBackups, exchange: Exchange) -> Sequence[ask.Backup]:
         repository = Repository(to=request.to, secret=request.secret, volume=request.name)
         try:
-            return await self._storage.moves.backups.list(repository)
+            return await self._moves.backups.list(repository)
         except Invalid as error:
             if is_missing(error):
                 raise NotFound(f"volume {request.name}: no backup repository was found: {error}") from None
@@ -253,11 +259,11 @@ class VolumeCommands:
         repository = Repository(
             to=request.to, secret=request.secret, volume=request.name, series=request.series
         )
-        return await self._storage.moves.backups.verify(repository, request.snapshot)
+        return await self._moves.backups.verify(repository, request.snapshot)
 
     async def _restore(self, request: ask.RestoreVolume, exchange: Exchange) -> ask.Restored:
         repository = Repository(to=request.to, secret=request.secret, volume=request.name)
-        return {"series": await self._storage.moves.restore(repository, request.snapshot, request.number)}
+        return {"series": await self._moves.restore(repository, request.snapshot, request.number)}
 
 
 def _freeze_hooks(freeze: ask.Still) -> FreezeHooks:

@@ -23,7 +23,6 @@ from node_agent.storage.task_mounts import TaskMounts, refuse_duplicates
 from node_agent.threads import in_thread
 from node_agent.volumes import VolumeStore
 from node_agent.volumes.copies import VolumeCopies
-from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.trash import Trash
 from node_agent.volumes.uses import VolumeUses
 from pyswarm.clock import Clock, SystemClock
@@ -45,7 +44,6 @@ class Storage:
         self.trash = Trash(paths.state / "volumes", self._clock)
         self.uses = VolumeUses(paths, self._volumes, self.trash)
         self.copies = VolumeCopies(paths.state / "volumes", self._clock)
-        self.moves = VolumeMoves(paths.state / "volumes", self.uses.users_of, self._clock, self.trash)
         self._mounts = TaskMounts(paths, self._volumes, self.uses, self.copies, self._clock)
         self._project = ProjectMounts(paths, self._volumes)
         self._files = TaskFiles(paths, node)

@@ -15,11 +15,12 @@ from pathlib import Path
 from urllib.parse import quote
 
 from node_agent.storage import mounts
-from node_agent.storage.task_storage import Storage
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.copy import VolumeReceiver, VolumeSender, digest, flush
+from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.store import check_name, empty_directory, remove_tree
+from node_agent.volumes.uses import VolumeUses
 from pyswarm.api import node_commands as ask
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, Invalid
@@ -27,11 +28,12 @@ from pyswarm.remote import dockerd
 
 
 class DockerVolumes:
-    def __init__(self, root: Path, storage: Storage) -> None:
+    def __init__(self, root: Path, moves: VolumeMoves, uses: VolumeUses) -> None:
         """Set up copying of volumes between pyswarm and the local Docker daemon. `root` is the directory of the node's
         pyswarm volumes."""
         self._root = root
-        self._storage = storage
+        self._moves = moves
+        self._uses = uses
         self._locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
         """One lock per Docker volume, so that an interrupted transfer has finished before the next one begins."""
 
@@ -42,21 +44,20 @@ class DockerVolumes:
         The copy is stored next to the current data of the pyswarm volume `request.name`, and does not yet replace that
         data.
         """
-        moves = self._storage.moves
         async with self._locks[request.docker_name]:
             source = await _directory(request.socket, request.docker_name)
             if request.final:
                 await _require_unused(request.socket, request.docker_name)
             if not request.since:
-                await moves.make_space(request.name, await disk.usage(source))
+                await self._moves.make_space(request.name, await disk.usage(source))
             notes = await self._notes(request.name, fresh=not request.since)
             sender = VolumeSender(source, notes / "sent", blocks=True)
             async with aclosing(
                 sender.send(request.number, request.since, in_use=not request.final)
             ) as pieces:
-                await moves.receive(request.name, request.number, request.since, pieces, blocks=True)
+                await self._moves.receive(request.name, request.number, request.since, pieces, blocks=True)
             if request.final:
-                if await digest(source) != await moves.digest(request.name, arriving=True):
+                if await digest(source) != await self._moves.digest(request.name, arriving=True):
                     raise Conflict(_DIFFERS.format(request.docker_name))
                 await _require_unused(request.socket, request.docker_name)
                 await asyncio.to_thread(remove_tree, notes)
@@ -66,7 +67,7 @@ class DockerVolumes:
         """Return whether the files of this node's volume have the same metadata as those of the Docker volume."""
         theirs = await digest(await _directory(request.socket, request.docker_name))
         try:
-            return theirs == await digest(await in_thread(self._storage.moves.data, request.name))
+            return theirs == await digest(await in_thread(self._moves.data, request.name))
         except Invalid:  # a file vanished while it was listed
             return False
 
@@ -78,9 +79,9 @@ class DockerVolumes:
         volumes.
         """
         async with self._locks[request.docker_name]:
-            source = await in_thread(self._storage.moves.data, request.name)
+            source = await in_thread(self._moves.data, request.name)
             await _require_unused(request.socket, request.docker_name)
-            if request.final and (users := await in_thread(self._storage.uses.users_of, request.name)):
+            if request.final and (users := await in_thread(self._uses.users_of, request.name)):
                 raise Conflict(f"volume {request.name} is in use on this node by {', '.join(users)}")
             target = await _create_spare(request.socket, request.docker_name, request.spare)
             if not request.since:

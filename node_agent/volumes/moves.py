@@ -62,21 +62,27 @@ class VolumeMoves:
     """Sends and receives this node's volumes."""
 
     def __init__(
-        self, root: Path, users: Callable[[str], Sequence[str]], clock: Clock, trash: Trash | None = None
+        self,
+        root: Path,
+        users: Callable[[str], Sequence[str]],
+        clock: Clock,
+        *,
+        freezer: VolumeFreezer,
+        peers: PeerTransfers,
+        trash: Trash | None = None,
     ) -> None:
         """Set up transfers for the volumes in the directory `root`.
 
-        `users` takes a volume's name, and returns the tasks on this node that use it."""
+        `users` takes a volume's name, and returns the tasks on this node that use it. `freezer` pauses them for
+        snapshots, and `peers` makes direct connections to other nodes."""
         self._root = root
         self._store = VolumeStore(root)
         self.backups = VolumeBackups(root, trash)
         self._trash = trash
         self._users = users
         self._clock = clock
-        self.freezer: VolumeFreezer | None = None
-        """Pauses containers for snapshots. None until the worker has started."""
-        self.direct: PeerTransfers | None = None
-        """Makes direct connections to other nodes for transfers. None until the agent is running."""
+        self._freezer = freezer
+        self._peers = peers
         self._receive_locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
         """One lock per volume, so that an interrupted transfer finishes before anything else touches the
         incoming copy.
@@ -164,22 +170,20 @@ class VolumeMoves:
         else:
             raise Unavailable(f"cannot send the snapshot of volume {name}: this node no longer has it")
         connection = None
-        if to is not None and self.direct is not None:
-            connection = await self.direct.connect(to, name, number)
+        if to is not None:
+            connection = await self._peers.connect(to, name, number)
         if connection is None:
             async with preparing as prepared, aclosing(sender.pieces(prepared)) as pieces:
                 async for piece in pieces:
                     yield piece
-        elif self.direct is not None:
+        else:
             with connection, suppress(Unavailable):  # the receiver reports the cause
                 async with preparing as prepared:
-                    await self.direct.send(connection, sender, prepared)
+                    await self._peers.send(connection, sender, prepared)
 
     def hold(self, hooks: Mapping[str, FreezeHooks], report: Callable[[float], object] = float) -> Freeze:
         """Return a function that pauses the containers which use these volumes; see `VolumeFreezer.hold`."""
-        if self.freezer is None:
-            raise Unavailable("the agent is still starting: try again in a moment")
-        return partial(self.freezer.hold, hooks, report)
+        return partial(self._freezer.hold, hooks, report)
 
     async def restore(self, repository: Repository, snapshot: str, number: str = "") -> str:
         """Download a backup into a directory next to the volume's data. A later call to `settle` swaps it into place.
@@ -233,16 +237,15 @@ class VolumeMoves:
     ) -> None:
         """Receive a volume's data over a direct connection from `node`. If that node cannot connect, read the data from
         `pieces`, which the manager relays."""
-        assert self.direct is not None, "the agent is running"
         async with (
-            self.direct.expect(ExpectedTransfer(node=node, name=name, number=number)) as arrival,
+            self._peers.expect(ExpectedTransfer(node=node, name=name, number=number)) as arrival,
             self._receiving(name, number, since, blocks) as receiver,
             run_concurrently(anext(pieces, None)) as (first,),
         ):
             await until_first(first, arrival)
             if arrival.done():
                 await receiver.prepare(whole=not since)
-                await self.direct.receive(arrival.result(), receiver)
+                await self._peers.receive(arrival.result(), receiver)
             elif (piece := first.result()) is None:
                 raise Unavailable("the connection between the nodes was lost before the transfer began")
             else:

@@ -14,11 +14,10 @@ import pytest
 
 from node_agent.commands.dockerd import compare_bind, read_secret
 from node_agent.volumes.docker_volumes import DockerVolumes
-from node_agent.volumes.moves import VolumeMoves
 from pyswarm.api import node_commands as ask
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid
 from tests.recorded_docker import serving
+from tests.volume_moves import volume_moves
 
 pytestmark = pytest.mark.root
 
@@ -32,9 +31,9 @@ class Machine:
         self.running: list[Any] = []
         self.theirs = Path(self.create("data", {})["Mountpoint"])
         self.ours = directory / "volumes/data/_data"
-        self.moves = VolumeMoves(directory / "volumes", lambda name: (), SystemClock())
-        storage: Any = SimpleNamespace(moves=self.moves, uses=SimpleNamespace(users_of=lambda name: ()))
-        self.volumes = DockerVolumes(directory / "volumes", storage)
+        self.moves = volume_moves(directory / "volumes")
+        uses: Any = SimpleNamespace(users_of=lambda name: ())
+        self.volumes = DockerVolumes(directory / "volumes", self.moves, uses)
 
     def create(self, name: str, labels: Any) -> Any:
         path = self.directory / "docker" / name / "_data"

@@ -12,11 +12,11 @@ import pytest
 
 from node_agent.peer_transfer import ExpectedTransfer, PeerTransfers, Target
 from node_agent.volumes.copy import VolumeReceiver, VolumeSender, digest
-from node_agent.volumes.moves import VolumeMoves
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.transport import pki
+from tests.volume_moves import volume_moves
 
 pytestmark = pytest.mark.root
 
@@ -123,8 +123,7 @@ async def test_a_pass_ends_when_its_receiver_is_gone(pair: Pair) -> None:
 
 async def test_data_is_relayed_when_no_direct_connection_works(pair: Pair, tmp_path: Path) -> None:
     """The managers relay the data, and no connection arrives at the target's listener."""
-    moves = VolumeMoves(tmp_path / "volumes", lambda name: (), CLOCK)
-    moves.direct = pair.ends["two"]
+    moves = volume_moves(tmp_path / "volumes", peers=pair.ends["two"])
     pieces = pair.sender.send("1")
     async with aclosing(pieces):
         await moves.receive_from("one", "data", "1", "", pieces)
@@ -154,7 +153,6 @@ async def test_a_sender_that_never_got_through_is_a_failure_to_retry(pair: Pair,
         for piece in ():
             yield piece
 
-    moves = VolumeMoves(tmp_path / "volumes", lambda name: (), CLOCK)
-    moves.direct = pair.ends["two"]
+    moves = volume_moves(tmp_path / "volumes", peers=pair.ends["two"])
     with pytest.raises(Unavailable, match="connection"):
         await moves.receive_from("one", "data", "1", "", nothing(), blocks=True)

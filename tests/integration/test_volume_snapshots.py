@@ -18,11 +18,10 @@ import pytest
 from node_agent.volumes import LocalVolume, VolumeStore, disk
 from node_agent.volumes.copy import MIRROR, VolumeReceiver, VolumeSender, mirror
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
-from node_agent.volumes.moves import VolumeMoves
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid
 from tests.integration.test_volume_copy import CAPABILITY, _change, _describe_tree, _fill
 from tests.integration.test_volume_swap import Worker
+from tests.volume_moves import volume_moves
 
 pytestmark = pytest.mark.root
 
@@ -237,8 +236,8 @@ class Node:
     def __init__(self, root: Path) -> None:
         self.root, self.worker = root / "volumes", Worker()
         self.root.mkdir(parents=True)
-        self.moves = VolumeMoves(self.root, lambda name: (), SystemClock())
-        self.moves.freezer = VolumeFreezer(root / "frozen", lambda name: ["db"], self.worker)
+        freezer = VolumeFreezer(root / "frozen", lambda name: ["db"], self.worker)
+        self.moves = volume_moves(self.root, freezer=freezer)
 
     def write(self, data: bytes) -> None:
         for name in ("data", "wal"):
@@ -296,7 +295,7 @@ from node_agent.volumes import moves
 from pyswarm.clock import SystemClock
 exchange = moves.mounts.exchange
 moves.mounts.exchange = lambda *paths: (exchange(*paths), os._exit(9))
-node = moves.VolumeMoves(pathlib.Path(sys.argv[1]), lambda name: (), SystemClock())
+node = moves.VolumeMoves(pathlib.Path(sys.argv[1]), lambda name: (), SystemClock(), freezer=None, peers=None)
 asyncio.run(node.settle_group({"data": {}, "wal": {}}, 2.0))
 """
 

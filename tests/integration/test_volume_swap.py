@@ -12,11 +12,11 @@ import pytest
 from node_agent.volumes import LocalVolume, VolumeStore
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
-from node_agent.volumes.moves import VolumeMoves
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable
 from pyswarm.objects import Task
 from pyswarm.specs import Hook
+from tests.volume_moves import volume_moves
 
 pytestmark = pytest.mark.root
 
@@ -27,7 +27,7 @@ class Host:
     def __init__(self, root: Path) -> None:
         self.root = root
         root.mkdir()
-        self.moves = VolumeMoves(root, lambda name: (), SystemClock())
+        self.moves = volume_moves(root)
         self.copies = VolumeCopies(root, SystemClock())
 
     def file(self, name: str = "data") -> Path:

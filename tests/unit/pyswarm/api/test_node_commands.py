@@ -119,7 +119,7 @@ def test_each_command_has_exactly_one_handler() -> None:
         BuildCommands(*[nothing] * 7),
         TransferCommands(*[nothing] * 7),
         SandboxedBuilds(config, *[nothing] * 8),
-        VolumeCommands(nothing, nothing, nothing),
+        VolumeCommands(*[nothing] * 4),
         PathCommands(nothing),
         DockerCommands(Path(), *[nothing] * 3),
         MachineCommands(*[nothing] * 5),

@@ -1,0 +1,17 @@
+"""Builds the `VolumeMoves` of a node on which no task runs."""
+
+from pathlib import Path
+from unittest.mock import Mock
+
+from node_agent.peer_transfer import PeerTransfers
+from node_agent.volumes.freeze import VolumeFreezer
+from node_agent.volumes.moves import VolumeMoves
+from pyswarm.clock import SystemClock
+
+
+def volume_moves(
+    root: Path, *, freezer: VolumeFreezer | None = None, peers: PeerTransfers | None = None
+) -> VolumeMoves:
+    """A collaborator that the test does not pass fails on any use."""
+    unused = Mock(spec=())
+    return VolumeMoves(root, lambda name: (), SystemClock(), freezer=freezer or unused, peers=peers or unused)
