@@ -10,26 +10,25 @@ import asyncio
 import contextlib
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from dataclasses import replace
-from typing import Any, cast
 
 from manager import query
-from manager.control.service import ManagerInfo
+from manager.control.manager_info import ManagerInfo
 from manager.raft.liveness import ProbeResult, probe
 from manager.store import NOT_LEADING, Deposed
 from pyswarm.api import (
-    METHODS,
     GetRequest,
     InfoResponse,
     ListRequest,
     NodeCommand,
     RotateRequest,
     UnlockKeyRequest,
+    methods,
 )
-from pyswarm.api.methods import AnyMethod
+from pyswarm.api.methods import AnyMethod, Duplex, RequestT, ResponseT, ServerStream, Unary
 from pyswarm.concurrency import Background, run_concurrently, until_cut, until_first, within
 from pyswarm.errors import Unavailable
 from pyswarm.transport.leader_search import turn_to
-from pyswarm.transport.rpc import Peer, Stub, snake
+from pyswarm.transport.rpc import Peer, Servicer, Stub
 
 ELECTION_WAIT = 5.0
 """Seconds that a call waits for a leader to be elected."""
@@ -47,19 +46,19 @@ FORWARDED_SERVICES = frozenset({"CA", "Raft"})
 redirected."""
 READS = frozenset(
     {
-        "Info",
-        "List",
-        "Get",
-        "Revisions",
-        "GetRevision",
-        "GetReleaseLog",
-        "Stats",
-        "Paths",
-        "Failures",
-        "PastUsage",
-        "Users",
-        "GetRootCA",
-        "UploadBundle",
+        methods.INFO,
+        methods.LIST,
+        methods.GET,
+        methods.REVISIONS,
+        methods.GET_REVISION,
+        methods.GET_RELEASE_LOG,
+        methods.STATS,
+        methods.PATHS,
+        methods.FAILURES,
+        methods.PAST_USAGE,
+        methods.USERS,
+        methods.GET_ROOT_CA,
+        methods.UPLOAD_BUNDLE,
     }
 )
 """Read-only or idempotent methods, which are retried on the next leader if the current one is lost."""
@@ -80,12 +79,11 @@ class LeaderProxy:
 
     def __init__(
         self,
-        service: str,
         connect: Callable[[str], Stub] | None,
         info: ManagerInfo | None = None,
         etcd_failure: Callable[[], str] = str,
     ) -> None:
-        """Create the proxy for the gRPC service named `service`.
+        """Create the proxy. `connect` opens a connection to the leader; without it, callers are redirected.
 
         `info` describes this manager. The proxy uses it to rewrite forwarded requests and their responses, so that
         "this node" still means this manager rather than the leader.
@@ -94,7 +92,7 @@ class LeaderProxy:
         self._connect = connect
         self._etcd_failure = etcd_failure
         self._info = info
-        self._handler: object | None = None
+        self._handler: Servicer | None = None
         self._streams: set[asyncio.Task[None]] = set()
         self._forwarded_streams: set[asyncio.Task[None]] = set()
         """The streams that are being forwarded from the leader."""
@@ -106,12 +104,8 @@ class LeaderProxy:
         self._stub: Stub | None = None
         self._address: str | None = None
         self._known = asyncio.Event()
-        for method in METHODS:
-            if method.service == service:
-                make = self._streaming if method.server_stream else self._unary
-                setattr(self, snake(method.name), make(method))
 
-    def leader_is_self(self, handler: object) -> None:
+    def leader_is_self(self, handler: Servicer) -> None:
         """Record that this process is the leader, and serve calls with `handler`."""
         self._handler = handler
         self._settle()
@@ -161,7 +155,7 @@ class LeaderProxy:
         else:
             self._known.set()
 
-    async def _target(self, method: AnyMethod, peer: Peer) -> object | None:
+    async def _target(self, method: AnyMethod, peer: Peer) -> Servicer | None:
         """Return the object that handles the call if this manager is the leader. Returns None if the call must be
         forwarded to the leader."""
         if not self._known.is_set():
@@ -187,73 +181,85 @@ class LeaderProxy:
         failure = self._etcd_failure()
         return Unavailable(f"{error} (this manager: {failure})") if failure else error
 
-    def _unary(self, method: AnyMethod) -> Callable[..., Any]:
-        async def call(request: Any, peer: Peer) -> Any:
-            while True:
-                handler = await self._target(method, peer)
-                address, moved = self._address, self._moved
-                try:
-                    if handler is not None:
-                        return await getattr(handler, snake(method.name))(request, peer)
-                    return self._with_own_info(await self._forward(method, self._resolve_self(request), peer))
-                except Unavailable as error:
-                    leader_changed = isinstance(error, _LeaderChanged | Deposed)
-                    if leader_changed and _is_read_only(method, request) and not peer.forwarded:
-                        await self._wait_unregistered(handler)
-                    elif leader_changed or handler is not None:
-                        raise self._with_etcd_failure(error) from None
-                    elif await asyncio.to_thread(probe, address or "") is ProbeResult.ANSWERED:
-                        raise
-                    elif not _is_read_only(method, request) or not await within(ELECTION_WAIT, moved.wait()):
-                        raise Unavailable(
-                            f"the last leader, manager {address}, is unreachable ({error}): {self._explain_no_leader()}"
-                        ) from None
+    async def unary(self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer) -> ResponseT:
+        while True:
+            handler = await self._target(method, peer)
+            address, moved = self._address, self._moved
+            try:
+                if handler is not None:
+                    return await handler.unary(method, request, peer)
+                return self._with_own_info(await self._forward(method, self._resolve_self(request), peer))
+            except Unavailable as error:
+                leader_changed = isinstance(error, _LeaderChanged | Deposed)
+                if leader_changed and _is_read_only(method, request) and not peer.forwarded:
+                    await self._wait_unregistered(handler)
+                elif leader_changed or handler is not None:
+                    raise self._with_etcd_failure(error) from None
+                elif await asyncio.to_thread(probe, address or "") is ProbeResult.ANSWERED:
+                    raise
+                elif not _is_read_only(method, request) or not await within(ELECTION_WAIT, moved.wait()):
+                    raise Unavailable(
+                        f"the last leader, manager {address}, is unreachable ({error}): {self._explain_no_leader()}"
+                    ) from None
 
-        return call
-
-    async def _wait_unregistered(self, handler: object | None) -> None:
+    async def _wait_unregistered(self, handler: Servicer | None) -> None:
         """Wait briefly until `handler` is no longer registered with this proxy. Call this when the handler has just
         reported that this manager lost leadership."""
         if handler is not None and self._handler is handler:
             await within(ELECTION_WAIT, self._gone.wait())
 
-    async def _forward(self, method: AnyMethod, request: object, peer: Peer) -> Any:
+    async def _forward(self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer) -> ResponseT:
         """Forward a call to the leader and return the response. Raises _LeaderChanged if the leader changes before the
         response arrives."""
         assert self._stub is not None
-        pending = self._stub.unary(cast("Any", method), request, timeout=FORWARD_TIMEOUT, origin=peer)
+        pending = self._stub.unary(method, request, timeout=FORWARD_TIMEOUT, origin=peer)
         async with run_concurrently(pending, self._moved.wait()) as (answer, moved):
             await until_first(answer, moved)
             if moved.done() or answer.cancelled():
                 raise _LeaderChanged(LEADER_GONE)
             return answer.result()
 
-    def _streaming(self, method: AnyMethod) -> Callable[..., AsyncIterator[Any]]:
-        async def call(request: Any, peer: Peer) -> AsyncGenerator[Any, None]:
-            handler = await self._target(method, peer)
-            if handler is not None:
-                stream = until_cut(
-                    getattr(handler, snake(method.name))(request, peer), self._streams, _leader_lost_error
-                )
-            elif method.client_stream:
-                assert self._stub is not None
-                upstream = self._stub.duplex(
-                    cast("Any", method), self._resolve_self_in_all(request), origin=peer
-                )
-                stream = until_cut(upstream, self._forwarded_streams, _leader_lost_error)
-            else:
-                assert self._stub is not None
-                upstream = self._stub.stream(cast("Any", method), request, origin=peer)
-                stream = until_cut(upstream, self._forwarded_streams, _leader_lost_error)
-            async with contextlib.aclosing(stream) as messages:
-                async for message in messages:
-                    yield message
+    def stream(
+        self, method: ServerStream[RequestT, ResponseT], request: RequestT, peer: Peer
+    ) -> AsyncGenerator[ResponseT]:
+        return self._route_stream(
+            method,
+            peer,
+            lambda handler: handler.stream(method, request, peer),
+            lambda stub: stub.stream(method, request, origin=peer),
+        )
 
-        return call
+    def duplex(
+        self, method: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT], peer: Peer
+    ) -> AsyncGenerator[ResponseT]:
+        return self._route_stream(
+            method,
+            peer,
+            lambda handler: handler.duplex(method, requests, peer),
+            lambda stub: stub.duplex(method, self._resolve_self_in_all(requests), origin=peer),
+        )
+
+    async def _route_stream(
+        self,
+        method: AnyMethod,
+        peer: Peer,
+        serve: Callable[[Servicer], AsyncGenerator[ResponseT]],
+        forward: Callable[[Stub], AsyncGenerator[ResponseT]],
+    ) -> AsyncGenerator[ResponseT]:
+        """Yield the messages of the local or the forwarded stream, until the leader changes."""
+        handler = await self._target(method, peer)
+        if handler is not None:
+            stream = until_cut(serve(handler), self._streams, _leader_lost_error)
+        else:
+            assert self._stub is not None
+            stream = until_cut(forward(self._stub), self._forwarded_streams, _leader_lost_error)
+        async with contextlib.aclosing(stream) as messages:
+            async for message in messages:
+                yield message
 
     # ----------------------------------------------------------------------------- references to this manager
 
-    def _resolve_self(self, request: object) -> object:
+    def _resolve_self(self, request: RequestT) -> RequestT:
         """Replace references to "this node" in a request with this manager's id, so that forwarding does not change
         their meaning."""
         if self._info is None:
@@ -268,11 +274,11 @@ class LeaderProxy:
             case _:
                 return request
 
-    async def _resolve_self_in_all(self, requests: AsyncIterator[Any]) -> AsyncIterator[Any]:
+    async def _resolve_self_in_all(self, requests: AsyncIterator[RequestT]) -> AsyncIterator[RequestT]:
         async for request in requests:
             yield self._resolve_self(request)
 
-    def _with_own_info(self, answer: Any) -> Any:
+    def _with_own_info(self, answer: ResponseT) -> ResponseT:
         """Rewrite the leader's InfoResponse to describe this manager."""
         info = self._info
         if info is None or not isinstance(answer, InfoResponse):
@@ -294,7 +300,7 @@ def _leader_lost_error() -> Unavailable:
 
 
 def _is_read_only(method: AnyMethod, request: object) -> bool:
-    return method.name in READS or request in READ_ONLY_REQUESTS
+    return method in READS or request in READ_ONLY_REQUESTS
 
 
 def forwardable(method: AnyMethod) -> bool:

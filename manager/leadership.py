@@ -1,4 +1,4 @@
-"""Runs the parts that exist only on the leader: the controller, the dispatcher and the control service.
+"""Runs the parts that exist only on the leader: the controller, and the workers and services of `manager.leader`.
 
 They are created after winning the election and all cancelled when leadership is lost. Nothing needs to survive, because
 all their state is in the store."""
@@ -8,47 +8,38 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from manager.allocator import Allocator, check_network
-from manager.certificates.worker import CertificateWorker
+from manager.allocator import check_network
 from manager.changes.factory import ObjectFactory
-from manager.control.authorization import Guard
-from manager.control.service import Control, ManagerInfo
+from manager.control.authorization import Authorizer
+from manager.control.manager_info import ManagerInfo
 from manager.controller import Controller
 from manager.data_path.admission import check_raft_join
-from manager.dispatcher.assignments import Tracker
-from manager.dispatcher.broker import LogBroker
-from manager.dispatcher.image_prefetch import ImagePrefetch
-from manager.dispatcher.machines import MachineProber
 from manager.dispatcher.records import shift_down_times
-from manager.dispatcher.service import Dispatcher
+from manager.dispatcher.reports import LatestReports
 from manager.gc_tuning import GcTuner
 from manager.keys import trust
 from manager.keys.ca import Authority, CAService
 from manager.keys.sealer import Sealer
+from manager.leader import api
+from manager.leader.parts import LeaderParts, all_reconcilers
+from manager.leader.workers import workers
 from manager.leader_proxy import LeaderProxy
-from manager.notifications.delivery import Delivery
-from manager.notifications.watcher import Watcher, report_manager_return
-from manager.orchestrator import Meter, reconcilers
+from manager.notifications.watcher import report_manager_return
+from manager.orchestrator import Meter
 from manager.planner import Transaction
 from manager.raft.liveness import responding_hosts
 from manager.raft.membership import Membership
 from manager.raft.role_manager import Resign, RoleManager
-from manager.scheduler.scheduler import Scheduler
 from manager.state import Changed, State, View
 from manager.store import Change, Deposed, Fence, Leadership, Listing, Put, Records, StaleWrite, Store
-from manager.volumes.backups import BackupScheduler
-from manager.volumes.copy import Locks
-from manager.volumes.mover import VolumeMover
-from manager.volumes.replicator import VolumeReplicator
 from pyswarm.clock import Clock, IdSource
 from pyswarm.errors import Unavailable
-from pyswarm.host import clones
 from pyswarm.host.spans import timed
-from pyswarm.objects import KINDS, Kind, ManagerStatus, Node, Object, ProxyReport, kind_of
+from pyswarm.objects import KINDS, Kind, ManagerStatus, Node, Object, kind_of
 
 log = logging.getLogger(__name__)
 
@@ -84,8 +75,8 @@ class LeaderContext:
     """Whether this manager hands leadership to another manager when it is itself being demoted or removed."""
     publish: Callable[[int], None] = lambda revision: None
     """Receives the store revision up to which reads can be answered from memory (see `Controller`)."""
-    writers: Sequence[Callable[[Records], Coroutine[None, None, None]]] = ()
-    """Tasks of the manager process that write to the store. They run while it leads."""
+    writers: Mapping[str, Callable[[Records], Coroutine[None, None, None]]] = field(default_factory=dict)
+    """Tasks of the manager process that write to the store, by name. They run while it leads."""
 
 
 class ControllerStore:
@@ -126,17 +117,12 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
     """Act as the leader until leadership is lost. Returns True if this manager gave up leadership because it is being
     demoted; the next leader then removes it from the Raft group. Raises any error that made leading impossible."""
     resigned = False
-    meter, proxies = Meter(), dict[str, ProxyReport]()
-    all_reconcilers = (
-        *(timed(each, {"plan": "orchestration"}) for each in reconcilers(meter, proxies)),
-        timed(Allocator(context.excluded_subnets), {"plan": "allocation"}),
-        timed(Scheduler(), {"plan": "scheduling"}),
-    )
+    reports = LatestReports()
     store = timed(context.store, {"commit": "store"})
     controller = Controller(
         store,
         State(context.ids),
-        all_reconcilers,
+        all_reconcilers(Meter(reports.stats), reports.proxies, context.excluded_subnets),
         context.clock,
         leadership.fence,
         leadership.confirm,
@@ -144,32 +130,27 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
         leadership.one_member,
         context.publish,
     )
-    broker = LogBroker(context.ids)
-    tracker = timed(Tracker(), {"collect": "assignments", "changed": "assignments"})
     info = _info_of_leader(context.info, controller)
-    dispatcher = Dispatcher(
+    check = partial(check_network, exclude=context.excluded_subnets)
+    parts = LeaderParts(
         controller,
-        tracker,
-        broker,
+        reports,
+        ObjectFactory(check, context.sealer.seal, context.sealer.open),
+        info,
         context.clock,
         context.ids,
-        info.managers,
-        context.sealer.open,
-        responding_hosts,
-        context.docker_socket,
+        probe_hosts=responding_hosts,
+        docker_socket=context.docker_socket,
     )
-    dispatcher.clones.local_boot_id = lambda node_id: (
-        clones.boot_id(Path(info.run_dir)) if node_id == info.node_id else ""
-    )
-    meter.stats, dispatcher.proxies = dispatcher.stats, proxies
-    check = partial(check_network, exclude=context.excluded_subnets)
-    factory = ObjectFactory(check, context.sealer.seal, context.sealer.open)
-    control = Control(controller, dispatcher, broker, factory, context.clock, info)
-    ca = CAService(ControllerStore(controller), context.authority, context.clock, info.managers)
-    certificates = CertificateWorker(
-        controller, context.clock, dispatcher.proxies, context.sealer.seal, context.sealer.open
-    )
+    records = ControllerStore(controller)
     roles = _role_manager(context, controller, leadership)
+    services = {
+        "Dispatcher": api.dispatcher_handlers(parts.dispatcher),
+        "Control": Authorizer(api.control_handlers(parts), controller, context.clock),
+        "CA": api.ca_handlers(CAService(records, context.authority, context.clock, info.managers)),
+        "Raft": api.raft_handlers(roles),
+    }
+    writers = {name: partial(write, records) for name, write in context.writers.items()}
     try:
         async with asyncio.TaskGroup() as group:
             group.create_task(controller.run())
@@ -179,43 +160,12 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
             controller.observe(garbage.observe)
             await controller.submit(lambda tx: report_manager_return(tx, context.info.node_id))
             await controller.submit(lambda tx: _announce(tx, context.info.node_id))
-            group.create_task(dispatcher.watch_heartbeats())
-            group.create_task(ImagePrefetch(controller, broker).run())
-            group.create_task(MachineProber(controller, responding_hosts, dispatcher.peers.reaches).run())
-            group.create_task(control.data_path.run())
-            locks = Locks(asyncio.Lock)
-            for part in (VolumeMover, VolumeReplicator, BackupScheduler):
-                group.create_task(
-                    part(controller, broker, context.clock, context.ids, locks, context.sealer.open).run()
-                )
-            for writer in context.writers:
-                group.create_task(writer(ControllerStore(controller)))
-            group.create_task(certificates.run())
-            group.create_task(control.supervisor.run())
-            group.create_task(control.follower.run())
-            group.create_task(control.updater.run())
-            group.create_task(control.image_keeper.run())
-            group.create_task(control.bundles.run())
-            group.create_task(control.history.run())
-            watcher = Watcher(
-                controller,
-                context.clock,
-                dispatcher.proxies,
-                control.supervisor.last_lines,
-                dispatcher.peers.reports,
-            )
-            group.create_task(watcher.run())
-            group.create_task(Delivery(controller, context.clock, context.sealer.open).run())
+            for name, worker in workers(parts, writers).items():
+                group.create_task(worker(), name=name)
             group.create_task(roles.run())
             controller.observe(lambda revision, changes: _notify_role_changes(roles, changes))
-            guard = Guard(control, controller, context.clock)
-            for name, handler in {
-                "Dispatcher": dispatcher,
-                "Control": guard,
-                "CA": ca,
-                "Raft": roles,
-            }.items():
-                context.proxies[name].leader_is_self(handler)
+            for name, servicer in services.items():
+                context.proxies[name].leader_is_self(servicer)
             log.info("this manager is now the leader")
             await leadership.lost()
             raise Deposed("the leadership lease expired")

@@ -22,7 +22,7 @@ import grpc
 import grpc.aio
 
 from manager import bootstrap, gc_tuning
-from manager.control.service import ManagerInfo
+from manager.control.manager_info import ManagerInfo
 from manager.engine_sockets import EngineSockets
 from manager.keys.ca import Authority
 from manager.keys.external_ca import Cfssl
@@ -39,7 +39,7 @@ from manager.raft.etcd_process import EtcdProcess, find_etcd
 from manager.raft.liveness import until_gone
 from manager.raft.membership import Membership
 from manager.raft.versions import version_text
-from manager.startup.locked import NotLocked, VaultService, inner_socket, local_server, unlocked
+from manager.startup.locked import inner_socket, local_server, not_locked, unlocked, vault_service
 from manager.startup.repair import Repair
 from manager.startup.voting import etcd_config, has_others, joined, manager_caller, other_managers
 from manager.state_backups import files as backup_files
@@ -68,7 +68,7 @@ from pyswarm.transport.rpc import (
     TLS,
     Peer,
     Stub,
-    add_service,
+    add_servicer,
     channel,
     identify_tls,
 )
@@ -106,10 +106,10 @@ class Manager:
         self._revision = SharedRevision()
         self._revoked: frozenset[str] = frozenset()
         self._proxies = {
-            "Control": LeaderProxy("Control", self._connect, self._info(), self._etcd_failure),
-            "Dispatcher": LeaderProxy("Dispatcher", None, etcd_failure=self._etcd_failure),
-            "CA": LeaderProxy("CA", self._connect),
-            "Raft": LeaderProxy("Raft", self._connect),
+            "Control": LeaderProxy(self._connect, self._info(), self._etcd_failure),
+            "Dispatcher": LeaderProxy(None, etcd_failure=self._etcd_failure),
+            "CA": LeaderProxy(self._connect),
+            "Raft": LeaderProxy(self._connect),
         }
         self._resigned = False
         """True after this manager has resigned as leader in order to be demoted, until it is elected again."""
@@ -255,15 +255,15 @@ class Manager:
             bootstrap.records_written(self._config.state)
 
     def _servers(self, inner: Path) -> list[grpc.aio.Server]:
-        local = local_server(inner, Control=self._proxies["Control"], Lock=NotLocked())
-        vault = local_server(vault_socket(self._config), Vault=VaultService(self._sealer))
+        local = local_server(inner, Control=self._proxies["Control"], Lock=not_locked())
+        vault = local_server(vault_socket(self._config), Vault=vault_service(self._sealer))
         api = grpc.aio.server(options=SERVER_OPTIONS)
         self._listen(api, self._config.ports.api, mutual=True)
         for name, proxy in self._proxies.items():
-            add_service(api, name, proxy, self._identify)
+            add_servicer(api, name, proxy, self._identify)
         join = grpc.aio.server(options=JOIN_OPTIONS)
         self._listen(join, self._config.ports.join, mutual=False)
-        add_service(join, "CA", self._proxies["CA"], identify_tls)
+        add_servicer(join, "CA", self._proxies["CA"], identify_tls)
         return [local, vault, api, join]
 
     def _identify(self, context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
@@ -410,7 +410,7 @@ class Manager:
             docker_socket=self._config.docker_socket,
             may_resign=not self._resigned,
             publish=self._revision.set,
-            writers=(self._backups.keep_recording,),
+            writers={"state backups": self._backups.keep_recording},
         )
 
     def _info(self) -> ManagerInfo:

@@ -23,7 +23,7 @@ from manager.changes.domains import services_at
 from manager.orchestrator.volume_replication import meant_for_backups
 from manager.query import labels_of
 from manager.state import Changed, View, named_volumes
-from pyswarm.api import DeployRequest
+from pyswarm.api import DeployRequest, methods
 from pyswarm.docker.labels import LENT_TO
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import (
@@ -48,60 +48,61 @@ from pyswarm.validation.lan_networks import lan_of
 
 RANK: Mapping[PersonRole, int] = {"viewer": 1, "operator": 2, "admin": 3}
 
-REQUIRED_ROLES: Mapping[str, PersonRole] = {
-    "Info": "viewer",
-    "List": "viewer",
-    "Get": "viewer",
-    "Events": "viewer",
-    "Logs": "viewer",
-    "Stats": "viewer",
-    "Failures": "viewer",
-    "PastUsage": "viewer",
-    "Figures": "viewer",
-    "Revisions": "viewer",
-    "GetRevision": "viewer",  # its files need the operator role
-    "GetReleaseLog": "operator",
-    "Command": "viewer",  # plus the role that the verb needs
-    "IssueClient": "viewer",  # only for the caller
-    "SetPassword": "viewer",  # only the caller's own password
-    "SignOut": "viewer",
-    "RenewSession": "viewer",
-    "Paths": "viewer",
-    "Domains": "viewer",
-    "DomainCA": "viewer",
-    "RenewCertificate": "operator",
-    "Create": "operator",
-    "Update": "operator",
-    "Remove": "operator",
-    "Deploy": "operator",
-    "UploadBundle": "operator",
-    "RemoveStack": "operator",
-    "RollbackStack": "operator",
-    "CancelRelease": "operator",
-    "AbandonDeploy": "operator",
-    "Builds": "viewer",
-    "Variables": "viewer",  # their values need the operator role
-    "ChangeVariables": "operator",
-    "GitSources": "viewer",
-    "ConnectGit": "operator",
-    "PlanGit": "operator",
-    "ChangeGit": "operator",
-    "GitWebhookKey": "operator",
-    "GitWebhook": "admin",  # the web UI's process passes on what a git server has signed
-    "Exec": "operator",
-    "Channels": "admin",
-    "AddChannel": "admin",
-    "RemoveChannel": "admin",
-    "TestChannel": "admin",
-    "JoinTokens": "admin",
-    "RotateCA": "admin",
-    "UnlockKey": "admin",
-    "Users": "admin",
-    "SaveUser": "admin",
-    "RemoveUser": "admin",
-    "SignIn": "admin",
+REQUIRED_ROLES: Mapping[methods.AnyMethod, PersonRole] = {
+    methods.INFO: "viewer",
+    methods.LIST: "viewer",
+    methods.GET: "viewer",
+    methods.EVENTS: "viewer",
+    methods.LOGS: "viewer",
+    methods.STATS: "viewer",
+    methods.FAILURES: "viewer",
+    methods.PAST_USAGE: "viewer",
+    methods.FIGURES: "viewer",
+    methods.REVISIONS: "viewer",
+    methods.GET_REVISION: "viewer",  # its files need the operator role
+    methods.GET_RELEASE_LOG: "operator",
+    methods.COMMAND: "viewer",  # plus the role that the verb needs
+    methods.ISSUE_CLIENT: "viewer",  # only for the caller
+    methods.SET_PASSWORD: "viewer",  # only the caller's own password
+    methods.SIGN_OUT: "viewer",
+    methods.RENEW_SESSION: "viewer",
+    methods.PATHS: "viewer",
+    methods.DOMAINS: "viewer",
+    methods.DOMAIN_CA: "viewer",
+    methods.RENEW_CERTIFICATE: "operator",
+    methods.CREATE: "operator",
+    methods.UPDATE: "operator",
+    methods.REMOVE: "operator",
+    methods.DEPLOY: "operator",
+    methods.UPLOAD_BUNDLE: "operator",
+    methods.REMOVE_STACK: "operator",
+    methods.ROLLBACK_STACK: "operator",
+    methods.CANCEL_RELEASE: "operator",
+    methods.ABANDON_DEPLOY: "operator",
+    methods.BUILDS: "viewer",
+    methods.VARIABLES: "viewer",  # their values need the operator role
+    methods.CHANGE_VARIABLES: "operator",
+    methods.GIT_SOURCES: "viewer",
+    methods.CONNECT_GIT: "operator",
+    methods.PLAN_GIT: "operator",
+    methods.CHANGE_GIT: "operator",
+    methods.GIT_WEBHOOK_KEY: "operator",
+    methods.GIT_WEBHOOK: "admin",  # the web UI's process passes on what a git server has signed
+    methods.EXEC: "operator",
+    methods.CHANNELS: "admin",
+    methods.ADD_CHANNEL: "admin",
+    methods.REMOVE_CHANNEL: "admin",
+    methods.TEST_CHANNEL: "admin",
+    methods.JOIN_TOKENS: "admin",
+    methods.ROTATE_CA: "admin",
+    methods.UNLOCK_KEY: "admin",
+    methods.USERS: "admin",
+    methods.SAVE_USER: "admin",
+    methods.REMOVE_USER: "admin",
+    methods.SIGN_IN: "admin",
 }
-"""The role that a user needs, for at least one stack, to call each method of the Control service."""
+"""The role that a user needs, for at least one stack, to call each method of the Control service. No user
+can call a method that is missing here."""
 
 
 @dataclass(frozen=True, slots=True)

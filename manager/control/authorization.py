@@ -6,84 +6,78 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
 from contextlib import aclosing
 from dataclasses import replace
-from typing import Any, cast
+from typing import Any
 
 from manager import query
 from manager.auth import command_permissions
 from manager.auth.rbac import REQUIRED_ROLES, Access, access_of
-from manager.control.service import Control
 from manager.controller import Controller
 from manager.state import Changed, View
-from pyswarm.api import METHODS, ExecInputMessage, NodeCommand
-from pyswarm.api.methods import AnyMethod
+from pyswarm.api import ExecInputMessage, NodeCommand
+from pyswarm.api.methods import AnyMethod, Duplex, RequestT, ResponseT, ServerStream, Unary
 from pyswarm.clock import Clock
 from pyswarm.concurrency import until_cut
 from pyswarm.errors import PermissionDenied, PyswarmError
 from pyswarm.objects import Cluster, Task
-from pyswarm.transport.rpc import Peer, snake
+from pyswarm.transport.rpc import Peer, Servicer
 
 log = logging.getLogger(__name__)
 
-# `Any`: the requests and responses of every method.
 
-
-class Guard:
+class Authorizer:
     """Wraps the Control service, and checks that the user's role allows each method call. Access to individual objects
     is checked by the Control service itself."""
 
-    def __init__(self, control: Control, controller: Controller, clock: Clock) -> None:
+    def __init__(self, control: Servicer, controller: Controller, clock: Clock) -> None:
+        self._control = control
         self._controller = controller
         self._clock = clock
         self._streams: dict[tuple[Peer, Access], set[asyncio.Task[None]]] = {}
         controller.observe(self._observe)
-        for method in METHODS:
-            if method.service == "Control":
-                handler = getattr(control, snake(method.name))
-                make = self._streaming if method.server_stream else self._unary
-                setattr(self, snake(method.name), make(method, handler))
 
-    def _unary(
-        self, method: AnyMethod, handler: Callable[..., Awaitable[Any]]
-    ) -> Callable[..., Awaitable[Any]]:
-        async def call(request: Any, peer: Peer) -> Any:
-            if peer.role == "user":
-                await self._admit(method, peer)
-            return await handler(request, peer)
+    async def unary(self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer) -> ResponseT:
+        if peer.role == "user":
+            await self._admit(method, peer)
+        return await self._control.unary(method, request, peer)
 
-        return call
+    def stream(
+        self, method: ServerStream[RequestT, ResponseT], request: RequestT, peer: Peer
+    ) -> AsyncGenerator[ResponseT]:
+        return self._admitted_stream(method, peer, lambda: self._control.stream(method, request, peer))
 
-    def _streaming(
-        self, method: AnyMethod, handler: Callable[..., AsyncIterator[Any]]
-    ) -> Callable[..., AsyncIterator[Any]]:
-        async def call(request: Any, peer: Peer) -> AsyncGenerator[Any, None]:
-            if peer.role == "user":
-                access = await self._admit(method, peer)
-                authorized = self._authorized_stream(request, peer) if method.client_stream else request
-                messages = self._while_allowed(
-                    cast("AsyncGenerator[Any, None]", handler(authorized, peer)), peer, access
-                )
-            else:
-                messages = cast("AsyncGenerator[Any, None]", handler(request, peer))
-            async with aclosing(messages):
-                async for message in messages:
-                    yield message
+    def duplex(
+        self, method: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT], peer: Peer
+    ) -> AsyncGenerator[ResponseT]:
+        authorized = self._authorized_stream(requests, peer) if peer.role == "user" else requests
+        return self._admitted_stream(method, peer, lambda: self._control.duplex(method, authorized, peer))
 
-        return call
+    async def _admitted_stream(
+        self, method: AnyMethod, peer: Peer, open_stream: Callable[[], AsyncGenerator[ResponseT]]
+    ) -> AsyncGenerator[ResponseT]:
+        if peer.role == "user":
+            access = await self._admit(method, peer)
+            messages = self._while_allowed(open_stream(), peer, access)
+        else:
+            messages = open_stream()
+        async with aclosing(messages):
+            async for message in messages:
+                yield message
 
     async def _admit(self, method: AnyMethod, peer: Peer) -> Access:
         access = await self._controller.read(lambda view: access_of(view, peer, self._clock.now()))
         try:
-            access.need(REQUIRED_ROLES.get(method.name, "admin"), "do this")
+            access.need(REQUIRED_ROLES[method], "do this")
         except PermissionDenied as error:
             log.warning("refused the API request %s: %s", method.name, error)
             raise
         return access
 
     async def _authorized_stream(self, messages: AsyncIterator[Any], peer: Peer) -> AsyncGenerator[Any, None]:
-        """Authorize the first message of an exec or node command stream, then pass all messages on."""
+        """Authorize the first message of an exec or node command stream, then pass all messages on. `Any` is
+        the request of either method."""
         first = await anext(messages, None)
         if first is None:
             return
@@ -117,8 +111,8 @@ class Guard:
     # -------------------------------------------------------------- permission changes during a stream
 
     async def _while_allowed(
-        self, stream: AsyncGenerator[Any, None], peer: Peer, access: Access
-    ) -> AsyncGenerator[Any, None]:
+        self, stream: AsyncGenerator[ResponseT], peer: Peer, access: Access
+    ) -> AsyncGenerator[ResponseT]:
         tasks = self._streams.setdefault((peer, access), set())
         end: asyncio.TimerHandle | None = None
 

@@ -114,14 +114,19 @@ class Conversation:
 class LogBroker:
     """Tracks the open stream requests of each node."""
 
-    def __init__(self, ids: IdSource) -> None:
+    def __init__(
+        self,
+        ids: IdSource,
+        registered: Callable[[str], bool] = lambda node_id: False,
+        name_of: Callable[[str], str] = lambda node_id: node_id,
+    ) -> None:
+        """`registered` returns whether a node has a session, and so is about to listen. `name_of` returns the name by
+        which errors refer to a node."""
         self._ids = ids
         self._listeners: dict[str, asyncio.Queue[Demand | None]] = {}
         self._arrival = asyncio.Event()
-        self.registered: Callable[[str], bool] = lambda node_id: False
-        """Returns whether a node has a session, and so is about to listen (set by the dispatcher)."""
-        self.name_of: Callable[[str], str] = lambda node_id: node_id
-        """Returns the name by which errors refer to a node (set by the dispatcher)."""
+        self.registered = registered
+        self.name_of = name_of
         self._conversations: dict[str, Conversation] = {}
 
     def connected(self, node_id: str) -> bool:

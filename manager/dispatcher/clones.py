@@ -51,7 +51,7 @@ class CloneGuard:
     controller: Controller
     clock: Clock
     session_of: Callable[[str], Holder | None]
-    local_boot_id: Callable[[str], str] = lambda node_id: ""
+    local_boot_id: Callable[[str], str]
     """Returns this machine's boot id for the leader's own node, and "" for any other."""
     _leading_since: float = field(init=False)
     _last_seen: dict[str, float] = field(init=False, default_factory=dict[str, float])

@@ -36,6 +36,7 @@ from manager.dispatcher.records import (
     report,
     update_description,
 )
+from manager.dispatcher.reports import LatestReports
 from manager.dispatcher.tables import with_single_ports
 from manager.dispatcher.usage_history import UsageHistory
 from manager.keys.trust import trust_of
@@ -71,7 +72,6 @@ from pyswarm.objects import (
     Node,
     NodeState,
     PathReport,
-    ProxyReport,
     Task,
     TaskState,
 )
@@ -154,31 +154,33 @@ class Dispatcher:
         self,
         controller: Controller,
         tracker: Tracker,
-        broker: LogBroker,
+        reports: LatestReports,
         clock: Clock,
         ids: IdSource,
         managers: Callable[[], Sequence[str]],
         unseal: Callable[[bytes], bytes],
+        local_boot_id: Callable[[str], str],
         probe_hosts: Callable[[Collection[str]], Awaitable[Collection[str]]] | None = None,
         docker_socket: Path | None = None,
     ) -> None:
         """Create the dispatcher.
 
         `probe_hosts` takes IP addresses and returns those at which a machine responds, whether or not its agent is
-        running. `docker_socket` is the path of this manager's Engine API socket.
+        running. `docker_socket` is the path of this manager's Engine API socket. See `CloneGuard` for
+        `local_boot_id`.
         """
         self._controller = controller
         self._tracker = tracker
-        self._broker = broker
         self._clock = clock
         self._ids = ids
         self._managers = managers
         self._unseal = unseal
         self._probe_hosts = probe_hosts
-        self.image_relay = ImageRelay(controller, broker)
-        self._docker_socket = DockerSocket(controller, docker_socket)
         self._sessions: dict[str, Session] = {}
-        self.clones = CloneGuard(controller, clock, self._sessions.get)
+        self.broker = LogBroker(ids, self._sessions.__contains__, self._node_name)
+        self.image_relay = ImageRelay(controller, self.broker)
+        self._docker_socket = DockerSocket(controller, docker_socket)
+        self.clones = CloneGuard(controller, clock, self._sessions.get, local_boot_id)
         self._streams: dict[str, asyncio.Queue[Assignments | None]] = {}
         """Each node's current assignment stream, which is the one that it opened last."""
         self._unregistered: dict[str, float] = {}
@@ -186,17 +188,12 @@ class Dispatcher:
         self._takeover_ends = 0.0
         """The monotonic time until which a new leader waits for a node to register, provided that its machine answers
         probes."""
-        self.stats: dict[str, ContainerStats] = {}
-        """The latest stats of each running task."""
+        self.stats, self.proxies = reports.stats, reports.proxies
         self.usage_history = UsageHistory(clock)
-        self.proxies: dict[str, ProxyReport] = {}
-        """The latest report of each connected node's proxy, by node id."""
         self._draining = ConnectionDraining()
         self._peer_feed = PeerFeed(self._send, lambda node_id: abort_stream(self._streams[node_id]))
         self.peers = self._peer_feed.directory
         controller.observe(self._observe)
-        broker.registered = self._sessions.__contains__
-        broker.name_of = self._node_name
 
     def _node_name(self, node_id: str) -> str:
         """Return the node's hostname, or its id if the hostname is unknown."""
@@ -559,12 +556,12 @@ class Dispatcher:
 
     async def listen(self, request: ListenRequest, peer: Peer) -> AsyncIterator[Demand]:
         self._session(request.session_id, peer)
-        async with contextlib.aclosing(self._broker.listen(peer.node_id)) as demands:
+        async with contextlib.aclosing(self.broker.listen(peer.node_id)) as demands:
             async for demand in demands:
                 yield demand
 
     async def answer(self, messages: AsyncIterator[AnswerMessage], peer: Peer) -> AsyncIterator[AnswerInput]:
-        async with contextlib.aclosing(self._broker.answer(peer.node_id, messages)) as inputs:
+        async with contextlib.aclosing(self.broker.answer(peer.node_id, messages)) as inputs:
             async for message in inputs:
                 yield message
 

@@ -42,18 +42,17 @@ class Meter(Mapping[str, TaskUse]):
     CPU usage is averaged over the time since the previous lookup of that task. In practice, that is the time between
     two autoscaler runs."""
 
-    def __init__(self) -> None:
-        self.stats: Mapping[str, ContainerStats] = {}
-        """The latest stats by task id. The leader replaces this with the dispatcher's mapping, which the agents'
-        reports keep current."""
+    def __init__(self, stats: Mapping[str, ContainerStats]) -> None:
+        """`stats` has the latest stats by task id. The caller keeps it current."""
+        self._stats = stats
         self._before: dict[str, ContainerStats] = {}
         self._use: dict[str, TaskUse] = {}
 
     def __getitem__(self, task_id: str) -> TaskUse:
-        if len(self._before) > 2 * len(self.stats):  # drop the samples of tasks that have exited
-            self._before = {id: stats for id, stats in self._before.items() if id in self.stats}
-            self._use = {id: use for id, use in self._use.items() if id in self.stats}
-        stats = self.stats[task_id]
+        if len(self._before) > 2 * len(self._stats):  # drop the samples of tasks that have exited
+            self._before = {id: stats for id, stats in self._before.items() if id in self._stats}
+            self._use = {id: use for id, use in self._use.items() if id in self._stats}
+        stats = self._stats[task_id]
         before = self._before.get(task_id)
         if before is None or stats.timestamp > before.timestamp:
             self._before[task_id] = stats
@@ -62,10 +61,10 @@ class Meter(Mapping[str, TaskUse]):
         return self._use[task_id]
 
     def __iter__(self) -> Iterator[str]:
-        return iter(self.stats)
+        return iter(self._stats)
 
     def __len__(self) -> int:
-        return len(self.stats)
+        return len(self._stats)
 
 
 def _between(before: ContainerStats, stats: ContainerStats) -> TaskUse:

@@ -6,40 +6,33 @@ from __future__ import annotations
 import asyncio
 import logging
 import signal
-from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import Any
 
 import grpc.aio
 
 from manager.engine_sockets import EngineSockets
 from manager.keys.lock import Vault
 from manager.keys.sealer import Sealer
-from pyswarm.api import METHODS, Empty, SealKeysResponse, UnlockRequest
+from pyswarm.api import Empty, SealKeysResponse, UnlockRequest, methods
 from pyswarm.concurrency import first_result
 from pyswarm.errors import Conflict, Locked
 from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig
+from pyswarm.transport.handlers import Handlers, bind
 from pyswarm.transport.local_socket import LocalSocket
-from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_service, identify_local, snake
+from pyswarm.transport.rpc import (
+    SERVER_OPTIONS,
+    Peer,
+    Servicer,
+    add_servicer,
+    identify_local,
+)
 
 log = logging.getLogger(__name__)
 
 
-class LockedControl:
-    """Answers every Control method with an error that explains how to unlock."""
-
-    def __init__(self, cluster_id: str = "") -> None:
-        self._cluster_id = cluster_id
-        for method in METHODS:
-            if method.service == "Control":
-                setattr(self, snake(method.name), self._stream if method.server_stream else self._unary)
-
-    async def _unary(self, request: Any, peer: Peer) -> Any:
-        raise Locked(cluster_id=self._cluster_id)
-
-    async def _stream(self, request: Any, peer: Peer) -> AsyncIterator[Any]:
-        raise Locked(cluster_id=self._cluster_id)
-        yield  # makes it a generator
+def locked_control(cluster_id: str) -> Handlers:
+    """Return a Control service that answers every method with an error that explains how to unlock."""
+    return Handlers("Control", refusal=lambda: Locked(cluster_id=cluster_id))
 
 
 class Unlocking:
@@ -56,22 +49,18 @@ class Unlocking:
         return Empty()
 
 
-class NotLocked:
-    """Implements the `Lock` gRPC service while the manager is unlocked: it rejects unlock requests."""
-
-    async def unlock(self, request: UnlockRequest, peer: Peer) -> Empty:
-        raise Conflict("this manager is not locked")
+def not_locked() -> Handlers:
+    """Return the `Lock` service of an unlocked manager, which rejects unlock requests."""
+    return Handlers("Lock", refusal=lambda: Conflict("this manager is not locked"))
 
 
-class VaultService:
-    """Implements the `Vault` gRPC service, which returns the store's encryption keys on a socket that only root can
-    access."""
+def vault_service(sealer: Sealer) -> Handlers:
+    """Return the `Vault` service, which hands out the store's encryption keys on a socket that only root can access."""
 
-    def __init__(self, sealer: Sealer) -> None:
-        self._sealer = sealer
+    async def seal_keys(request: Empty, peer: Peer) -> SealKeysResponse:
+        return SealKeysResponse(keys=tuple(sealer.keys))
 
-    async def seal_keys(self, request: Empty, peer: Peer) -> SealKeysResponse:
-        return SealKeysResponse(keys=tuple(self._sealer.keys))
+    return Handlers("Vault", bind(methods.SEAL_KEYS, seal_keys))
 
 
 def inner_socket(config: NodeConfig) -> Path:
@@ -79,15 +68,15 @@ def inner_socket(config: NodeConfig) -> Path:
     return config.run / "manager" / "grpc.sock"
 
 
-def local_server(path: Path, **handlers: object) -> grpc.aio.Server:
-    """Create a gRPC server on a Unix socket that only root can access. `handlers` maps each service's name to its
+def local_server(path: Path, **servicers: Servicer) -> grpc.aio.Server:
+    """Create a gRPC server on a Unix socket that only root can access. `servicers` maps each service's name to its
     implementation."""
     path.parent.mkdir(mode=0o700, exist_ok=True)
     path.unlink(missing_ok=True)
     server = grpc.aio.server(options=SERVER_OPTIONS)
     server.add_insecure_port(f"unix:{path}")
-    for service, handler in handlers.items():
-        add_service(server, service, handler, identify_local)
+    for service, servicer in servicers.items():
+        add_servicer(server, service, servicer, identify_local)
     return server
 
 
@@ -97,7 +86,8 @@ async def unlocked(config: NodeConfig, vault: Vault) -> Sealer | None:
         return vault.load()
     log.warning("this manager is locked: unlock it with `pyswarm unlock`")
     inner, unlocking = inner_socket(config), Unlocking(vault)
-    server = local_server(inner, Control=LockedControl(config.cluster_id), Lock=unlocking)
+    lock = Handlers("Lock", bind(methods.UNLOCK, unlocking.unlock))
+    server = local_server(inner, Control=locked_control(config.cluster_id), Lock=lock)
     local = LocalSocket(config.socket, inner, SOCKET_GROUP)
     engine = EngineSockets(config, f"unix:{inner}", locked=True)
     await server.start()

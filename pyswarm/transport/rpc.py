@@ -23,6 +23,7 @@ from collections.abc import (
 )
 from copy import copy
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any, Protocol, TypeVar, cast
 from urllib.parse import quote, unquote
 
@@ -31,7 +32,6 @@ import grpc.aio
 from google.protobuf.message import DecodeError
 
 from pyswarm.api.methods import (
-    METHODS,
     AnyMethod,
     Duplex,
     RequestT,
@@ -39,6 +39,7 @@ from pyswarm.api.methods import (
     Role,
     ServerStream,
     Unary,
+    of_service,
     resolve,
 )
 from pyswarm.concurrency import within
@@ -254,13 +255,21 @@ def _caller_metadata(peer: Peer) -> tuple[tuple[str, str], ...]:
 Identify = Callable[[grpc.aio.ServicerContext[Any, Any]], Peer]
 
 
-class Handler(Protocol):
-    """A service implementation: one coroutine or async generator per method, named in snake case."""
+class Servicer(Protocol):
+    """Answers the calls to one gRPC service. `pyswarm.transport.handlers.Handlers` does so with a handler for each
+    method; other servicers check or route calls before they pass them on."""
 
+    def unary(
+        self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer
+    ) -> Awaitable[ResponseT]: ...
 
-def snake(name: str) -> str:
-    """`RemoveStack` -> `remove_stack`, `GetRootCA` -> `get_root_ca`."""
-    return re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
+    def stream(
+        self, method: ServerStream[RequestT, ResponseT], request: RequestT, peer: Peer
+    ) -> AsyncGenerator[ResponseT]: ...
+
+    def duplex(
+        self, method: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT], peer: Peer
+    ) -> AsyncGenerator[ResponseT]: ...
 
 
 async def _abort(context: grpc.aio.ServicerContext[Any, Any], error: Exception, method: AnyMethod) -> None:
@@ -346,15 +355,49 @@ def _decoder(cls: type[T]) -> Callable[[bytes], T]:
     return decode
 
 
+def add_servicer(server: grpc.aio.Server, service: str, servicer: Servicer, identify: Identify) -> None:
+    """Serve the gRPC `service` on `server`. A call reaches `servicer` only if `pyswarm.api.methods` permits its method
+    for the caller's role."""
+
+    def handler_of(method: AnyMethod) -> Callable[..., Any]:
+        if isinstance(method, Unary):
+            return partial(servicer.unary, method)
+        if isinstance(method, ServerStream):
+            return partial(servicer.stream, method)
+        assert isinstance(method, Duplex)
+        return partial(servicer.duplex, method)
+
+    _register(server, service, handler_of, identify)
+
+
+def _register(
+    server: grpc.aio.Server,
+    service: str,
+    handler_of: Callable[[AnyMethod], Callable[..., Any]],
+    identify: Identify,
+) -> None:
+    handlers = {
+        method.name: (_stream if method.server_stream else _unary)(method, handler_of(method), identify)
+        for method in of_service(service)
+    }
+    server.add_generic_rpc_handlers(
+        (grpc.method_handlers_generic_handler(f"pyswarm.v1.{service}", handlers),)
+    )
+
+
+class Handler(Protocol):
+    """What `add_service` takes: one coroutine or async generator per method, named in snake case."""
+
+
 def add_service(server: grpc.aio.Server, service: str, handler: object, identify: Identify) -> None:
-    """Register the methods of the gRPC `service` on `server`, with `handler` as their implementation. Each call is
-    allowed only if `pyswarm.api.methods` permits that method for the caller's role."""
-    methods: dict[str, grpc.RpcMethodHandler[Any, Any]] = {}
-    for method in METHODS:
-        if method.service == service:
-            make = _stream if method.server_stream else _unary
-            methods[method.name] = make(method, getattr(handler, snake(method.name)), identify)
-    server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(f"pyswarm.v1.{service}", methods),))
+    """Like `add_servicer`, but finds each method's handler by name, without type checks. It is kept, with `Handler` and
+    `snake`, for programs written for releases before 0.5.0."""
+    _register(server, service, lambda method: getattr(handler, snake(method.name)), identify)
+
+
+def snake(name: str) -> str:
+    """`RemoveStack` -> `remove_stack`, `GetRootCA` -> `get_root_ca`."""
+    return re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
 
 
 def to_error(error: grpc.aio.AioRpcError) -> PyswarmError:

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from manager.startup.locked import LockedControl, NotLocked, local_server
+from manager.startup.locked import local_server, locked_control, not_locked
 from pyswarm.objects import Cluster, ManagerStatus, Node, NodeDescription
 from pyswarm.specs import NodeSpec
 from tests import ssh_connections
@@ -237,7 +237,7 @@ async def test_unlock_reaches_a_locked_manager_unless_it_reports_another_cluster
     assert servers.answering() == "m1"
     path = servers.directory / "run1/pyswarm.sock"
     path.unlink()
-    server = local_server(path, Control=LockedControl(cluster_id), Lock=NotLocked())
+    server = local_server(path, Control=locked_control(cluster_id), Lock=not_locked())
     await server.start()
     try:
         answer = await asyncio.to_thread(servers.pyswarm, "unlock", code=1)

@@ -11,7 +11,7 @@ from urllib.parse import urljoin
 import pytest
 from playwright.sync_api import expect
 
-from manager.control.service import Control
+from manager.control.streams import AgentStreams
 from pyswarm.api import LogMessage
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
@@ -32,7 +32,7 @@ from tests.e2e.browser import check, open_web_ui
 from tests.e2e.cluster import until
 from tests.integration.sample_cluster import FULL, NODES
 from tests.integration.test_web_ui import accessibility_violations, visit
-from tests.unit.cli_manager import CliManager, ScriptedControl
+from tests.unit.cli_manager import CliManager, ScriptedStreams
 
 ATLAS, BOREA, CYGNUS = NODES
 SPEC = TaskSpec(container=ContainerSpec(image="app:1"))
@@ -107,17 +107,17 @@ def objects(now):
     )
 
 
-class RealLogsForCache(ScriptedControl):
+class RealLogsForCache(ScriptedStreams):
     """Serves the logs of the service `cache` as a real manager does. No agent is connected to it."""
 
     def logs(self, request, peer):
-        return (Control if request.services == ("cache",) else ScriptedControl).logs(self, request, peer)
+        return (AgentStreams if request.services == ("cache",) else ScriptedStreams).logs(self, request, peer)
 
 
 @pytest.fixture(scope="module")
 def manager(tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("tests.unit.cli_manager.ScriptedControl", RealLogsForCache)
+        patch.setattr("tests.unit.cli_manager.ScriptedStreams", RealLogsForCache)
         with CliManager(tmp_path_factory.mktemp("manager"), objects=objects(time.time())) as manager:
             manager.played.answers["volume.copies"] = []
             manager.played.logs.append(

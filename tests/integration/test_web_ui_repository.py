@@ -62,7 +62,7 @@ def test_a_stack_shows_its_repository_builds_and_channels_and_a_canary_is_promot
         settled(swarm, (1, "succeeded"))
         command = BuildImage(context="-", tags=("shop-web",), stack="shop").command(NODES[0].id)
         build = page.get_by_role("region", name="Building shop-web")
-        with swarm.control._builds.tracking(command, Peer("admin")) as note:
+        with swarm.parts.builds.tracking(command, Peer("admin")) as note:
             for line in ("STEP 2/5: RUN make", "\x1b[91mcc <i>main.c</i>"):
                 note(NodeReply(kind="progress", text=line))
             expect(build).to_contain_text(re.compile(r"\d+ sSTEP 2/5: RUN makecc <i>main.c</i>"))

@@ -13,14 +13,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import fields, replace
 from typing import TypeVar
 
-from manager.allocator import Allocator
 from manager.controller import Controller, Mutation
 from manager.dispatcher.assignments import Tracker, assignments_for
-from manager.dispatcher.broker import LogBroker
+from manager.dispatcher.reports import LatestReports
 from manager.dispatcher.service import Dispatcher
-from manager.orchestrator import TaskUse, reconcilers
+from manager.leader import parts
+from manager.orchestrator import TaskUse
 from manager.planner import Planner
-from manager.scheduler.scheduler import Scheduler
 from manager.state import Reconciler, State, View
 from manager.store import Change, Fence, Put
 from manager.volumes.mover import record_move, to_copy
@@ -45,7 +44,7 @@ MAX_COMMITS_PER_SECOND = 400
 
 def all_reconcilers(use: dict[str, TaskUse]) -> Sequence[Reconciler]:
     """All reconcilers, as the leader runs them."""
-    return (*reconcilers(use), Allocator(), Scheduler())
+    return parts.all_reconcilers(use, {}, ())
 
 
 class CheckedServer(MemoryServer):
@@ -197,11 +196,12 @@ class Manager:
         dispatcher = Dispatcher(
             controller,
             Tracker(),
-            LogBroker(cluster.ids),
+            LatestReports(),
             cluster.clock,
             cluster.ids,
             lambda: (),
             lambda data: data,
+            lambda node_id: "",
         )
         loop = asyncio.get_running_loop()
         parts = [

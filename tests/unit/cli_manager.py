@@ -18,17 +18,17 @@ from click.testing import CliRunner, Result
 
 from cli.app import App
 from cli.main import run
-from manager.allocator import Allocator, check_network
+from manager.allocator import check_network
 from manager.changes.factory import ObjectFactory
-from manager.control.authorization import Guard
-from manager.control.service import Control, ManagerInfo
+from manager.control.authorization import Authorizer
+from manager.control.manager_info import ManagerInfo
+from manager.control.streams import AgentStreams
 from manager.controller import Controller
-from manager.dispatcher.assignments import Tracker
-from manager.dispatcher.broker import LogBroker
-from manager.dispatcher.service import Dispatcher
-from manager.orchestrator import reconcilers
+from manager.dispatcher.reports import LatestReports
+from manager.leader.api import control_handlers
+from manager.leader.parts import LeaderParts, all_reconcilers
+from manager.leader.workers import workers
 from manager.planner import Transaction
-from manager.scheduler.scheduler import Scheduler
 from manager.state import State, View
 from manager.store import Put
 from pyswarm.api import (
@@ -43,8 +43,9 @@ from pyswarm.api import (
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.objects import Node, Object, ProxyReport, Task, TaskStatus
-from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_service, identify_local
+from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_servicer, identify_local
 from tests.memory_store import MemoryServer, MemoryStore
+from tests.servicers import Calls
 
 T = TypeVar("T")
 NODE = "n" * 25
@@ -63,8 +64,8 @@ class AgentScript:
     exec_code: int = 0
 
 
-class ScriptedControl(Control):
-    """The control service with scripted agents."""
+class ScriptedStreams(AgentStreams):
+    """The leader's streams to scripted agents."""
 
     played: AgentScript
 
@@ -170,29 +171,23 @@ class CliManager:
             await store.commit(
                 [Put(replace(each, meta=replace(each.meta, version=0))) for each in self._objects]
             )
-        all_reconcilers = (*reconcilers({}), Allocator(()), Scheduler()) if self._live else ()
-        controller = self._controller = Controller(store, State(ids), all_reconcilers, clock)
-        broker = LogBroker(ids)
-        dispatcher = self._dispatcher = Dispatcher(
-            controller, Tracker(), broker, clock, ids, lambda: (), _same
+        reconcilers = all_reconcilers({}, {}, ()) if self._live else ()
+        controller = self._controller = Controller(store, State(ids), reconcilers, clock)
+        factory, info = ObjectFactory(check_network, _same, _same), _facts(self._node_id)
+        self.parts = LeaderParts(
+            controller, LatestReports(), factory, info, clock, ids, streams=ScriptedStreams
         )
-        control = ScriptedControl(
-            controller,
-            dispatcher,
-            broker,
-            ObjectFactory(check_network, _same, _same),
-            clock,
-            _facts(self._node_id),
-        )
-        control.played = self.played
-        self.control = control
+        self.parts.streams.played = self.played
+        self.workers = workers(self.parts, {})
+        control = control_handlers(self.parts)
+        self.control = Calls(control)
         server = grpc.aio.server(options=SERVER_OPTIONS)
         server.add_insecure_port(f"unix:{self.run_dir / 'pyswarm.sock'}")
-        add_service(server, "Control", Guard(control, controller, clock), identify_local)
+        add_servicer(server, "Control", Authorizer(control, controller, clock), identify_local)
         loop = asyncio.create_task(controller.run())
         await controller.loaded.wait()
-        supervisor = asyncio.create_task(control.supervisor.run() if self._live else asyncio.sleep(0))
-        switch = asyncio.create_task(control.data_path.run() if self._live else asyncio.sleep(0))
+        supervisor = asyncio.create_task(self.workers["releases"]() if self._live else asyncio.sleep(0))
+        switch = asyncio.create_task(self.workers["encryption switch"]() if self._live else asyncio.sleep(0))
         await server.start()
         self._ready.set()
         await self._stop.wait()
@@ -212,11 +207,11 @@ class CliManager:
 
     def report_usage(self, node: Node, stats: MachineStats) -> None:
         """Act as the node's agent reporting its machine's usage."""
-        self.objects(lambda view: self._dispatcher.usage_history.record_machine(node, stats))
+        self.objects(lambda view: self.parts.dispatcher.usage_history.record_machine(node, stats))
 
     def report_proxy(self, node: Node, report: ProxyReport) -> None:
         """Act as the node's agent reporting the state of its proxy."""
-        self.objects(lambda view: self._dispatcher.proxies.update({node.id: report}))
+        self.objects(lambda view: self.parts.dispatcher.proxies.update({node.id: report}))
 
     def note(self, obj: Object, **fields: Any) -> None:
         """Change an object as the managers would, if it still exists."""

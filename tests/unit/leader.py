@@ -1,4 +1,4 @@
-"""An in-memory leader for tests: controller, dispatcher, broker and control service over a MemoryStore."""
+"""An in-memory leader for tests: the production wiring over a MemoryStore, without its workers."""
 
 from __future__ import annotations
 
@@ -8,11 +8,13 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 
 from manager.changes.factory import ObjectFactory
-from manager.control.service import Control, ManagerInfo
+from manager.control.manager_info import ManagerInfo
 from manager.controller import Controller
-from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.broker import LogBroker
+from manager.dispatcher.reports import LatestReports
 from manager.dispatcher.service import Dispatcher
+from manager.leader.api import control_handlers
+from manager.leader.parts import LeaderParts
 from manager.planner import Transaction
 from manager.state import Reconciler, State
 from pyswarm.api import SessionRequest
@@ -31,6 +33,7 @@ from pyswarm.objects import (
 from pyswarm.specs import ClusterSpec, NodeSpec
 from pyswarm.transport.rpc import Peer
 from tests.memory_store import MemoryStore
+from tests.servicers import Calls
 
 SEAL = b"sealed:"
 QUICK = ClusterSpec(heartbeat_period=0.1, heartbeat_grace=2.0)
@@ -51,7 +54,8 @@ class Leader:
     controller: Controller
     dispatcher: Dispatcher
     broker: LogBroker
-    control: Control
+    parts: LeaderParts
+    control: Calls
     task: asyncio.Task[None]
 
     async def put(self, *objects: Object) -> None:
@@ -82,11 +86,11 @@ async def leading(
     """Run a leader with `objects` and a cluster record (heartbeats every 0.1 s; a node is down after missing two)."""
     store, clock, ids = store or MemoryStore(), SystemClock(), SeededIds(3)
     controller = Controller(store, State(ids), reconcilers, clock, one_member=lambda: True, publish=publish)
-    broker = LogBroker(ids)
-    dispatcher = Dispatcher(controller, Tracker(), broker, clock, ids, lambda: ("10.0.0.1:2378",), unseal)
     factory = ObjectFactory(lambda view, spec: None, lambda data: SEAL + data, unseal)
-    control = Control(controller, dispatcher, broker, factory, clock, FACTS)
-    leader = Leader(store, controller, dispatcher, broker, control, asyncio.ensure_future(controller.run()))
+    parts = LeaderParts(controller, LatestReports(), factory, FACTS, clock, ids)
+    dispatcher, control = parts.dispatcher, Calls(control_handlers(parts))
+    running = asyncio.ensure_future(controller.run())
+    leader = Leader(store, controller, dispatcher, dispatcher.broker, parts, control, running)
     try:
         async with asyncio.timeout(15):
             await controller.loaded.wait()

@@ -12,12 +12,12 @@ from typing import Any, TypeVar
 
 from manager.allocator import check_network
 from manager.changes.factory import ObjectFactory
-from manager.control.service import Control
+from manager.control.streams import AgentStreams
 from manager.controller import Controller, Mutation
-from manager.dispatcher.assignments import Tracker
-from manager.dispatcher.broker import LogBroker
-from manager.dispatcher.service import Dispatcher
-from manager.notifications.watcher import Watcher
+from manager.dispatcher.reports import LatestReports
+from manager.leader.api import control_handlers
+from manager.leader.parts import LeaderParts
+from manager.leader.workers import workers
 from manager.state import State
 from manager.store import Change, Fence, Put
 from pyswarm.api import LogMessage, LogsRequest, Method, NodeCommand, NodeReply
@@ -26,8 +26,10 @@ from pyswarm.clock import SeededIds
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Channel, Cluster, Node, NodeDescription, NodeState, NodeStatus, Task
 from pyswarm.specs import ClusterSpec
-from pyswarm.transport.rpc import Peer, snake
+from pyswarm.transport.handlers import Handlers
+from pyswarm.transport.rpc import Peer
 from tests.memory_store import MemoryServer, MemoryStore
+from tests.servicers import call
 from tests.sim.agent import cancel_all
 from tests.sim.clock import VirtualClock
 from tests.sim.cluster import all_reconcilers
@@ -35,6 +37,8 @@ from tests.sim.releases.outside import Images, advance_container
 from tests.unit.leader import FACTS
 
 T = TypeVar("T")
+WORKERS = ("releases", "git", "image updates", "notifications")
+"""The leader's workers that take part in a release."""
 
 
 class _ObservedServer(MemoryServer):
@@ -48,8 +52,8 @@ class _ObservedServer(MemoryServer):
         return revision
 
 
-class _Control(Control):
-    """The control service, with fakes in place of its streams to agents."""
+class _Streams(AgentStreams):
+    """Fakes in place of the leader's streams to agents."""
 
     node_images: Images
 
@@ -76,7 +80,7 @@ class ReleaseCluster:
         self._rng, self._ids = random.Random(seed), SeededIds(seed)
         self._info = replace(FACTS, state_dir=str(directory / "state"), run_dir=str(directory / "run"))
         self._group, self._images, self._on_commit = group, images, on_commit
-        self._leader: tuple[Controller, Control] | None = None
+        self._leader: tuple[Controller, Handlers] | None = None
         self._leader_tasks: list[asyncio.Task[Any]] = []
         self._containers: dict[str, asyncio.Task[None]] = {}
 
@@ -97,14 +101,12 @@ class ReleaseCluster:
     async def elect_leader(self) -> None:
         clock, ids = VirtualClock(), self._ids
         controller = Controller(MemoryStore(self.server), State(ids), all_reconcilers({}), clock)
-        broker = LogBroker(ids)
-        dispatcher = Dispatcher(controller, Tracker(), broker, clock, ids, tuple, bytes)
         factory = ObjectFactory(check_network, bytes, bytes)
-        control = _Control(controller, dispatcher, broker, factory, clock, self._info)
-        control.node_images = self._images
-        watcher = Watcher(controller, clock, dispatcher.proxies, control.supervisor.last_lines)
-        parts = (controller, control.supervisor, control.follower, control.updater, watcher)
-        self._leader_tasks = [self._group.create_task(part.run()) for part in parts]
+        parts = LeaderParts(controller, LatestReports(), factory, self._info, clock, ids, streams=_Streams)
+        parts.streams.node_images = self._images
+        control, by_name = control_handlers(parts), workers(parts, {})
+        running = (controller.run, *(by_name[name] for name in WORKERS))
+        self._leader_tasks = [self._group.create_task(run()) for run in running]
         await controller.loaded.wait()
         self._leader = controller, control
 
@@ -115,13 +117,13 @@ class ReleaseCluster:
     def client(self, user: str = "") -> Client:
         return Client("simulated", stub=_Stub(self, Peer("admin", by=user)))  # type: ignore[arg-type]
 
-    async def connect(self) -> Control:
+    async def connect(self) -> Handlers:
         await asyncio.sleep(self._rng.uniform(0.001, 0.02))
         if self._leader is None:
             raise Unavailable("the cluster has no leader")
         return self._leader[1]
 
-    async def on_leader(self, control: Control, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    async def on_leader(self, control: Handlers, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Run a handler in the process of this leader. Raises Unavailable if the process dies."""
         if self._leader is not None and self._leader[1] is control:
             caller, handler = asyncio.current_task(), asyncio.ensure_future(work())
@@ -163,13 +165,11 @@ class _Stub:
 
     async def unary(self, method: Method, request: object, timeout: float | None = None) -> object:
         control = await self.cluster.connect()
-        handler = getattr(control, snake(method.name))
-        return await self.cluster.on_leader(control, lambda: handler(request, self.peer))
+        return await self.cluster.on_leader(control, lambda: call(control, method, request, self.peer))
 
     async def stream(self, method: Method, request: object) -> AsyncIterator[object]:
         control = await self.cluster.connect()
-        handler = getattr(control, snake(method.name))
-        async with aclosing(handler(request, self.peer)) as messages:
+        async with aclosing(call(control, method, request, self.peer)) as messages:
 
             async def receive() -> object:
                 return await anext(messages, None)

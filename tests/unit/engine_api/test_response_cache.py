@@ -13,7 +13,7 @@ import pytest
 
 from engine_api import response_cache
 from engine_api.response_cache import CachingStub
-from manager.control.authorization import Guard
+from manager.control.authorization import Authorizer
 from manager.store import Put
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
@@ -21,7 +21,7 @@ from pyswarm.errors import NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Cluster, Grant, Node, Task, User
 from pyswarm.specs import NodeSpec
 from pyswarm.transport.revision import SharedRevision
-from pyswarm.transport.rpc import Peer, add_service, identify_local
+from pyswarm.transport.rpc import Peer, add_servicer, identify_local
 from tests.unit.leader import Leader, leading, task
 
 MANAGER = Node(id="m1", role="manager")
@@ -49,7 +49,9 @@ async def engine_of(directory) -> AsyncGenerator[Engine]:
     async with leading(objects=[MANAGER, task("t1", "m1")], publish=revision.set) as leader:
         server = grpc.aio.server()
         server.add_insecure_port(target)
-        add_service(server, "Control", Guard(leader.control, leader.controller, SystemClock()), counted)
+        add_servicer(
+            server, "Control", Authorizer(leader.control.servicer, leader.controller, SystemClock()), counted
+        )
         await server.start()
         try:
             stub = CachingStub(target, SharedRevision(revision.descriptor))

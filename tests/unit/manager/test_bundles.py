@@ -79,7 +79,7 @@ class Rig:
         )
 
     async def collect(self) -> set[str]:
-        await self.leader.control.bundles.collect()
+        await self.leader.parts.bundles.collect()
         return {bundle.id for bundle in (await self.leader.store.list("bundle")).objects}
 
     async def keep_revisions(self, count):
@@ -203,7 +203,7 @@ async def test_large_uploads_are_pushed_out_of_the_raft_log(rig: Rig, monkeypatc
     monkeypatch.setattr(storage, "PAD_AFTER", 15_000)
     for seed, padding in enumerate((0, 6_000, 6_000)):
         await rig.ship({"content": noise(10_000, seed)})
-        await rig.leader.control.bundles.release_log()
+        await rig.leader.parts.bundles.release_log()
         assert rig.leader.store.server.padding == padding
 
 

@@ -36,6 +36,7 @@ from pyswarm.api import (
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.objects import Node, Task
 from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, Stub, add_service, channel, identify_local
+from tests.servicers import Calls, faked
 from tests.unit.leader import FACTS
 
 ADMIN = Peer("admin")
@@ -95,8 +96,8 @@ async def elsewhere(tmp_path: Path) -> AsyncGenerator[tuple[str, Handler]]:
     await server.stop(None)
 
 
-def make(service: str = "Control") -> Any:
-    return LeaderProxy(service, lambda address: Stub(channel(address), forwards=True), FACTS)
+def make() -> Any:
+    return Calls(LeaderProxy(lambda address: Stub(channel(address), forwards=True), FACTS))
 
 
 def events(proxy: Any) -> Any:
@@ -105,7 +106,7 @@ def events(proxy: Any) -> Any:
 
 async def test_on_the_leader_calls_go_to_its_handler() -> None:
     proxy = make()
-    proxy.leader_is_self(Handler())
+    proxy.leader_is_self(faked("Control", Handler()))
     assert (await proxy.info(Empty(), ADMIN)).is_leader
     async with aclosing(events(proxy)) as stream:
         assert (await anext(stream)).name == "leader"
@@ -143,7 +144,7 @@ async def test_leadership_is_tracked_in_either_order_of_notifications(
 ) -> None:
     """The election watch and the end of this manager's own leadership are reported by two separate tasks."""
     proxy = make()
-    proxy.leader_is_self(Handler())
+    proxy.leader_is_self(faked("Control", Handler()))
     if first == "self":
         proxy.resigned()
         proxy.leader_is(elsewhere[0])
@@ -151,7 +152,7 @@ async def test_leadership_is_tracked_in_either_order_of_notifications(
         proxy.leader_is(elsewhere[0])
         proxy.resigned()
     assert (await proxy.info(Empty(), ADMIN)).node_id == "m1"
-    proxy.leader_is_self(Handler())
+    proxy.leader_is_self(faked("Control", Handler()))
     proxy.leader_is(elsewhere[0])  # the watch lags behind: it still reports the previous leader
     assert (await proxy.info(Empty(), ADMIN)).node_id == "leader"
     proxy.leader_is(None)
@@ -162,7 +163,7 @@ async def test_without_a_leader_calls_wait_and_then_fail(monkeypatch: pytest.Mon
     proxy = make()
     waiting = asyncio.ensure_future(proxy.info(Empty(), ADMIN))
     await asyncio.sleep(0)
-    proxy.leader_is_self(Handler())
+    proxy.leader_is_self(faked("Control", Handler()))
     assert (await waiting).nodes == 7
     proxy.resigned()
     monkeypatch.setattr(module, "ELECTION_WAIT", 0.01)
@@ -173,7 +174,7 @@ async def test_without_a_leader_calls_wait_and_then_fail(monkeypatch: pytest.Mon
 async def test_the_no_leader_error_includes_this_managers_own_problem(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    proxy: Any = LeaderProxy("Control", None, FACTS, lambda: "the disk is full")
+    proxy: Any = Calls(LeaderProxy(None, FACTS, lambda: "the disk is full"))
     monkeypatch.setattr(module, "ELECTION_WAIT", 0.01)
     with pytest.raises(Unavailable, match=r"no leader \(this manager: the disk is full\)"):
         await proxy.info(Empty(), ADMIN)
@@ -184,8 +185,8 @@ async def test_a_store_failure_on_the_leader_names_why_its_etcd_exited() -> None
         async def info(self, request: Empty, peer: Peer) -> None:
             raise Unavailable("etcd does not answer")
 
-    proxy: Any = LeaderProxy("Control", None, FACTS, lambda: "the disk is full")
-    proxy.leader_is_self(Failing())
+    proxy: Any = Calls(LeaderProxy(None, FACTS, lambda: "the disk is full"))
+    proxy.leader_is_self(faked("Control", Failing()))
     with pytest.raises(Unavailable, match=r"etcd does not answer \(this manager: the disk is full\)"):
         await proxy.info(Empty(), ADMIN)
 
@@ -198,7 +199,7 @@ async def test_a_forwarded_call_is_not_forwarded_again() -> None:
 
 
 async def test_an_agent_is_redirected_to_the_leader() -> None:
-    proxy: Any = LeaderProxy("Dispatcher", None)
+    proxy: Any = Calls(LeaderProxy(None))
     proxy.leader_is("10.0.0.9:2378")
     with pytest.raises(Unavailable, match=r"10\.0\.0\.9:2378 leads"):
         await proxy.heartbeat(object(), Peer("worker", "w1"))
@@ -208,7 +209,7 @@ async def test_an_agent_is_redirected_to_the_leader() -> None:
 
 async def test_streams_end_with_an_error_when_leadership_is_lost() -> None:
     proxy, handler = make(), Handler()
-    proxy.leader_is_self(handler)
+    proxy.leader_is_self(faked("Control", handler))
     stream = events(proxy)
     await anext(stream)
     proxy.resigned()
@@ -219,7 +220,7 @@ async def test_streams_end_with_an_error_when_leadership_is_lost() -> None:
 
 async def test_a_handlers_error_ends_its_stream() -> None:
     proxy, handler = make(), Handler()
-    proxy.leader_is_self(handler)
+    proxy.leader_is_self(faked("Control", handler))
     stream = events(proxy)
     await anext(stream)
     handler.hold.set()
@@ -229,7 +230,7 @@ async def test_a_handlers_error_ends_its_stream() -> None:
 
 async def test_a_reader_that_disconnects_ends_the_handlers_stream() -> None:
     proxy, handler = make(), Handler()
-    proxy.leader_is_self(handler)
+    proxy.leader_is_self(faked("Control", handler))
     stream = events(proxy)
     await anext(stream)
     await stream.aclose()
@@ -241,7 +242,7 @@ async def test_a_write_whose_leader_was_lost_is_not_repeated(elsewhere: tuple[st
     proxy.leader_is(elsewhere[0])
     removal = asyncio.ensure_future(proxy.remove(RemoveRequest(kind="service", ref="x"), ADMIN))
     await asyncio.sleep(0.05)
-    proxy.leader_is_self(Handler())
+    proxy.leader_is_self(faked("Control", Handler()))
     proxy.leader_is(None)
     with pytest.raises(Unavailable, match="may or may not have been applied"):
         await removal
@@ -269,7 +270,7 @@ async def test_a_read_that_a_deposed_leader_refuses_is_retried_on_the_next(
         proxy.leader_is(elsewhere[0])
 
     proxy = make()
-    proxy.leader_is_self(Former())
+    proxy.leader_is_self(faked("Control", Former()))
     answer: InfoResponse = await asyncio.wait_for(proxy.info(Empty(), ADMIN), 5)
     assert answer.nodes == 7, "the next leader was asked"
 
@@ -286,7 +287,7 @@ async def test_reading_tokens_is_retried_but_rotating_them_is_not(elsewhere: tup
 
     for request in (RotateRequest(), RotateRequest(worker_token=True)):
         proxy = make()
-        proxy.leader_is_self(Former())
+        proxy.leader_is_self(faked("Control", Former()))
         expected = (
             NotFound if request == RotateRequest() else Deposed
         )  # the next leader in these tests has no tokens

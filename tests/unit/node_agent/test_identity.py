@@ -18,19 +18,20 @@ from manager.keys.ca import Authority, CAService
 from manager.keys.identity import follow_certificate, node_tls, served_certificate
 from manager.keys.sealer import Sealer, new_key
 from manager.keys.trust import trust_of
+from manager.leader.api import ca_handlers
 from manager.leader_proxy import LeaderProxy
 from manager.orchestrator.rotation import settled
 from manager.store import Put
 from node_agent import identity as module
 from node_agent.identity import Identity, reconnect_on_trust_change, wanted_role, with_trust
-from pyswarm.api import IssueResponse, RenewRequest, RotateCARequest
+from pyswarm.api import IssueResponse, RenewRequest, RotateCARequest, methods
 from pyswarm.clock import SystemClock
 from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.host.nodeconfig import NodeConfig, write_private
 from pyswarm.objects import ManagerStatus, Node, NodeDescription
 from pyswarm.specs import ClusterSpec, NodeSpec
 from pyswarm.transport import pki
-from pyswarm.transport.rpc import FOR_KEY, FORWARDED_KEY, TLS, Peer, Stub, add_service, channel, identify_tls
+from pyswarm.transport.rpc import FOR_KEY, FORWARDED_KEY, TLS, Peer, Stub, add_servicer, channel, identify_tls
 from tests.memory_store import MemoryStore
 
 DAY = 86_400.0
@@ -159,7 +160,7 @@ async def served(ca: Ca, handler: object) -> AsyncGenerator[tuple[int, NodeConfi
     """Serve the CA on a manager's TLS listener."""
     config = ca.config(ca.pair("manager"), role="manager")
     server = grpc.aio.server()
-    add_service(server, "CA", handler, identify_tls)
+    add_servicer(server, "CA", handler, identify_tls)
     port = server.add_secure_port("127.0.0.1:0", served_certificate(config, mutual=True))
     await server.start()
     try:
@@ -169,7 +170,7 @@ async def served(ca: Ca, handler: object) -> AsyncGenerator[tuple[int, NodeConfi
 
 
 async def test_a_renewed_certificate_is_presented_to_the_next_caller(ca: Ca) -> None:
-    async with served(ca, LeaderProxy("CA", None)) as (port, config):
+    async with served(ca, LeaderProxy(None)) as (port, config):
         shown = await asyncio.to_thread(ssl.get_server_certificate, ("127.0.0.1", port))
         new = ca.pair("manager")
         write_private(config.certs / "node.key", new.key)
@@ -183,8 +184,8 @@ async def test_a_forwarded_renewal_keeps_the_callers_identity(ca: Ca) -> None:
     await store.commit(
         [Put(ca.cluster), Put(Node(id="n1")), Put(Node(id="m2", spec=NodeSpec(role="manager")))]
     )
-    leading = LeaderProxy("CA", None)
-    leading.leader_is_self(CAService(store, ca.authority, SystemClock(), list))
+    leading = LeaderProxy(None)
+    leading.leader_is_self(ca_handlers(CAService(store, ca.authority, SystemClock(), list)))
     key = pki.new_key()
     request = RenewRequest(csr=pki.create_request(key).decode())
     async with served(ca, leading) as (port, _):
@@ -196,9 +197,9 @@ async def test_a_forwarded_renewal_keeps_the_callers_identity(ca: Ca) -> None:
             )
             return stubs[-1]
 
-        following = LeaderProxy("CA", connect)
+        following = LeaderProxy(connect)
         following.leader_is(f"127.0.0.1:{port}")
-        answer = await following.renew(request, Peer("worker", "n1", "c1"))  # type: ignore[attr-defined]
+        answer = await following.unary(methods.RENEW, request, Peer("worker", "n1", "c1"))
         assert (answer.node_id, answer.role) == ("n1", "worker")
         assert pki.identity(answer.cert).node_id == "n1"
         # A worker that claims to forward a manager's call is still identified by its own certificate.

@@ -19,7 +19,7 @@ from pyswarm.api import ExecOutputMessage, LogMessage
 from pyswarm.errors import NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Task, TaskState, TaskStatus
 from pyswarm.transport.rpc import Peer
-from tests.unit.cli_manager import ScriptedControl
+from tests.unit.cli_manager import ScriptedStreams
 from tests.unit.docker_engine import world
 from tests.unit.rest_client import Rest, rest_over
 
@@ -208,12 +208,12 @@ async def test_a_container_shows_its_image_with_the_requested_digest(tmp_path: P
 async def test_an_attached_client_keeps_receiving_output_after_a_leader_change(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def cut(self: ScriptedControl, messages: Any, peer: Any) -> AsyncIterator[ExecOutputMessage]:
+    async def cut(self: ScriptedStreams, messages: Any, peer: Any) -> AsyncIterator[ExecOutputMessage]:
         await anext(messages)
         yield ExecOutputMessage(kind="stdout", data=b"one\ntw")
         raise Unavailable("this manager does not lead any more")
 
-    monkeypatch.setattr(ScriptedControl, "exec", cut)
+    monkeypatch.setattr(ScriptedStreams, "exec", cut)
     async with rest_over(tmp_path, *world(0.0)) as rest, asyncio.timeout(60):
         task = (await rest("GET", "/containers/json"))[0]
         rest.manager.played.logs = [

@@ -16,7 +16,7 @@ from manager.auth import command_permissions, passwords, privileges
 from manager.auth.login_rate_limit import LoginRateLimiter
 from manager.auth.rbac import RANK, REQUIRED_ROLES, Access, access_of
 from manager.control import users
-from manager.control.authorization import Guard
+from manager.control.authorization import Authorizer
 from pyswarm.api import (
     METHODS,
     CreateRequest,
@@ -69,6 +69,7 @@ from pyswarm.specs import (
 )
 from pyswarm.transport import wire
 from pyswarm.transport.rpc import Peer, snake
+from tests.servicers import Calls
 from tests.unit.leader import Leader, leading, node, task
 
 ROOT = Peer("admin", by="root")
@@ -95,7 +96,7 @@ def service(stack="shop", name="web", replicas=1, networks=(), **container):
 @dataclass
 class Cluster:
     leader: Leader
-    api: Guard
+    api: Calls
 
     async def user(self, name, *grants, password="") -> Peer:
         request = SaveUserRequest(name=name, grants=grants, password=password, create=True)
@@ -122,7 +123,7 @@ class Cluster:
 @asynccontextmanager
 async def cluster(*objects):
     async with leading(objects=objects) as leader:
-        yield Cluster(leader, Guard(leader.control, leader.controller, SystemClock()))
+        yield Cluster(leader, Calls(Authorizer(leader.control.servicer, leader.controller, SystemClock())))
 
 
 SHOP = Grant(role="operator", stack="shop")
@@ -155,7 +156,7 @@ CONTROL = [method for method in METHODS if method.service == "Control"]
 
 
 def test_every_method_says_which_role_it_needs():
-    assert set(REQUIRED_ROLES) == {method.name for method in CONTROL}
+    assert set(REQUIRED_ROLES) == set(CONTROL)
 
 
 def test_node_commands_need_an_administrator_unless_a_rule_allows_them():
@@ -180,7 +181,7 @@ async def test_each_role_calls_what_the_table_allows_and_nothing_else():
             for method in CONTROL:
                 error = await try_call(c.api, method, peer)
                 refused = isinstance(error, PermissionDenied) and "may not do this:" in str(error)
-                assert refused == (RANK[role] < RANK[REQUIRED_ROLES[method.name]]), (role, method.name, error)
+                assert refused == (RANK[role] < RANK[REQUIRED_ROLES[method]]), (role, method.name, error)
 
 
 async def test_an_unknown_user_can_call_nothing():

@@ -131,7 +131,7 @@ async def test_another_stacks_registry_login_is_never_used(shop, monkeypatch):
         logins.append(login)
         return {"pinned": image}
 
-    monkeypatch.setattr(c.leader.control._images, "_resolve", digest)
+    monkeypatch.setattr(c.leader.parts.images, "_resolve", digest)
     with pytest.raises(Conflict):
         await c.api.create(CreateRequest(spec=SpecBox(service=blog)), ann)
     assert not logins

@@ -155,7 +155,7 @@ async def test_creating_a_service_waits_until_its_removed_namesake_is_gone() -> 
 
 
 async def test_waiting_for_a_name_times_out_with_a_conflict(monkeypatch) -> None:
-    monkeypatch.setattr("manager.control.service.REMOVAL_WAIT", 0.05)
+    monkeypatch.setattr("manager.control.writes.REMOVAL_WAIT", 0.05)
     async with leading() as leader:
         await create(leader, service=web())
         await leader.control.remove(RemoveRequest(kind="service", ref="web"), ADMIN)

@@ -280,7 +280,7 @@ async def test_a_switch_needs_both_directions_skips_down_nodes_and_outlives_the_
         assert (await step(leader)).send == "off"
     async with leading(store=leader.store) as leader:
         manager, worker = await two_servers(leader)
-        view, switch = leader.controller.state.view, asyncio.create_task(leader.control.data_path.run())
+        view, switch = leader.controller.state.view, asyncio.create_task(leader.parts.data_path.run())
 
         async def follow():
             while (await leader.control.paths(PathsRequest(), Peer("admin"))).switching:

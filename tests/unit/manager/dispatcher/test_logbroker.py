@@ -85,8 +85,8 @@ async def test_a_node_that_does_not_listen_is_unavailable_at_once(broker: LogBro
             pass
 
 
-async def test_a_node_that_has_just_registered_is_waited_for(broker: LogBroker) -> None:
-    broker.registered = lambda node_id: True
+async def test_a_node_that_has_just_registered_is_waited_for() -> None:
+    broker = LogBroker(SeededIds(1), registered=lambda node_id: True)
 
     async def ask() -> int:
         async with broker.ask("n1", Demand(id="", logs=LogsRequest())) as conversation:

@@ -70,7 +70,7 @@ def manager(tmp_path, project, monkeypatch):  # noqa: F811
 
 @pytest.fixture
 def swarm(manager):
-    with part(manager, manager.control.follower.run):
+    with part(manager, manager.parts.follower.run):
         yield manager
 
 
@@ -91,7 +91,7 @@ def connect(manager, repository, *more: str, code: int = 0):
 
 
 def announce(manager) -> None:
-    manager.objects(lambda view: manager.control.follower.check_soon("shop"))
+    manager.objects(lambda view: manager.parts.follower.check_soon("shop"))
 
 
 def wait_for_commit(manager, commit: str) -> GitSource:
@@ -143,7 +143,7 @@ def test_good_commits_go_live_and_bad_ones_leave_the_stack_running(swarm, reposi
 @pytest.fixture
 def endless_builds(monkeypatch):
     """Make every build print one line and hang. The list holds the builds that are running."""
-    builds, command = [], cli_manager.ScriptedControl.command
+    builds, command = [], cli_manager.ScriptedStreams.command
 
     async def hanging(self, messages, peer):
         async for reply in command(self, messages, peer):
@@ -155,7 +155,7 @@ def endless_builds(monkeypatch):
                 finally:
                     builds.pop()
 
-    monkeypatch.setattr(cli_manager.ScriptedControl, "command", hanging)
+    monkeypatch.setattr(cli_manager.ScriptedStreams, "command", hanging)
     return builds
 
 
@@ -201,12 +201,10 @@ def test_a_rollback_pauses_following_and_resuming_does_not_repeat_the_commit(swa
 def test_a_new_leader_finishes_an_attempt_and_the_old_one_is_refused(manager, repository):
     commit = repository.push("First", compose(1))
     connect(manager, repository, "-d")
-    with part(manager, manager.control.follower.run):
+    with part(manager, manager.parts.follower.run):
         old = eventually(lambda: source(manager).attempt)
-    control = manager.control
-    new = follower.GitFollower(
-        control._controller, control._factory, SystemClock(), control.follower._workspace
-    )
+    control, parts = manager.control, manager.parts
+    new = follower.GitFollower(parts.controller, parts.factory, SystemClock(), parts.follower._workspace)
     with part(manager, new.run):
         wait_for_commit(manager, commit)
     late = DeployRequest(
@@ -318,7 +316,7 @@ def test_a_commit_past_the_size_limit_is_refused(swarm, repository, monkeypatch)
 
 async def test_only_a_signed_webhook_starts_a_check(manager, monkeypatch):
     checked: list[str] = []
-    monkeypatch.setattr(manager.control.follower, "check_soon", checked.append)
+    monkeypatch.setattr(manager.parts.follower, "check_soon", checked.append)
     manager._call(lambda tx: tx.put(GitSource(id="shop", webhook_key=b"key")))
     signature = "sha256=" + hmac.new(b"key", b"{}", "sha256").hexdigest()
     async with Client.local(manager.run_dir / "pyswarm.sock") as client:

@@ -126,7 +126,7 @@ async def test_the_next_leader_shows_the_past_to_those_who_may_see_it(caplog):
     failed = replace(task("t1", "n1", TaskState.FAILED), spec=spec, service_labels=SHOP)
     viewers = {}
     async with leading() as leader:
-        control, history = leader.control, leader.control.history
+        control, history = leader.control, leader.parts.history
         for stack in ("shop", "blog"):
             request = SaveUserRequest(name=stack, create=True, grants=(Grant(role="viewer", stack=stack),))
             viewers[stack] = Peer("user", (await control.save_user(request, ROOT)).id)

@@ -105,8 +105,8 @@ def test_equal_recommendations_are_not_written_again() -> None:
 
 
 def test_the_meter_averages_between_samples() -> None:
-    meter = Meter()
-    meter.stats = stats = {"t": ContainerStats(task_id="t", timestamp=100.0, cpu_nanos=5 * CORE, memory=7)}
+    stats = {"t": ContainerStats(task_id="t", timestamp=100.0, cpu_nanos=5 * CORE, memory=7)}
+    meter = Meter(stats)
     assert meter.get("t") is None, "a rate needs two CPU samples"
     stats["t"] = ContainerStats(
         task_id="t", timestamp=115.0, cpu_nanos=20 * CORE, memory=8, pids=3, network_rx=1500, block_write=30
@@ -124,8 +124,10 @@ def test_the_meter_averages_between_samples() -> None:
 
 def test_the_meter_forgets_finished_tasks() -> None:
     """Their usage is never queried again."""
-    meter = Meter()
+    stats = {}
+    meter = Meter(stats)
     for number in range(100):
-        meter.stats = {f"t{number}": ContainerStats(task_id=f"t{number}", timestamp=100.0)}
+        stats.clear()
+        stats[f"t{number}"] = ContainerStats(task_id=f"t{number}", timestamp=100.0)
         meter.get(f"t{number}")
     assert len(meter._before) <= 3  # pyright: ignore[reportPrivateUsage]

@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from manager.releases import auto_update
+from manager.releases.auto_update import ImageUpdater
 from pyswarm.objects import ImageWatch
 from tests.unit import stack_releases
 from tests.unit.leader_parts import call, eventually, part
@@ -40,7 +41,7 @@ def push(swarm, version: int, **more) -> None:
 
 def check(swarm, rounds: int = 1) -> list[str]:
     """Have a new leader check the tags, and return the images once the outcome is known."""
-    updater = replace(swarm.control.updater)
+    updater = ImageUpdater(swarm.parts.controller, swarm.parts.factory, swarm.parts.clock, swarm.parts.images)
     for _ in range(rounds):
         call(swarm, updater._round())
     eventually(lambda: all(each.finished_at for each in history(swarm)))
@@ -50,7 +51,7 @@ def check(swarm, rounds: int = 1) -> list[str]:
 def test_a_new_digest_is_one_revision_for_the_services_that_follow_it(swarm):
     assert check(swarm) == [pinned(1)] * 3 and len(history(swarm)) == 1
     push(swarm, 2)
-    with part(swarm, swarm.control.updater.run):
+    with part(swarm, swarm.workers["image updates"]):
         eventually(lambda: len(history(swarm)) == 2)
     assert check(swarm) == [pinned(2), pinned(2), pinned(1)]
     _, update = history(swarm)

@@ -55,14 +55,14 @@ def test_copies_are_made_and_replaced(swarm, project, monkeypatch):
             return {"remaining": 0}
         return dict.fromkeys(("present", "local"), stores[node_id] & set(request.references))
 
-    monkeypatch.setattr(swarm.control._inventory, "ask", ask)
+    monkeypatch.setattr(swarm.parts.inventory, "ask", ask)
     for node in NODES:
         swarm.note(node, status=replace(node.status, state=NodeState.DOWN))
     builder = join("builder")
     stores["builder"] = set(map(pinned, (1, 2, 3, 4)))
     join("full", Finding(check="disk", text="nearly full"))
     join("broken")
-    with part(swarm, swarm.control.image_keeper.run):
+    with part(swarm, swarm.parts.image_keeper.run):
         eventually(lambda: stores["builder"] == set(map(pinned, (2, 3, 4))))
         join("second")
         eventually(lambda: stores["second"] == {pinned(3), pinned(4)})

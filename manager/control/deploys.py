@@ -1,0 +1,105 @@
+"""The Control methods that deploy and remove a stack."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TypeVar
+
+from manager.bundles.references import claim_bundles
+from manager.changes import stacks
+from manager.changes.factory import ObjectFactory
+from manager.control import variables
+from manager.control.permissions import Permissions
+from manager.control.pinning import ImagePinning
+from manager.control.writes import dry_run, when_free
+from manager.controller import Controller
+from manager.dispatcher.broker import LogBroker
+from manager.git import sources as git_sources
+from manager.planner import Transaction
+from manager.releases import deploys, order
+from manager.releases.supervisor import RevisionSupervisor
+from manager.volumes.backups import notes_on_existing_backups
+from pyswarm.api import (
+    AbandonDeployRequest,
+    DeployRequest,
+    DeployResponse,
+    Empty,
+    RemoveStackRequest,
+)
+from pyswarm.clock import Clock
+from pyswarm.transport.rpc import Peer
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class DeployService:
+    controller: Controller
+    clock: Clock
+    permissions: Permissions
+    factory: ObjectFactory
+    pinning: ImagePinning
+    supervisor: RevisionSupervisor
+    broker: LogBroker
+    node_id: str
+
+    async def deploy(self, request: DeployRequest, peer: Peer) -> DeployResponse:
+        services, warnings = await self.pinning.pinned_for_deploy(peer, request)
+        request = replace(request, services=tuple(services))
+        await self.supervisor.advance(request.stack)
+        deploy = self.permissions.authorized(peer, lambda tx: self._deploy(tx, request, peer))
+        response = await when_free(
+            self.controller, self.clock, partial(dry_run if request.dry_run else _with_bundles, deploy)
+        )
+        created = (each.id for each in response.actions if (each.kind, each.action) == ("volume", "create"))
+        backed_up = any(volume.backup is not None for volume in request.volumes) and not request.dry_run
+        existing = await notes_on_existing_backups(
+            self.controller,
+            self.broker,
+            self.factory.unseal,
+            created if backed_up else (),
+            self.node_id,
+        )
+        return replace(
+            response,
+            warnings=(*warnings, *response.warnings, *existing),
+            keeps_revisions=True,
+            revision=self.controller.state.revision,
+        )
+
+    def _deploy(self, tx: Transaction, request: DeployRequest, peer: Peer) -> DeployResponse:
+        access = self.permissions.access(tx.view, peer)
+        access.authorize_stack(tx.view, request)
+        if request.release.git_attempt:
+            return git_sources.deploy(tx, self.factory, request, access)
+        return git_sources.with_note(
+            tx.view, request.stack, deploys.deploy(tx, self.factory, request, access)
+        )
+
+    async def abandon_deploy(self, request: AbandonDeployRequest, peer: Peer) -> Empty:
+        def abandon(tx: Transaction) -> None:
+            self.permissions.access(tx.view, peer).authorize_stack(
+                tx.view, DeployRequest(stack=request.stack)
+            )
+            order.note_abandoned(tx, request.stack)
+
+        await self.controller.submit(abandon)
+        return Empty()
+
+    async def remove_stack(self, request: RemoveStackRequest, peer: Peer) -> DeployResponse:
+        def remove(tx: Transaction) -> DeployResponse:
+            variables.detach(tx, self.factory, request.stack)
+            response = stacks.remove_stack(tx, request.stack)
+            order.note_removal(tx, request.stack)
+            return response
+
+        return await self.controller.submit(self.permissions.authorized(peer, remove))
+
+
+def _with_bundles(mutation: Callable[[Transaction], T], tx: Transaction) -> T:
+    """Make a change whose bundles must have been uploaded. A dry run comes before the upload."""
+    result = mutation(tx)
+    claim_bundles(tx)
+    return result

@@ -1,0 +1,263 @@
+"""The Control methods that list, get, create, update and remove single objects."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TypeVar
+
+from manager import query
+from manager.auth.redaction import box, redacted
+from manager.backup_series import request_state_backup
+from manager.bundles.references import claim_bundles
+from manager.changes import desired, nodes, removal, volumes
+from manager.changes.factory import ObjectFactory
+from manager.changes.ui_certificate import with_ui_key
+from manager.changes.ui_domain import with_ui_link
+from manager.control.cluster import cluster_of
+from manager.control.manager_info import ManagerInfo
+from manager.control.permissions import Permissions
+from manager.control.pinning import ImagePinning
+from manager.control.writes import when_free
+from manager.controller import Controller
+from manager.data_path import steps as encryption_steps
+from manager.planner import Transaction
+from manager.release_images.inventory import Inventory
+from manager.releases import edits
+from manager.state import View
+from pyswarm.api import (
+    CreateRequest,
+    Empty,
+    GetRequest,
+    ListRequest,
+    ListResponse,
+    ObjectBox,
+    RemoveRequest,
+    SpecBox,
+    UpdateRequest,
+)
+from pyswarm.clock import Clock, encode_id
+from pyswarm.errors import Conflict, Invalid
+from pyswarm.objects import (
+    Cluster,
+    Config,
+    Kind,
+    Node,
+    Object,
+    Secret,
+    Service,
+    Volume,
+)
+from pyswarm.specs import ClusterSpec
+from pyswarm.status.tasks import last_made
+from pyswarm.transport.rpc import Peer
+from pyswarm.validation import validate
+
+T = TypeVar("T")
+_CREATED: tuple[Kind, ...] = ("service", "network", "volume", "secret", "config")
+
+
+@dataclass(frozen=True)
+class ObjectService:
+    controller: Controller
+    clock: Clock
+    permissions: Permissions
+    factory: ObjectFactory
+    manager: ManagerInfo
+    pinning: ImagePinning
+    inventory: Inventory
+
+    async def list(self, request: ListRequest, peer: Peer) -> ListResponse:
+        kind = query.kind_named(request.kind)
+        filters = query.resolve_self(request.filters, self.manager.node_id)
+
+        def listed(view: View) -> ListResponse:
+            visible = self.permissions.access(view, peer).sees
+            selected = [o for o in query.select(view, kind, filters) if visible(o) and not query.removed(o)]
+            if request.by_stack:
+                return ListResponse(
+                    stacks=query.stack_sizes(selected), revision=self.controller.state.revision
+                )
+            part, following = query.page(selected, kind, request.after)
+            counted = [o for o in part if isinstance(o, Service)] if request.counted else ()
+            return ListResponse(
+                **{f"{kind}s": tuple(map(redacted, part))},  # pyright: ignore[reportArgumentType]
+                revision=self.controller.state.revision,
+                next=following,
+                counts=tuple(query.counts(view, each) for each in counted),
+            )
+
+        return await self.controller.read_latest(listed)
+
+    async def get(self, request: GetRequest, peer: Peer) -> ObjectBox:
+        kind = query.kind_named(request.kind)
+        if kind == "node" and request.ref == "self":
+            return box(await self.permissions.find(kind, self.manager.node_id, peer))
+        if kind == "cluster" and not request.ref:
+            return box(await self.controller.read_latest(cluster_of))
+
+        def found(view: View) -> ObjectBox:
+            obj = query.find(view, kind, request.ref, self.permissions.access(view, peer).sees)
+            standalone = request.last_run and isinstance(obj, Service) and obj.spec.standalone
+            run = last_made(view.tasks_of_service(obj.id)) if standalone else None
+            return box(obj) if run is None else replace(box(obj), task=box(run).task)
+
+        return await self.controller.read_latest(found)
+
+    def _recorded(self, peer: Peer, mutation: Callable[[Transaction], T]) -> Callable[[Transaction], T]:
+        """Wrap `mutation`, a change to one object, so that it is checked against the caller's permissions and recorded.
+
+        If it changes a service that belongs to a stack, a revision is added to that stack's history.
+        """
+
+        def recorded(tx: Transaction) -> T:
+            result = self.permissions.authorized(peer, mutation)(tx)
+            claim_bundles(tx)
+            edits.record_changes(tx, self.factory)
+            return result
+
+        return recorded
+
+    async def create(self, request: CreateRequest, peer: Peer) -> ObjectBox:
+        spec = request.spec
+        if spec.service is not None:
+            validate.service(spec.service)  # before its image is looked up
+            pinned, _ = await self.pinning.pinned(peer, [spec.service], request.resolve_image)
+            spec = replace(spec, service=pinned[0])
+        id = _id_for(request.idempotency_key)
+        return box(
+            await when_free(
+                self.controller, self.clock, self._recorded(peer, lambda tx: self._create(tx, spec, id, peer))
+            )
+        )
+
+    def _create(self, tx: Transaction, spec: SpecBox, id: str, peer: Peer) -> Object:
+        kind = _kind_in(spec)
+        known = tx.view.get(kind, id) if kind is not None and id else None
+        if known is not None:
+            if not self.permissions.access(tx.view, peer).sees(known):
+                raise Conflict("another user has already created an object with this idempotency key")
+            return known
+        if spec.service is not None:
+            service = desired.with_private_output(desired.with_one_off_login(tx.view, spec.service))
+            return desired.create_service(tx, service, id)
+        if spec.network is not None:
+            return self.factory.network(tx, spec.network, id)
+        if spec.volume is not None:
+            return self.factory.volume(tx, spec.volume, id)
+        if spec.secret is not None:
+            return self.factory.secret(tx, spec.secret, id)
+        if spec.config is not None:
+            return self.factory.config(tx, spec.config, id)
+        raise Invalid("a create request needs the spec of a service, network, volume, secret or config")
+
+    async def update(self, request: UpdateRequest, peer: Peer) -> ObjectBox:
+        spec = request.spec
+        if spec.service is not None and not request.rollback:
+            requested = spec.service
+            if request.previous_login:
+                requested = await self.controller.read(partial(desired.with_previous_login, requested))
+            pinned, _ = await self.pinning.pinned(peer, [requested], request.resolve_image)
+            spec = replace(spec, service=pinned[0])
+        request = replace(request, spec=spec)
+        mutation = self._recorded(peer, lambda tx: self._update(tx, request, peer))
+        if request.rollback:
+            mutation = await self.inventory.guarded(mutation)
+        updated = await self.controller.submit(mutation)
+        if isinstance(updated, Cluster):
+            self.manager.apply_autolock(await self.controller.read(cluster_of))
+        return box(updated)
+
+    def _update(self, tx: Transaction, request: UpdateRequest, peer: Peer) -> Object:
+        access = self.permissions.access(tx.view, peer)
+        obj = query.find(tx.view, query.kind_named(request.kind), request.id, access.sees)
+        access.authorize_owner(obj)  # before its content is compared with the request
+        if request.version and request.version != obj.meta.version:
+            raise Conflict(
+                f"{request.kind} {query.display_name(obj)} was changed meanwhile by another request: read it "
+                "again and retry"
+            )
+        spec = request.spec
+        match obj:
+            case Service():
+                return self._update_service(tx, obj, request)
+            case Node() if spec.node is not None:
+                if request.external_addrs is not None:
+                    obj = nodes.with_external_addrs(tx.view, obj, request.external_addrs)
+                return nodes.update_node(tx, obj, spec.node)
+            case Cluster() if request.take_over or request.new_repository:
+                return request_state_backup(
+                    tx, obj, take_over=request.take_over, new_repository=request.new_repository
+                )
+            case Cluster() if spec.cluster is not None:
+                return self._update_cluster(tx, obj, spec.cluster)
+            case Volume() if request.back_up:
+                return volumes.request_backup(
+                    tx, obj, take_over=request.take_over, new_repository=request.new_repository
+                )
+            case Volume() if request.snapshot:
+                return volumes.restore_volume(
+                    tx, obj, request.snapshot, request.node or "", only=request.only
+                )
+            case Volume() if request.node is not None:
+                if request.move:
+                    return volumes.move_volume(tx, obj, request.node)
+                return volumes.bind_volume(tx, obj, request.node)
+            case Secret() if spec.secret is not None:
+                wanted = replace(spec.secret, labels=obj.spec.labels, data=obj.spec.data)
+                same = wanted == obj.spec and spec.secret.data in (b"", self.factory.content(obj))
+                return desired.update_labels(tx, obj, spec.secret.labels, same)
+            case Config() if spec.config is not None:
+                data = spec.config.data or obj.spec.data
+                same = replace(spec.config, labels=obj.spec.labels, data=data) == obj.spec
+                return desired.update_labels(tx, obj, spec.config.labels, same)
+            case _:
+                raise Invalid(f"a {request.kind} cannot be updated")
+
+    def _update_cluster(self, tx: Transaction, cluster: Cluster, spec: ClusterSpec) -> Cluster:
+        spec = with_ui_key(cluster.spec, spec, self.factory.seal)
+        host = cluster.spec.ui_domain if spec.ui_domain is None else spec.ui_domain
+        spec = replace(spec, proxy=spec.proxy or cluster.spec.proxy, ui_domain=host)
+        if spec.data_path_encryption is None:
+            spec = replace(spec, data_path_encryption=cluster.spec.data_path_encryption)
+        cluster = encryption_steps.begin(tx.view, cluster, spec.data_path_encryption)
+        cluster = with_ui_link(tx, cluster, host, self.factory.seal)
+        return desired.update_cluster(tx, cluster, spec, lambda c: self.manager.locked(c, False))
+
+    def _update_service(self, tx: Transaction, service: Service, request: UpdateRequest) -> Service:
+        if request.rollback:
+            return desired.rollback_service(tx, service)
+        if request.promote:
+            return desired.promote_service(tx, service)
+        if request.spec.service is None:
+            raise Invalid("the request to update the service contains no service spec")
+        spec = request.spec.service
+        return desired.update_service(tx, service, spec, force=request.force)
+
+    async def remove(self, request: RemoveRequest, peer: Peer) -> Empty:
+        kind = query.kind_named(request.kind)
+
+        def remove(tx: Transaction) -> None:
+            obj = query.find(tx.view, kind, request.ref, self.permissions.access(tx.view, peer).sees)
+            removal.remove(tx, kind, obj.id, force=request.force)
+
+        await self.controller.submit(self._recorded(peer, remove))
+        return Empty()
+
+
+def _kind_in(spec: SpecBox) -> Kind | None:
+    """Return the kind of object (service, network, ...) whose spec a create request carries, or None."""
+    for kind in _CREATED:
+        if getattr(spec, kind) is not None:
+            return kind
+    return None
+
+
+def _id_for(idempotency_key: str) -> str:
+    """Derive the new object's id from an idempotency key, so that a retry on any manager finds the same object. Returns
+    "" without a key."""
+    if not idempotency_key:
+        return ""
+    return encode_id(int.from_bytes(hashlib.sha256(idempotency_key.encode()).digest()[:16]))

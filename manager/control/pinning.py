@@ -1,0 +1,59 @@
+"""Pins the images in a caller's request to digests."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from manager.auth.rbac import stack_of
+from manager.control.permissions import Permissions
+from manager.controller import Controller
+from manager.image_lookup import Images, marked_as_built
+from manager.state import View
+from pyswarm.api import (
+    DeployRequest,
+)
+from pyswarm.specs import ServiceSpec
+from pyswarm.transport.rpc import Peer
+
+
+@dataclass(frozen=True)
+class ImagePinning:
+    controller: Controller
+    permissions: Permissions
+    images: Images
+
+    async def pinned(
+        self, peer: Peer, specs: Sequence[ServiceSpec], resolve: str, *, keep: bool = False
+    ) -> tuple[list[ServiceSpec], list[str]]:
+        """Look up the specs' images in their registries, and pin them to digests (see `Images.pinned`).
+
+        For a service that already exists, the lookup uses the service's stored registry credentials. To protect these
+        credentials, no lookup is done unless the caller has the operator role for every existing service in `specs`. A
+        caller without that role loses nothing, because the request is rejected later anyway.
+        """
+
+        def caller_owns_all(view: View) -> bool:
+            found = filter(None, (view.service_named(spec.name) for spec in specs))
+            return all(self.permissions.access(view, peer).may("operator", stack_of(each)) for each in found)
+
+        allowed = peer.role != "user" or await self.controller.read(caller_owns_all)
+        return await self.images.pinned(specs, resolve if allowed else "never", keep=keep)
+
+    async def pinned_for_deploy(
+        self, peer: Peer, request: DeployRequest
+    ) -> tuple[list[ServiceSpec], list[str]]:
+        """Pin the stack's images to digests, as the request's `resolve_image` option specifies. An image that this
+        deploy has just built is pinned regardless of that option, because without a digest other nodes would look for
+        the image in a registry."""
+        services = [marked_as_built(spec, request.built_images) for spec in request.services]
+        if request.resolve_image == "always":
+            return await self.pinned(peer, services, "always", keep=True)
+        built = [
+            spec for spec in services if spec.task.container.image.partition("@")[0] in request.built_images
+        ]
+        pinned, warnings = await self.pinned(peer, built, "always", keep=True)
+        by_name = {spec.name: spec for spec in pinned}
+        specs = [by_name.get(spec.name, spec) for spec in services]
+        specs, more = await self.pinned(peer, specs, request.resolve_image, keep=True)
+        return specs, [*warnings, *more]

@@ -1,0 +1,101 @@
+"""The Control methods that read a stack's revisions, roll it back and cancel its release."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from functools import partial
+
+from manager.changes.factory import ObjectFactory
+from manager.control.permissions import Permissions
+from manager.control.writes import dry_run, when_free
+from manager.controller import Controller
+from manager.git import sources as git_sources
+from manager.git.follower import GitFollower
+from manager.planner import Transaction
+from manager.release_images.inventory import Inventory
+from manager.releases import order, reading, rollbacks, steps
+from manager.releases.supervisor import RevisionSupervisor
+from pyswarm.api import (
+    CancelReleaseRequest,
+    DeployRequest,
+    DeployResponse,
+    GetRevisionRequest,
+    GetRevisionResponse,
+    RevisionsRequest,
+    RevisionsResponse,
+    RollbackStackRequest,
+)
+from pyswarm.clock import Clock
+from pyswarm.status.revisions import in_progress
+from pyswarm.transport.rpc import Peer
+
+
+@dataclass(frozen=True)
+class RevisionService:
+    controller: Controller
+    clock: Clock
+    permissions: Permissions
+    factory: ObjectFactory
+    supervisor: RevisionSupervisor
+    follower: GitFollower
+    inventory: Inventory
+
+    async def revisions(self, request: RevisionsRequest, peer: Peer) -> RevisionsResponse:
+        await self.supervisor.advance(
+            request.stack
+        )  # a client that saw the stack converge must also see the revision's outcome
+        return await self.controller.read_latest(
+            lambda view: RevisionsResponse(
+                revisions=reading.revisions(view, request.stack, self.permissions.access(view, peer)),
+                start=order.start(view, request.stack, self.clock.now())
+                if self.permissions.access(view, peer).may("viewer", request.stack)
+                else None,
+            )
+        )
+
+    async def get_revision(self, request: GetRevisionRequest, peer: Peer) -> GetRevisionResponse:
+        return await self.controller.read_latest(
+            lambda view: reading.revision(view, self.factory, request, self.permissions.access(view, peer))
+        )
+
+    async def rollback_stack(self, request: RollbackStackRequest, peer: Peer) -> DeployResponse:
+        def roll_back(tx: Transaction) -> DeployResponse:
+            access = self.permissions.access(tx.view, peer)
+            access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
+            response = rollbacks.rollback(
+                tx, self.factory, request.stack, request.number, access, keep_secrets=request.keep_secrets
+            )
+            if request.dry_run and response.stack_revision is not None:
+                staged = GetRevisionRequest(stack=request.stack, number=response.stack_revision.number)
+                response = replace(
+                    response, restored=reading.revision(tx.view, self.factory, staged, access).content
+                )
+            return git_sources.pause_after_rollback(tx, request.stack, response)
+
+        await self.supervisor.advance(request.stack)
+        mutation = await self.inventory.guarded(self.permissions.authorized(peer, roll_back))
+        return await when_free(
+            self.controller, self.clock, partial(dry_run, mutation) if request.dry_run else mutation
+        )
+
+    async def cancel_release(self, request: CancelReleaseRequest, peer: Peer) -> DeployResponse:
+        def cancel(tx: Transaction) -> DeployResponse:
+            access = self.permissions.access(tx.view, peer)
+            access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
+            has_revision = any(map(in_progress, tx.view.revisions(request.stack)))
+            if not has_revision and self.follower.cancel(tx, request.stack, access.name):
+                return DeployResponse()
+            keep_output(tx)
+            return steps.cancel(tx, self.factory, request.stack, access, lost_images)
+
+        await self.controller.read(
+            lambda view: self.permissions.access(view, peer).authorize_stack(
+                view, DeployRequest(stack=request.stack)
+            )
+        )
+        await self.supervisor.advance(request.stack)
+        keep_output = await self.supervisor.output_keeper(request.stack)
+        lost_images = await self.inventory.lost_images(
+            lambda tx: steps.cancel(tx, self.factory, request.stack, self.permissions.access(tx.view, peer))
+        )
+        return await when_free(self.controller, self.clock, self.permissions.authorized(peer, cancel))

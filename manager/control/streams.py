@@ -1,0 +1,140 @@
+"""The Control methods that the leader relays to agents: logs, exec and node commands."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass, replace
+from functools import partial
+
+from manager.auth import command_permissions
+from manager.changes.factory import ObjectFactory
+from manager.control.builds import BuildTracker
+from manager.control.history import HistoryService
+from manager.control.permissions import Permissions
+from manager.controller import Controller
+from manager.dispatcher.broker import Conversation, LogBroker
+from manager.dispatcher.logs import stream_logs
+from manager.git import builds as git_builds
+from manager.releases import reading
+from manager.state import View
+from manager.volumes.backups import REPOSITORY_VERBS, with_repository
+from pyswarm.api import (
+    AnswerInput,
+    Demand,
+    ExecInputMessage,
+    ExecOutputMessage,
+    LogMessage,
+    LogsRequest,
+    NodeCommand,
+    NodeReply,
+)
+from pyswarm.api.node_commands import BuildImage, LoadImages, PruneImages, RemoveImages
+from pyswarm.concurrency import run_concurrently
+from pyswarm.errors import Conflict, Invalid, Unavailable
+from pyswarm.objects import (
+    Object,
+    Task,
+    TaskState,
+)
+from pyswarm.transport.rpc import Peer
+
+COMMAND_DEPTH = 32
+"""The number of messages of a node command that are buffered per direction. An archive is sent in messages of 256
+KiB."""
+
+
+@dataclass(frozen=True)
+class AgentStreams:
+    """The leader's workers reach the agents through these methods too."""
+
+    controller: Controller
+    permissions: Permissions
+    factory: ObjectFactory
+    broker: LogBroker
+    history: HistoryService
+    builds: BuildTracker
+    node_id: str
+    on_images_changed: Callable[[], None]
+
+    async def logs(self, request: LogsRequest, peer: Peer) -> AsyncIterator[LogMessage]:
+        def visible(view: View) -> Callable[[Object], bool]:
+            return self.permissions.access(view, peer).sees
+
+        stored = await self.history.stored_logs(request, peer)
+        async for message in stream_logs(self.controller, self.broker, request, visible, stored):
+            yield message
+
+    async def exec(
+        self, messages: AsyncIterator[ExecInputMessage], peer: Peer
+    ) -> AsyncIterator[ExecOutputMessage]:
+        first = await anext(messages, None)
+        if first is None or first.start is None:
+            raise Invalid("an exec must start with a message that specifies the command")
+        task = await self.permissions.find("task", first.start.task, peer)
+        assert isinstance(task, Task)
+        if task.status.state != TaskState.RUNNING and task.status.state != TaskState.STARTING:
+            why = f": {task.status.err}" if task.status.err else ""
+            raise Conflict(f"task {task.name} is not running (it is {task.status.state.name.lower()}{why})")
+        demand = Demand(id="", exec=replace(first.start, task=task.id))
+        async with (
+            self.broker.ask(task.node_id, demand) as conversation,
+            run_concurrently(_feed_exec(conversation, messages)),
+        ):
+            async for answer in conversation.answers():
+                if answer.reply is not None:
+                    raise answer.reply.error()
+                if answer.exec is not None:
+                    yield answer.exec
+                    if answer.exec.kind == "exit":
+                        return
+            raise Unavailable(f"the connection to node {conversation.node_name} was lost")
+
+    async def command(self, messages: AsyncIterator[NodeCommand], peer: Peer) -> AsyncIterator[NodeReply]:
+        first = await anext(messages, None)
+        if first is None or not first.verb:
+            raise Invalid("a node command must start with a message that names the command")
+        if first.verb in REPOSITORY_VERBS:
+            first = await self.controller.read(
+                partial(with_repository, command=first, unseal=self.factory.unseal)
+            )
+        if first.verb == PruneImages.verb:
+            first = await self.controller.read(partial(reading.keeping_images, command=first))
+        if first.verb == BuildImage.verb:
+            first = await self.controller.read(partial(git_builds.confined, command=first))
+        node_id = (await self.permissions.find("node", first.node, peer)).id if first.node else self.node_id
+        first = replace(first, node=node_id)
+        async with (
+            self.broker.ask(node_id, Demand(id="", command=first), COMMAND_DEPTH) as conversation,
+            run_concurrently(_feed_command(conversation, messages)),
+        ):
+            with self.builds.tracking(first, peer) as note:
+                async for answer in conversation.answers():
+                    if (reply := answer.reply) is not None:
+                        note(reply)
+                        if first.verb in (RemoveImages.verb, LoadImages.verb):
+                            self.on_images_changed()
+                        yield await self._filter_reply(first.verb, reply, peer)
+                        if reply.kind in ("result", "error"):
+                            return
+            raise Unavailable(f"the connection to node {conversation.node_name} was lost")
+
+    async def _filter_reply(self, verb: str, reply: NodeReply, peer: Peer) -> NodeReply:
+        if verb not in command_permissions.ROW_FILTERS or reply.kind != "result":
+            return reply
+        return await self.controller.read(
+            lambda view: command_permissions.filter_reply(
+                self.permissions.access(view, peer), view, verb, reply
+            )
+        )
+
+
+async def _feed_exec(conversation: Conversation, messages: AsyncIterator[ExecInputMessage]) -> None:
+    async for message in messages:
+        await conversation.send(AnswerInput(exec=message))
+    await conversation.finish_input()
+
+
+async def _feed_command(conversation: Conversation, messages: AsyncIterator[NodeCommand]) -> None:
+    async for message in messages:
+        await conversation.send(AnswerInput(command=message))
+    await conversation.finish_input()

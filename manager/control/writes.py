@@ -1,0 +1,44 @@
+"""Ways to submit a request's change to the controller."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TypeVar
+
+from manager.changes.desired import RemovalPending
+from manager.controller import Controller
+from manager.planner import Transaction
+from pyswarm.api import (
+    DeployResponse,
+)
+from pyswarm.clock import Clock
+from pyswarm.concurrency import within
+
+T = TypeVar("T")
+REMOVAL_WAIT = 60.0
+"""Seconds that a request waits for a name to be freed by an object that is being removed."""
+
+
+async def when_free(controller: Controller, clock: Clock, mutation: Callable[[Transaction], T]) -> T:
+    """Commit a change to the store. If it needs the name of an object that is still being removed, wait and retry.
+
+    Users often remove a service and recreate it immediately. After waiting for `REMOVAL_WAIT` seconds, this raises
+    RemovalPending.
+    """
+    end = clock.monotonic() + REMOVAL_WAIT
+    while True:
+        try:
+            return await controller.submit(mutation)
+        except RemovalPending as refusal:
+            left = end - clock.monotonic()
+            if left <= 0:
+                raise
+            await within(left, controller.until(refusal.is_gone))
+
+
+def dry_run(deploy: Callable[[Transaction], DeployResponse], tx: Transaction) -> DeployResponse:
+    """Run a deploy as a dry run: stage it, then undo it."""
+    try:
+        return deploy(tx)
+    finally:
+        tx.undo()

@@ -1,0 +1,139 @@
+"""Binds each gRPC method that the leader serves to its handler.
+
+To add a method, declare it in `pyswarm.api.methods` and bind it here; the leader does not start while one is unbound.
+A Control method also needs a rule in `manager.auth.rbac.REQUIRED_ROLES`."""
+
+from __future__ import annotations
+
+from manager.control.certificates import DomainService
+from manager.control.cluster import ClusterService
+from manager.control.deploys import DeployService
+from manager.control.events import Events
+from manager.control.git import GitService
+from manager.control.notifications import ChannelService
+from manager.control.objects import ObjectService
+from manager.control.pinning import ImagePinning
+from manager.control.release_logs import ReleaseLogService
+from manager.control.revisions import RevisionService
+from manager.control.usage import UsageService
+from manager.control.users import UserService
+from manager.control.variables import VariableService
+from manager.dispatcher.service import Dispatcher
+from manager.keys.ca import CAService
+from manager.leader.parts import LeaderParts
+from manager.raft.role_manager import RoleManager
+from pyswarm.api import (
+    methods,
+)
+from pyswarm.transport.handlers import Handlers, bind
+
+
+def control_handlers(parts: LeaderParts) -> Handlers:
+    """Return the Control service. Serve it behind an `Authorizer`, which checks the role that each method needs."""
+    controller, clock, permissions, factory = parts.controller, parts.clock, parts.permissions, parts.factory
+    dispatcher, supervisor, follower, history = (
+        parts.dispatcher,
+        parts.supervisor,
+        parts.follower,
+        parts.history,
+    )
+    pinning = ImagePinning(controller, permissions, parts.images)
+    cluster = ClusterService(controller, permissions, factory, parts.info)
+    objects = ObjectService(controller, clock, permissions, factory, parts.info, pinning, parts.inventory)
+    deploys = DeployService(
+        controller, clock, permissions, factory, pinning, supervisor, dispatcher.broker, parts.info.node_id
+    )
+    revisions = RevisionService(
+        controller, clock, permissions, factory, supervisor, follower, parts.inventory
+    )
+    release_logs = ReleaseLogService(controller, factory, clock, supervisor, follower, history.releases)
+    git = GitService(controller, factory, clock, follower)
+    variables = VariableService(controller, factory, clock, follower.check_soon)
+    channels = ChannelService(controller, factory)
+    events = Events(controller, clock, history.events)
+    usage = UsageService(controller, permissions, dispatcher.stats, dispatcher.usage_history)
+    domains = DomainService(controller, clock, dispatcher.proxies, factory.seal)
+    users = UserService(controller, clock, factory.seal, factory.unseal)
+    return Handlers(
+        "Control",
+        bind(methods.INFO, cluster.info),
+        bind(methods.JOIN_TOKENS, cluster.join_tokens),
+        bind(methods.ISSUE_CLIENT, cluster.issue_client),
+        bind(methods.ROTATE_CA, cluster.rotate_ca),
+        bind(methods.UNLOCK_KEY, cluster.unlock_key),
+        bind(methods.LIST, objects.list),
+        bind(methods.GET, objects.get),
+        bind(methods.CREATE, objects.create),
+        bind(methods.UPDATE, objects.update),
+        bind(methods.REMOVE, objects.remove),
+        bind(methods.DEPLOY, deploys.deploy),
+        bind(methods.ABANDON_DEPLOY, deploys.abandon_deploy),
+        bind(methods.REMOVE_STACK, deploys.remove_stack),
+        bind(methods.UPLOAD_BUNDLE, parts.bundles.upload),
+        bind(methods.REVISIONS, revisions.revisions),
+        bind(methods.GET_REVISION, revisions.get_revision),
+        bind(methods.ROLLBACK_STACK, revisions.rollback_stack),
+        bind(methods.CANCEL_RELEASE, revisions.cancel_release),
+        bind(methods.GET_RELEASE_LOG, release_logs.read),
+        bind(methods.BUILDS, parts.builds.builds),
+        bind(methods.GIT_SOURCES, git.sources),
+        bind(methods.CONNECT_GIT, git.connect),
+        bind(methods.PLAN_GIT, git.plan),
+        bind(methods.CHANGE_GIT, git.change),
+        bind(methods.GIT_WEBHOOK_KEY, git.webhook_key),
+        bind(methods.GIT_WEBHOOK, git.webhook),
+        bind(methods.VARIABLES, variables.variables),
+        bind(methods.CHANGE_VARIABLES, variables.change),
+        bind(methods.CHANNELS, channels.channels),
+        bind(methods.ADD_CHANNEL, channels.add),
+        bind(methods.REMOVE_CHANNEL, channels.remove),
+        bind(methods.TEST_CHANNEL, channels.test),
+        bind(methods.EVENTS, events.stream),
+        bind(methods.LOGS, parts.streams.logs),
+        bind(methods.EXEC, parts.streams.exec),
+        bind(methods.COMMAND, parts.streams.command),
+        bind(methods.FAILURES, history.failures),
+        bind(methods.PAST_USAGE, history.past_usage),
+        bind(methods.FIGURES, usage.figures),
+        bind(methods.STATS, usage.stats),
+        bind(methods.PATHS, parts.data_path.paths),
+        bind(methods.DOMAINS, domains.domains),
+        bind(methods.DOMAIN_CA, domains.domain_ca),
+        bind(methods.RENEW_CERTIFICATE, domains.renew_certificate),
+        bind(methods.USERS, users.users),
+        bind(methods.SAVE_USER, users.save_user),
+        bind(methods.REMOVE_USER, users.remove_user),
+        bind(methods.SET_PASSWORD, users.set_password),
+        bind(methods.SIGN_IN, users.sign_in),
+        bind(methods.SIGN_OUT, users.sign_out),
+        bind(methods.RENEW_SESSION, users.renew_session),
+    )
+
+
+def dispatcher_handlers(dispatcher: Dispatcher) -> Handlers:
+    return Handlers(
+        "Dispatcher",
+        bind(methods.SESSION, dispatcher.session),
+        bind(methods.HEARTBEAT, dispatcher.heartbeat),
+        bind(methods.WATCH_ASSIGNMENTS, dispatcher.watch_assignments),
+        bind(methods.UPDATE_STATUS, dispatcher.update_status),
+        bind(methods.LEAVE, dispatcher.leave),
+        bind(methods.LISTEN, dispatcher.listen),
+        bind(methods.ANSWER, dispatcher.answer),
+        bind(methods.FETCH_BUNDLE, dispatcher.fetch_bundle),
+        bind(methods.FETCH_IMAGE, dispatcher.fetch_image),
+        bind(methods.DOCKER_SOCKET, dispatcher.docker_socket),
+    )
+
+
+def ca_handlers(ca: CAService) -> Handlers:
+    return Handlers(
+        "CA",
+        bind(methods.GET_ROOT_CA, ca.get_root_ca),
+        bind(methods.ISSUE, ca.issue),
+        bind(methods.RENEW, ca.renew),
+    )
+
+
+def raft_handlers(roles: RoleManager) -> Handlers:
+    return Handlers("Raft", bind(methods.JOIN, roles.join))

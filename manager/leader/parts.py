@@ -1,0 +1,104 @@
+"""Builds the objects that the leader's workers and its API share."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from pathlib import Path
+
+from manager.allocator import Allocator
+from manager.bundles.storage import BundleStorage
+from manager.changes.factory import ObjectFactory
+from manager.control.builds import BuildTracker
+from manager.control.history import HistoryService
+from manager.control.manager_info import ManagerInfo
+from manager.control.permissions import Permissions
+from manager.control.streams import AgentStreams
+from manager.controller import Controller
+from manager.dispatcher.assignments import Tracker
+from manager.dispatcher.reports import LatestReports
+from manager.dispatcher.service import Dispatcher
+from manager.encryption_switch import DataPathService
+from manager.git.follower import GitFollower, Workspace
+from manager.image_lookup import Images
+from manager.orchestrator import TaskUse, reconcilers
+from manager.release_images.inventory import Inventory
+from manager.release_images.keeper import ImageKeeper
+from manager.releases.history import trim_histories
+from manager.releases.supervisor import RevisionSupervisor
+from manager.scheduler.scheduler import Scheduler
+from manager.state import Reconciler
+from pyswarm.clock import Clock, IdSource
+from pyswarm.host import clones
+from pyswarm.host.spans import timed
+from pyswarm.objects import (
+    ProxyReport,
+)
+
+
+def all_reconcilers(
+    use: Mapping[str, TaskUse], proxies: Mapping[str, ProxyReport], excluded_subnets: Sequence[str]
+) -> tuple[Reconciler, ...]:
+    """Return the reconcilers of the control loop, in the order in which they run. See `reconcilers` for `use`
+    and `proxies`."""
+    return (
+        *(timed(each, {"plan": "orchestration"}) for each in reconcilers(use, proxies)),
+        timed(Allocator(excluded_subnets), {"plan": "allocation"}),
+        timed(Scheduler(), {"plan": "scheduling"}),
+    )
+
+
+class LeaderParts:
+    """The objects that both `manager.leader.workers` and `manager.leader.api` need. Only those two modules receive
+    this object; each worker and each handler gets the parts that it uses."""
+
+    def __init__(
+        self,
+        controller: Controller,
+        reports: LatestReports,
+        factory: ObjectFactory,
+        info: ManagerInfo,
+        clock: Clock,
+        ids: IdSource,
+        *,
+        probe_hosts: Callable[[Collection[str]], Awaitable[Collection[str]]] | None = None,
+        docker_socket: Path | None = None,
+        streams: type[AgentStreams] = AgentStreams,
+    ) -> None:
+        """See `Dispatcher` for `probe_hosts` and `docker_socket`. Tests without agents replace `streams`."""
+        self.controller, self.factory, self.info, self.clock, self.ids = controller, factory, info, clock, ids
+        self.dispatcher = dispatcher = Dispatcher(
+            controller,
+            timed(Tracker(), {"collect": "assignments", "changed": "assignments"}),
+            reports,
+            clock,
+            ids,
+            info.managers,
+            factory.unseal,
+            lambda node_id: clones.boot_id(Path(info.run_dir)) if node_id == info.node_id else "",
+            probe_hosts,
+            docker_socket,
+        )
+        self.permissions = Permissions(controller, clock)
+        self.history = HistoryService(controller, dispatcher.broker, factory, clock, dispatcher.usage_history)
+        self.builds = BuildTracker(controller, clock)
+        self.streams = streams(
+            controller,
+            self.permissions,
+            factory,
+            dispatcher.broker,
+            self.history,
+            self.builds,
+            info.node_id,
+            # The image keeper is built below, because it sends its own commands through these streams.
+            on_images_changed=lambda: self.image_keeper.recheck(),
+        )
+        self.images = Images(controller, self.streams.command)
+        self.inventory = Inventory(controller, self.images)
+        self.image_keeper = ImageKeeper(controller, self.inventory, dispatcher.image_relay)
+        self.supervisor = RevisionSupervisor(controller, factory, clock, self.streams.logs, self.inventory)
+        workspace = Workspace(
+            Path(info.state_dir, "manager", "git"), Path(info.run_dir, "manager", "git"), info.inner_socket
+        )
+        self.follower = GitFollower(controller, factory, clock, workspace)
+        self.data_path = DataPathService(controller, clock, dispatcher.peers.reports)
+        self.bundles = BundleStorage(controller, factory.seal, clock, trim_histories)

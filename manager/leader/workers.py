@@ -1,0 +1,52 @@
+"""Lists the leader's workers, which run beside the control loop.
+
+To add a worker, add it to `workers`. If the API needs it too, build it in `manager.leader.parts`."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine, Mapping
+
+from manager.certificates.worker import CertificateWorker
+from manager.dispatcher.image_prefetch import ImagePrefetch
+from manager.dispatcher.machines import MachineProber
+from manager.leader.parts import LeaderParts
+from manager.notifications.delivery import Delivery
+from manager.notifications.watcher import Watcher
+from manager.raft.liveness import responding_hosts
+from manager.releases.auto_update import ImageUpdater
+from manager.volumes.backups import (
+    BackupScheduler,
+)
+from manager.volumes.copy import Locks
+from manager.volumes.mover import VolumeMover
+from manager.volumes.replicator import VolumeReplicator
+
+Worker = Callable[[], Coroutine[None, None, None]]
+"""Runs until it is cancelled at the end of the leader's term. An error that it raises ends the term."""
+
+
+def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Worker]:
+    """Return the workers by name, in the order in which they start. `writers` are those of the manager process."""
+    controller, dispatcher, factory, clock = parts.controller, parts.dispatcher, parts.factory, parts.clock
+    broker, proxies, peers = dispatcher.broker, dispatcher.proxies, dispatcher.peers
+    locks = Locks(asyncio.Lock)
+    return {
+        "heartbeats": dispatcher.watch_heartbeats,
+        "image prefetch": ImagePrefetch(controller, broker).run,
+        "machine probes": MachineProber(controller, responding_hosts, peers.reaches).run,
+        "encryption switch": parts.data_path.run,
+        "volume moves": VolumeMover(controller, broker, clock, parts.ids, locks, factory.unseal).run,
+        "volume replicas": VolumeReplicator(controller, broker, clock, parts.ids, locks, factory.unseal).run,
+        "volume backups": BackupScheduler(controller, broker, clock, parts.ids, locks, factory.unseal).run,
+        **writers,
+        "certificates": CertificateWorker(controller, clock, proxies, factory.seal, factory.unseal).run,
+        "releases": parts.supervisor.run,
+        "git": parts.follower.run,
+        "image updates": ImageUpdater(controller, factory, clock, parts.images).run,
+        "release images": parts.image_keeper.run,
+        "bundles": parts.bundles.run,
+        "history": parts.history.run,
+        "notifications": Watcher(controller, clock, proxies, parts.supervisor.last_lines, peers.reports).run,
+        "notification delivery": Delivery(controller, clock, factory.unseal).run,
+    }
