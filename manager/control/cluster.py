@@ -32,11 +32,7 @@ from pyswarm.api import (
     UnlockKeyResponse,
 )
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
-from pyswarm.objects import (
-    Cluster,
-    TaskState,
-    User,
-)
+from pyswarm.objects import Cluster, TaskState, User
 from pyswarm.status import context_expiry
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate

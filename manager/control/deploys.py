@@ -21,13 +21,7 @@ from manager.planner import Transaction
 from manager.releases import deploys, order
 from manager.releases.supervisor import RevisionSupervisor
 from manager.volumes.backups import notes_on_existing_backups
-from pyswarm.api import (
-    AbandonDeployRequest,
-    DeployRequest,
-    DeployResponse,
-    Empty,
-    RemoveStackRequest,
-)
+from pyswarm.api import AbandonDeployRequest, DeployRequest, DeployResponse, Empty, RemoveStackRequest
 from pyswarm.clock import Clock
 from pyswarm.transport.rpc import Peer
 

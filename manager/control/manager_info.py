@@ -5,13 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from pyswarm.api import (
-    RotateCARequest,
-    RotateRequest,
-)
-from pyswarm.objects import (
-    Cluster,
-)
+from pyswarm.api import RotateCARequest, RotateRequest
+from pyswarm.objects import Cluster
 
 
 @dataclass(frozen=True, slots=True)

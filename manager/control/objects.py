@@ -40,16 +40,7 @@ from pyswarm.api import (
 )
 from pyswarm.clock import Clock, encode_id
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.objects import (
-    Cluster,
-    Config,
-    Kind,
-    Node,
-    Object,
-    Secret,
-    Service,
-    Volume,
-)
+from pyswarm.objects import Cluster, Config, Kind, Node, Object, Secret, Service, Volume
 from pyswarm.specs import ClusterSpec
 from pyswarm.status.tasks import last_made
 from pyswarm.transport.rpc import Peer

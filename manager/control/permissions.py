@@ -12,10 +12,7 @@ from manager.controller import Controller
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.clock import Clock
-from pyswarm.objects import (
-    Kind,
-    Object,
-)
+from pyswarm.objects import Kind, Object
 from pyswarm.transport.rpc import Peer
 
 T = TypeVar("T")

@@ -10,9 +10,7 @@ from manager.control.permissions import Permissions
 from manager.controller import Controller
 from manager.image_lookup import Images, marked_as_built
 from manager.state import View
-from pyswarm.api import (
-    DeployRequest,
-)
+from pyswarm.api import DeployRequest
 from pyswarm.specs import ServiceSpec
 from pyswarm.transport.rpc import Peer
 

@@ -31,11 +31,7 @@ from pyswarm.api import (
 from pyswarm.api.node_commands import BuildImage, LoadImages, PruneImages, RemoveImages
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, Unavailable
-from pyswarm.objects import (
-    Object,
-    Task,
-    TaskState,
-)
+from pyswarm.objects import Object, Task, TaskState
 from pyswarm.transport.rpc import Peer
 
 COMMAND_DEPTH = 32

@@ -11,17 +11,8 @@ from manager.control.permissions import Permissions
 from manager.controller import Controller
 from manager.dispatcher.usage_history import UsageHistory
 from manager.state import View
-from pyswarm.api import (
-    FiguresRequest,
-    FiguresResponse,
-    StatsRequest,
-    StatsResponse,
-)
-from pyswarm.objects import (
-    ContainerStats,
-    Service,
-    Task,
-)
+from pyswarm.api import FiguresRequest, FiguresResponse, StatsRequest, StatsResponse
+from pyswarm.objects import ContainerStats, Service, Task
 from pyswarm.transport.rpc import Peer
 
 USAGE_PERIOD = 5.0

@@ -8,9 +8,7 @@ from typing import TypeVar
 from manager.changes.desired import RemovalPending
 from manager.controller import Controller
 from manager.planner import Transaction
-from pyswarm.api import (
-    DeployResponse,
-)
+from pyswarm.api import DeployResponse
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 

@@ -22,9 +22,7 @@ from manager.dispatcher.service import Dispatcher
 from manager.keys.ca import CAService
 from manager.leader.parts import LeaderParts
 from manager.raft.role_manager import RoleManager
-from pyswarm.api import (
-    methods,
-)
+from pyswarm.api import methods
 from pyswarm.transport.handlers import Handlers, bind
 
 

@@ -30,9 +30,7 @@ from manager.state import Reconciler
 from pyswarm.clock import Clock, IdSource
 from pyswarm.host import clones
 from pyswarm.host.spans import timed
-from pyswarm.objects import (
-    ProxyReport,
-)
+from pyswarm.objects import ProxyReport
 
 
 def all_reconcilers(

@@ -15,15 +15,14 @@ from manager.notifications.delivery import Delivery
 from manager.notifications.watcher import Watcher
 from manager.raft.liveness import responding_hosts
 from manager.releases.auto_update import ImageUpdater
-from manager.volumes.backups import (
-    BackupScheduler,
-)
+from manager.volumes.backups import BackupScheduler
 from manager.volumes.copy import Locks
 from manager.volumes.mover import VolumeMover
 from manager.volumes.replicator import VolumeReplicator
 
 Worker = Callable[[], Coroutine[None, None, None]]
-"""Runs until it is cancelled at the end of the leader's term. An error that it raises ends the term."""
+"""Runs until it is cancelled at the end of the leader's term. If it raises Unavailable, the term ends; any
+other error ends the manager process."""
 
 
 def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Worker]:

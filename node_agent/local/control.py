@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, replace
-from typing import Any, NoReturn, cast
+from typing import Any, cast
 
 import grpc.aio
 
@@ -20,6 +20,7 @@ from node_agent.stream_handlers import StreamHandlers
 from node_agent.task.lifecycle import StopOverrides
 from node_agent.worker import Worker
 from pyswarm import __version__, api
+from pyswarm.api import methods
 from pyswarm.api import node_commands as ask
 from pyswarm.api.local_agent import (
     BorrowReserve,
@@ -33,7 +34,8 @@ from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.host.nodeconfig import AGENT_SOCKET, NodeConfig
 from pyswarm.objects import Node, NodeState, NodeStatus, Task, Volume, alive
 from pyswarm.specs import VolumeSpec
-from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_service
+from pyswarm.transport.handlers import Handlers, bind
+from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_servicer
 
 LONGEST_LOAN = 60.0
 """Seconds for which a client may keep the reserve, and with it the containers frozen."""
@@ -48,8 +50,8 @@ _NODE_COMMANDS = frozenset(
 """The node commands that are safe without the managers."""
 
 
-def _refuse(*_: object) -> NoReturn:
-    raise Unavailable("this request needs a manager, and none answers on this node")
+def _needs_manager() -> Unavailable:
+    return Unavailable("this request needs a manager, and none answers on this node")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -65,8 +67,18 @@ class LocalControl:
     commands: Commands
     path_reports: PathReports
 
-    def __getattr__(self, method: str) -> Callable[..., NoReturn]:
-        return _refuse
+    def _handlers(self) -> Handlers:
+        return Handlers(
+            "Control",
+            bind(methods.INFO, self.info),
+            bind(methods.LIST, self.list),
+            bind(methods.GET, self.get),
+            bind(methods.REMOVE, self.remove),
+            bind(methods.LOGS, self.logs),
+            bind(methods.EXEC, self.exec),
+            bind(methods.COMMAND, self.command),
+            refusal=_needs_manager,
+        )
 
     async def serve(self) -> None:
         """Listen, until cancelled, in a directory that only root can enter."""
@@ -74,7 +86,7 @@ class LocalControl:
         socket.parent.mkdir(mode=0o700, exist_ok=True)
         server = grpc.aio.server(options=SERVER_OPTIONS)
         server.add_insecure_port(f"unix:{socket}")
-        add_service(server, "Control", self, lambda context: Peer("admin"))
+        add_servicer(server, "Control", self._handlers(), lambda context: Peer("admin"))
         try:
             await server.start()
             await asyncio.Event().wait()
@@ -104,7 +116,7 @@ class LocalControl:
             case "secret" | "config":
                 return ()
             case _:
-                _refuse()
+                raise _needs_manager()
 
     async def info(self, request: api.Empty, peer: Peer) -> api.InfoResponse:
         return api.InfoResponse(node_id=self.node.id, version=__version__, state_dir=self.config.state_dir)
@@ -124,7 +136,7 @@ class LocalControl:
     async def remove(self, request: api.RemoveRequest, peer: Peer) -> api.Empty:
         """Approve a volume's removal. The client then deletes this node's copy; the managers keep their record."""
         if request.kind != "volume":
-            _refuse()
+            raise _needs_manager()
         await self._check_emergency()
         if not (request.force or await self.reserve.disk_is_full()):
             raise Conflict(
@@ -188,7 +200,7 @@ class LocalControl:
             **on(BorrowReserve, self._lend),
         }
         if command.verb not in _NODE_COMMANDS.union(request.verb for request in own):
-            _refuse()
+            raise _needs_manager()
         if command.verb == ask.PruneImages.verb:  # only the managers know which images the services need
             prune = ask.read(ask.PruneImages, command.args)
             command = replace(prune, all=False, steps="all" if prune.all else "old").command()
