@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cli.machine.lab import Machine
-from node_agent.commands.images import MIN_DIRECT_SIZE
+from node_agent.commands.images.transfer import MIN_DIRECT_SIZE
 from tests.e2e import versions
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import SERVE, LabCluster, fetch
