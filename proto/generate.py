@@ -86,7 +86,7 @@ def classes(modules: tuple[object, ...]) -> list[type]:
         own = [c for c in own if dataclasses.is_dataclass(c) or issubclass(c, enum.IntEnum)]
         tree = ast.parse(inspect.getsource(module))  # type: ignore[arg-type]
         lines = {node.name: node.lineno for node in tree.body if isinstance(node, ast.ClassDef)}
-        found.extend(sorted(own, key=lambda c: lines[c.__name__]))
+        found.extend(sorted(set(own), key=lambda c: lines[c.__name__]))
     return found
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from manager.releases.content import comparable_spec
 from manager.releases.views import RevisionScope, RevisionViews, updated, views
-from pyswarm.objects import Guard, Rescaling, StackRevision
+from pyswarm.objects import InheritedChanges, Rescaling, StackRevision
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.revisions import good_services
 
@@ -105,7 +105,7 @@ def _is_another_attempt(new: RevisionViews, previous: RevisionViews) -> bool:
     return previous.progress.state != "succeeded" and not rollback
 
 
-def judged(baseline: Baseline, changed: Set[str], guard: Guard | None) -> set[str]:
+def judged(baseline: Baseline, changed: Set[str], guard: InheritedChanges | None) -> set[str]:
     """Return the services that decide a release's outcome: those that it changes, those that it could break, and those
     of the previous release that it takes over."""
     names = {*changed, *baseline.health.healthy, *(guard.services if guard else ())}
@@ -127,12 +127,12 @@ def retried(history: Sequence[StackRevision], digest: str) -> frozenset[str]:
     return RevisionScope.of(last).awaited
 
 
-def inherited_guard(previous: StackRevision, released: Set[str]) -> Guard | None:
+def inherited_guard(previous: StackRevision, released: Set[str]) -> InheritedChanges | None:
     """Return the atomic changes that the next revision takes over unjudged, except those to the `released` services."""
     services = views(previous).guarded - released
     if previous.state != "superseded" or not services:
         return None
-    own = Guard(since=previous.number, author=previous.author, author_id=previous.author_id)
+    own = InheritedChanges(since=previous.number, author=previous.author, author_id=previous.author_id)
     return replace(previous.guard or own, services=tuple(sorted(services)))
 
 

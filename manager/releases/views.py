@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Set
 from dataclasses import dataclass, replace
 from typing import ClassVar, Self
 
-from pyswarm.objects import Guard, Reason, Rescaling, RevisionState, RevisionTrigger, StackRevision
+from pyswarm.objects import InheritedChanges, Reason, Rescaling, RevisionState, RevisionTrigger, StackRevision
 from pyswarm.status.codes import Code
 
 IDENTITY = ("id", "meta", "stack", "number")
@@ -61,7 +61,7 @@ class RevisionScope:
     created: frozenset[str] = frozenset()
     """The changed services that are new. A rollback removes them."""
     rescaled: tuple[Rescaling, ...] = ()
-    guard: Guard | None = None
+    guard: InheritedChanges | None = None
 
     @classmethod
     def of(cls, revision: StackRevision) -> Self:

@@ -58,7 +58,7 @@ class StackOrder(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Guard(Message):
+class InheritedChanges(Message):
     """The changes of atomic revisions that were superseded before they had an outcome."""
 
     since: int = 0
@@ -159,7 +159,7 @@ class StackRevision(Message):
     rescaled: tuple[Rescaling, ...] = ()
     declared_replicas: tuple[ServiceCount, ...] = ()
     """By service: the replica count in the stack's Compose files."""
-    guard: Guard | None = None
+    guard: InheritedChanges | None = None
     automatic: bool = False
     """Whether this is the rollback of a failed or cancelled revision."""
     not_started: tuple[str, ...] = ()
@@ -272,3 +272,7 @@ class ImageWatch(Message):
     """The pinned images that failed or were rolled back, oldest first. They are not tried again."""
     trouble: str = ""
     """Why the image's tag cannot be checked in the registry."""
+
+
+# Aliases for the names that earlier releases used.
+Guard = InheritedChanges
