@@ -63,7 +63,7 @@ async def no_freeze() -> AsyncGenerator[None]:
 async def measure_backups(data: Path, workdir: Path) -> None:
     backups = VolumeBackups(workdir / "volumes")
     repository = Repository(to=str(workdir / "backups"), secret="RESTIC_PASSWORD=benchmark", volume="data")
-    jobs = [BackupJob(repository=repository, data=data)]
+    jobs = [BackupJob(repository=repository, data=data, expects_repository=False)]
     await step("first backup", backups.save(jobs, no_freeze))
     await step("second backup", backups.save(jobs, no_freeze))
     await step("restore", backups.load(repository, "latest", workdir / "restored"))

@@ -99,8 +99,12 @@ class Manager:
         self._sealer = sealer
         self._authority = Authority(sealer, self._clock, Cfssl(config.certs))
         self._etcd = etcd or EtcdProcess(etcd_config(config), node_tls(config))
-        self._store = EtcdStore.connect([self._etcd.config.local_endpoint], self._etcd.tls, seal=self._sealer)
-        self._store.quarantine = Quarantine(config.state / DAMAGED_RECORDS, config.node_id)
+        self._store = EtcdStore.connect(
+            [self._etcd.config.local_endpoint],
+            self._etcd.tls,
+            seal=self._sealer,
+            quarantine=Quarantine(config.state / DAMAGED_RECORDS, config.node_id),
+        )
         self._membership = Membership(self._store.client, (config.node_id, self._etcd.config.local_endpoint))
         self._backups = BackupKeeper(config, self._store, sealer, self._clock)
         self._revision = SharedRevision()

@@ -267,9 +267,8 @@ class Worker:
         supervisor = self._supervisors[task_id]
         configured = grace_period(supervisor.task.spec)
         supervisor.stop_overrides = StopOverrides(grace=min(grace, configured) if configured >= 0 else grace)
-        if supervisor.desired < TaskState.SHUTDOWN:
+        if supervisor.advance_to(TaskState.SHUTDOWN):
             _log.warning("stopping task %s: %s", task_id, why)
-            supervisor.desired = TaskState.SHUTDOWN
             self._wake(supervisor)
 
     async def stop_and_wait(self, task_id: str, overrides: StopOverrides) -> None:
@@ -277,7 +276,7 @@ class Worker:
         if (supervisor := self._supervisors.get(task_id)) is None:
             return
         supervisor.stop_overrides = overrides
-        supervisor.desired = max(supervisor.desired, TaskState.SHUTDOWN)
+        supervisor.advance_to(TaskState.SHUTDOWN)
         supervisor.released.set()
         self._wake(supervisor)
         if supervisor.runner is not None:
@@ -356,7 +355,7 @@ class Worker:
         """Stop every container as its service specifies, for a machine shutdown. No task starts afterwards."""
         self._shutting_down = True
         for supervisor in self._supervisors.values():
-            supervisor.desired = max(supervisor.desired, TaskState.SHUTDOWN)
+            supervisor.advance_to(TaskState.SHUTDOWN)
             self._wake(supervisor)
         running = [each.runner for each in self._supervisors.values() if each.runner]
         await asyncio.gather(*running, return_exceptions=True)
@@ -429,8 +428,7 @@ class Worker:
             self._supervisors[task.id] = self._new(task)
             self._records.save_task(task)
             return
-        if task.desired_state > supervisor.desired:
-            supervisor.desired = task.desired_state
+        if supervisor.advance_to(task.desired_state):
             self._records.save_task(task)
         supervisor.assigned.update(task)
 
@@ -471,7 +469,7 @@ class Worker:
 
     def _unassign(self, supervisor: Supervisor) -> None:
         supervisor.removed = True
-        supervisor.desired = TaskState.REMOVE
+        supervisor.advance_to(TaskState.REMOVE)
 
     def _wake(self, supervisor: Supervisor) -> None:
         """Notify a task's supervisor that the task's desired state may have changed."""

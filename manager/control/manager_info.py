@@ -40,8 +40,8 @@ class ManagerInfo:
     one otherwise. If the second argument is true, a new key replaces the existing one."""
     unlock_key: Callable[[Cluster], str]
     """Returns the unlock key as text, or "" without autolock."""
-    inner_socket: str = ""
-    """The path of the socket on which this manager's own processes call the control API."""
-    apply_autolock: Callable[[Cluster], None] = lambda cluster: None
+    apply_autolock: Callable[[Cluster], None]
     """Stores this manager's keys as a committed cluster record requires. A request calls it before it returns, so that
     after a crash the manager does not ask for a key that the user has discarded."""
+    inner_socket: str = ""
+    """The path of the socket on which this manager's own processes call the control API."""

@@ -35,7 +35,7 @@ class MachineProber:
         self,
         controller: Controller,
         probe_hosts: Probe,
-        tunnel_reaches: Callable[[str], bool] = lambda node_id: False,
+        tunnel_reaches: Callable[[str], bool],
     ) -> None:
         """`tunnel_reaches` stands in for the probe of a node behind NAT."""
         self._tunnel_reaches = tunnel_reaches

@@ -69,10 +69,10 @@ class RoleManager:
         seal_keys: Callable[[], Sequence[bytes]],
         clock: Clock,
         *,
+        admit: Callable[[str, int], None],
         own_node_id: str = "",
         on_single_manager: Callable[[bool], Awaitable[None]] = _ignore_single_manager,
         period: float = CHECK_PERIOD,
-        admit: Callable[[str, int], None] = lambda node_id, schema_version: None,
     ) -> None:
         """Set up the role manager, which runs on the leader.
 

@@ -76,14 +76,20 @@ class EtcdStore:
     Several stores can share one `EtcdClient`. The code that created the client must close it.
 
     If `seal` is given, it encrypts each object that is written; unencrypted objects can still be read. The names, ids
-    and sizes of objects are not encrypted.
+    and sizes of objects are not encrypted. `quarantine` takes the damaged records that reads find; without it, such a
+    read fails.
     """
 
-    def __init__(self, client: EtcdClient, prefix: str = PREFIX, seal: Seal | None = None) -> None:
+    def __init__(
+        self,
+        client: EtcdClient,
+        prefix: str = PREFIX,
+        seal: Seal | None = None,
+        quarantine: Quarantine | None = None,
+    ) -> None:
         self._client = client
         self._seal = seal
-        self.quarantine: Quarantine | None = None
-        """Takes the damaged records that reads find. Without it, such a read fails."""
+        self._quarantine = quarantine
         self._keys = Keys(prefix)
         self.history = EtcdBlobs(client, f"{prefix}/history")
         self._writes: dict[str, int] = {}
@@ -97,10 +103,15 @@ class EtcdStore:
 
     @classmethod
     def connect(
-        cls, endpoints: Sequence[str], tls: TLS | None = None, timeout: float = 5.0, seal: Seal | None = None
+        cls,
+        endpoints: Sequence[str],
+        tls: TLS | None = None,
+        timeout: float = 5.0,
+        seal: Seal | None = None,
+        quarantine: Quarantine | None = None,
     ) -> EtcdStore:
         """Return a store with its own client. Call `close` when done."""
-        return cls(EtcdClient(endpoints, tls, timeout), seal=seal)
+        return cls(EtcdClient(endpoints, tls, timeout), seal=seal, quarantine=quarantine)
 
     @property
     def client(self) -> EtcdClient:
@@ -174,7 +185,7 @@ class EtcdStore:
             try:
                 objects.append(self._decode(record))
             except DamagedData:
-                if not (self.quarantine and await self.quarantine.take(self._client, self._keys, record)):
+                if not (self._quarantine and await self._quarantine.take(self._client, self._keys, record)):
                     raise
         return objects
 

@@ -72,7 +72,7 @@ class Supervisor:
         self.pauser = Pauser(self.assigned, context.runtime, self.container.announce_run)
         self.monitor = Monitor(context, self.assigned, self.container, self.hooks, self.pauser.unpaused)
         self.restarter = Restarter(context, self.assigned, self.container, self.hooks, self.pauser)
-        self.desired = task.desired_state
+        self._desired = task.desired_state
         self.stop_overrides = STOP_PER_SPEC
         self.removed = False
         """Whether the managers have removed the task from this node's assignments."""
@@ -102,6 +102,15 @@ class Supervisor:
     @property
     def image(self) -> ImageConfig | None:
         return self.container.image
+
+    @property
+    def desired(self) -> TaskState:
+        return self._desired
+
+    def advance_to(self, state: TaskState) -> bool:
+        """Raise the desired state, which only moves forward, and return whether it changed. Call `wake` afterwards."""
+        before, self._desired = self._desired, max(self._desired, state)
+        return self._desired != before
 
     @property
     def stopping(self) -> bool:

@@ -67,7 +67,7 @@ class BackupJob:
     """Whether to mark this backup so that a restore of `latest` skips it. The mark is set only if the repository has
     backups of an earlier volume with the same name.
     """
-    expects_repository: bool = False
+    expects_repository: bool
     """Whether a missing repository is an error. Otherwise it is created."""
 
 

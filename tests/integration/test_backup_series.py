@@ -21,9 +21,15 @@ async def test_a_volume_has_its_own_series_in_a_repository_that_must_stay(tmp_pa
     data.mkdir()
     original = Repository(to=f"{tmp_path}/share", secret="RESTIC_PASSWORD=1", volume="data", series="A")
 
-    async def save(series: str, **options) -> BackupJob:
+    async def save(series: str, *, expects_repository: bool = False, **options) -> BackupJob:
         (data / "f").write_text(series)
-        job = BackupJob(repository=replace(original, series=series), data=data, keep={"last": "1"}, **options)
+        job = BackupJob(
+            repository=replace(original, series=series),
+            data=data,
+            keep={"last": "1"},
+            expects_repository=expects_repository,
+            **options,
+        )
         await backups.save([job], nullcontext)
         return job
 

@@ -31,9 +31,9 @@ async def test_a_damaged_record_is_set_aside_unless_it_may_be_saved(tmp_path: Pa
     group, sealer, directory = Group(tmp_path, new_root()), Sealer(new_key()), tmp_path / "damaged"
     async with AsyncExitStack() as stack:
         stack.push_async_callback(group.close)
-        store = EtcdStore((await group.first()).client(), seal=sealer)
+        quarantine = Quarantine(directory, "m1")
+        store = EtcdStore((await group.first()).client(), seal=sealer, quarantine=quarantine)
         stack.push_async_callback(store.close)
-        store.quarantine = Quarantine(directory, "m1")
         await store.commit([Put(service("intact", "db"))])
         for number, value in enumerate((b"", b"\xff\xff", b"{}", b"\x01", sealer.seal(b"cut short")[:-1])):
             await store.commit([Put(service(f"s{number}", "web"))])
@@ -45,7 +45,7 @@ async def test_a_damaged_record_is_set_aside_unless_it_may_be_saved(tmp_path: Pa
         (outdated,) = (await store.client.call(RANGE, request)).kvs
         await _overwrite(store, "service", "intact", outdated.value)
         with pytest.raises(Unavailable, match="replaced"):
-            await store.quarantine.take(store.client, Keys(PREFIX), outdated)
+            await quarantine.take(store.client, Keys(PREFIX), outdated)
 
         await _overwrite(store, "secret", "s", Sealer(new_key()).seal(b"intact"))
         with pytest.raises(Fatal, match="another key"):
@@ -59,5 +59,5 @@ async def test_a_damaged_record_is_set_aside_unless_it_may_be_saved(tmp_path: Pa
         for _ in range(2):
             with pytest.raises(DamagedData, match="task t is damaged"):
                 await store.list("task")
-        store.quarantine = Quarantine(directory, "m2")
-        assert not (await store.list("task")).objects
+        on_other_manager = EtcdStore(store.client, seal=sealer, quarantine=Quarantine(directory, "m2"))
+        assert not (await on_other_manager.list("task")).objects

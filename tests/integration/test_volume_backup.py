@@ -27,7 +27,9 @@ pytestmark = [
 
 
 async def _save(backups, repository, data, still, keep, provisional=False) -> str:
-    job = BackupJob(repository=repository, data=data, keep=keep, provisional=provisional)
+    job = BackupJob(
+        repository=repository, data=data, keep=keep, provisional=provisional, expects_repository=False
+    )
     (snapshot,) = await backups.save([job], still)
     await backups.prune(job)
     return snapshot
@@ -152,7 +154,10 @@ async def test_a_group_is_backed_up_at_one_moment_and_verified(tmp_path: Path) -
     wal = tmp_path / "wal"
     wal.mkdir()
     (data / "f").write_text("content")
-    jobs = [BackupJob(repository=replace(repository, volume=path.name), data=path) for path in (data, wal)]
+    jobs = [
+        BackupJob(repository=replace(repository, volume=path.name), data=path, expects_repository=False)
+        for path in (data, wal)
+    ]
     ids = await backups.save(jobs, nullcontext)
     listed = {job.repository.volume: await backups.list(job.repository) for job in jobs}
     assert [each["id"][:8] for each in choose_group(listed, "wal", "latest").values()] == [
@@ -175,5 +180,7 @@ async def test_a_server_that_never_answers_ends_the_backup_before_any_freeze(
     with socket.create_server(("127.0.0.1", 0)) as server:
         silent = replace(repository, to=f"rest:http://127.0.0.1:{server.getsockname()[1]}/")
         with pytest.raises(Invalid, match="no progress"):
-            await backups.save([BackupJob(repository=silent, data=data)], pytest.fail)
+            await backups.save(
+                [BackupJob(repository=silent, data=data, expects_repository=False)], pytest.fail
+            )
     assert not list((tmp_path / "volumes").iterdir())

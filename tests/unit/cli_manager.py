@@ -277,4 +277,5 @@ def _facts(node_id: str) -> ManagerInfo:
         begin_rotation=lambda cluster, request: cluster,
         locked=lambda cluster, rotate: cluster,
         unlock_key=lambda cluster: "",
+        apply_autolock=lambda cluster: None,
     )

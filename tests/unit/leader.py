@@ -126,6 +126,7 @@ FACTS = ManagerInfo(
     begin_rotation=lambda cluster, request: cluster,
     locked=lambda cluster, rotate: cluster,
     unlock_key=lambda cluster: "",
+    apply_autolock=lambda cluster: None,
 )
 REQUEST = SessionRequest(
     description=NodeDescription(hostname="host"), addr="10.0.0.2", data_path_addr="10.0.0.2"

@@ -209,7 +209,9 @@ async def test_the_machine_of_a_down_node_is_probed_until_it_stops_answering(
     previous = replace(node("n1"), status=silent)  # a previous leader recorded this state
     async with leading(objects=[previous, node("n2")]) as leader:
         async with (
-            run_concurrently(machines.MachineProber(leader.controller, answering).run()),
+            run_concurrently(
+                machines.MachineProber(leader.controller, answering, lambda node_id: False).run()
+            ),
             asyncio.timeout(10),
         ):
             while (await leader.node("n1")).status.answers:  # noqa: ASYNC110
@@ -232,7 +234,9 @@ async def test_an_unreachable_machine_is_recorded_once_the_store_is_available_ag
     silent = replace(node("n1"), status=NodeStatus(state=NodeState.DOWN, answers=True, addr="10.0.0.7"))
     async with leading(objects=[silent]) as leader:
         leader.store.refuse(Unavailable("no answer from etcd in time"))
-        async with run_concurrently(machines.MachineProber(leader.controller, nobody).run()) as (following,):
+        async with run_concurrently(
+            machines.MachineProber(leader.controller, nobody, lambda node_id: False).run()
+        ) as (following,):
             while (await leader.node("n1")).status.answers:
                 await until_first(following, timeout=0.005)
                 assert not following.done(), "a prober failure would stop the manager"
