@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import stat
 import tarfile
 from pathlib import Path, PurePosixPath
 
@@ -70,5 +71,9 @@ def _make_room(member: tarfile.TarInfo, path: Path) -> None:
 def _set_attributes(member: tarfile.TarInfo, path: Path, keep: bool) -> None:
     if keep and os.geteuid() == 0:
         os.chown(path, member.uid, member.gid)
-    path.chmod(member.mode & 0o777)
+    # A setuid or setgid program from a container would give its privileges to every user of this machine.
+    dropped = 0 if member.isdir() else member.mode & (stat.S_ISUID | stat.S_ISGID)
+    if dropped:
+        warn(f"Not copying the setuid and setgid bits of {member.name}")
+    path.chmod(stat.S_IMODE(member.mode) & ~dropped)
     os.utime(path, (member.mtime, member.mtime))
