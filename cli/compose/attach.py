@@ -11,6 +11,7 @@ from typing import Literal
 import click
 
 from cli.compose.logs import LogFollower, Printer
+from cli.compose.placement import PlacementWatch
 from cli.compose.services import halt
 from cli.compose.session import Scope, coloured
 from cli.compose.state import Container, containers, exit_code, short_name, slots, stage
@@ -98,12 +99,14 @@ class Foreground:
         and return. Unless `keep_running` is set, also return once every container has exited and none will be
         restarted.
         """
+        placement = PlacementWatch(self._scope, self._ids)
         while True:
             await self._scope.refresh()
             if self._interrupts:
                 click.echo("\nGracefully stopping... (press Ctrl+C again to force)", err=True)
                 await self._stop()
                 return
+            placement.check()
             all_exited = self._report_exits()
             if self._first_exited is not None:
                 click.echo("Aborting on container exit...", err=True)

@@ -21,6 +21,7 @@ from cli.commands.execute import ConnectionLost, attach
 from cli.compose import local as local
 from cli.compose.files import settings
 from cli.compose.images import prepare
+from cli.compose.placement import PlacementWatch, Unschedulable
 from cli.compose.provider import providers, with_provider_variables
 from cli.compose.provider import run as provide
 from cli.compose.services import UpOptions, bring_up, request
@@ -177,10 +178,12 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     if settings().dry_run:
         return 0
     created = await _create(scope, spec if options["detach"] else without_logging(spec))
+    watcher = _ProjectWatcher(scope, created)
     if options["detach"]:
+        await watcher.wait_until_scheduled()
         click.echo(created.spec.name)
         return 0
-    foreground = Foreground(scope.client, created, _ProjectWatcher(scope, created), tty, stdin)
+    foreground = Foreground(scope.client, created, watcher, tty, stdin)
     return await foreground.run(remove=bool(options["remove"]))
 
 
@@ -304,10 +307,31 @@ class _ProjectWatcher:
     def __init__(self, scope: Scope, created: Service) -> None:
         self._scope = scope
         self._service = created
+        needed = {dependency.service for dependency in created.spec.depends_on if dependency.required}
+        dependencies = [service.id for service in scope.services if service.spec.name in needed]
+        self._placement = PlacementWatch(scope, [created.id, *dependencies])
+
+    async def wait_until_scheduled(self) -> None:
+        """Wait until the container has a node or is waiting for its dependencies. Removes it if it is unschedulable."""
+        scope, id = self._scope, self._service.id
+        while True:
+            await scope.refresh()
+            try:
+                self._placement.check()
+            except Unschedulable:
+                with contextlib.suppress(NotFound):
+                    await scope.client.remove("service", id)
+                raise
+            if all(service.id != id for service in scope.services) or any(
+                task.service_id == id and (task.node_id or task.waiting_for) for task in scope.tasks
+            ):
+                return
+            await scope.wait_for_change()
 
     async def task(self) -> Task | None:
         scope = self._scope
         await scope.refresh()
+        self._placement.check()
         if self._service.spec.depends_on and (problems := blocked(scope.services, scope.tasks)):
             raise NotStarted("\n".join(problems))
         return next((container.task for container in containers([self._service], scope.tasks)), None)

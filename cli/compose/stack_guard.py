@@ -51,18 +51,24 @@ allow_stack_option = click.option(
 )
 
 
-def check(name: str, services: Sequence[Service], tasks: Sequence[Task]) -> None:
-    """Raise Conflict if any of the services of project `name` belongs to a stack. With --allow-stack, only warn."""
+def stack_services(services: Sequence[Service]) -> set[str]:
+    """Return the ids of those services of a project that belong to a stack."""
     from pyswarm.docker.labels import PROJECT_LABEL
-    from pyswarm.objects import alive
     from pyswarm.one_off import ONE_OFF_LABEL
 
     # `compose` and `migrate` set the project label on a project's services. A stack may have it on containers only.
-    ids = {
+    return {
         service.id
         for service in services
         if not (service.spec.standalone or service.spec.labels.keys() & {PROJECT_LABEL, ONE_OFF_LABEL})
     }
+
+
+def check(name: str, services: Sequence[Service], tasks: Sequence[Task]) -> None:
+    """Raise Conflict if any of the services of project `name` belongs to a stack. With --allow-stack, only warn."""
+    from pyswarm.objects import alive
+
+    ids = stack_services(services)
     if not ids:
         return
     nodes = {task.node_id for task in tasks if task.service_id in ids and alive(task.status.state)} - {""}

@@ -10,6 +10,7 @@ import click
 from cli.compose import local as local
 from cli.compose.attach import Foreground
 from cli.compose.files import settings
+from cli.compose.placement import removing_unscheduled
 from cli.compose.provider import providers
 from cli.compose.services import UpOptions, bring_up, restarted, start_services, with_dependencies
 from cli.compose.session import ComposeCommand, Scope, in_project, refuse, report_step, specs_of
@@ -88,6 +89,11 @@ _create_options = option_set(
 async def up(scope: Scope, names: tuple[str, ...], **options: Any) -> int | None:
     """Create and start containers."""
     _check(options)
+    async with removing_unscheduled(scope):
+        return await _up(scope, names, options)
+
+
+async def _up(scope: Scope, names: tuple[str, ...], options: Mapping[str, Any]) -> int | None:
     aborts = options["abort_on_container_exit"] or options["exit_code_from"]
     started_at = scope.app.now()
     specs = _selected(scope, names, bool(options["no_deps"]))

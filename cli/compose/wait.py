@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from cli.app import warn
+from cli.compose import placement
 from cli.compose.session import Scope, report_step
 from cli.compose.state import (
     Container,
@@ -257,7 +258,7 @@ async def wait_until_started(
     """Wait until all containers of the services `ids` have started, printing a line for each container.
 
     Raises NotStarted if a container fails, or if the containers that have not started stay unschedulable or keep
-    failing.
+    failing, and Unschedulable if waiting cannot help.
 
     `before` maps container names to the task ids that they had before the command changed anything (see
     `task_ids_by_name`). With it, the printed lines also report which containers were created or recreated.
@@ -270,6 +271,7 @@ async def wait_until_started(
         async with asyncio.timeout(timeout):
             while True:
                 await scope.refresh()
+                placement.check(scope, ids)
                 awaited = [service for service in scope.services if service.id in ids]
                 found = startup_status(
                     awaited,

@@ -22,7 +22,7 @@ from engine_api.containers.create import create_container
 from engine_api.containers.logs_stats import find
 from engine_api.containers.store import standalone_service
 from engine_api.containers.view import Container
-from engine_api.containers.watch import BadCommand, MissingCommand
+from engine_api.containers.watch import BadCommand, MissingCommand, NotScheduled
 from engine_api.structs.fields import Json
 from pyswarm.api.local_agent import RemoveContainer, StopContainer
 from pyswarm.api.node_commands import PullImage
@@ -101,12 +101,22 @@ def run(image: str, argv: Sequence[str], **options: Any) -> None:
         container = await find(client, await _create(client, request, options))
         service = container.service
         assert service is not None, "a standalone container is stored as a service"
-        if not options["detach"]:
-            return await run_attached(
-                client, container, service, keys, stdin=options["interactive"], sig_proxy=options["sig_proxy"]
-            )
-        click.echo(container.id)
-        await lifecycle.start_stopped(client, container, service, attaching=False)
+        try:
+            if not options["detach"]:
+                return await run_attached(
+                    client,
+                    container,
+                    service,
+                    keys,
+                    stdin=options["interactive"],
+                    sig_proxy=options["sig_proxy"],
+                )
+            click.echo(container.id)
+            await lifecycle.start_stopped(client, container, service, attaching=False)
+        except NotScheduled as error:
+            if not container.auto_remove:  # otherwise the failed start has removed it
+                await lifecycle.discard(client, container, service, volumes=True)
+            raise NotScheduled(f"the container cannot run on this node: {error}") from None
         return 0
 
     click.get_current_context().exit(current_app().run(work))

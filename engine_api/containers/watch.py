@@ -25,6 +25,10 @@ class NotStarted(PyswarmError):
     """A container could not be started. The message is the reason, as clients show it."""
 
 
+class NotScheduled(NotStarted):
+    """The container's node cannot run it."""
+
+
 class BadCommand(NotStarted, Invalid):
     """The container's command is missing or not executable, which is a client error."""
 
@@ -104,7 +108,9 @@ async def started(client: Client, service: Service, previous: Task | None) -> Ta
             status = task.status
             if status.started_at:
                 return task
-            if terminal(status.state) or (status.state == TaskState.PENDING and status.err):
+            if status.state == TaskState.PENDING and status.err:
+                raise NotScheduled(status.err)
+            if terminal(status.state):
                 raise _start_error(status)
     raise NotStarted("the container was removed before it was started")
 

@@ -94,6 +94,26 @@ def fits_nowhere(task: Task) -> bool:
     return live(task) and task.status.state <= TaskState.PENDING and bool(task.status.err)
 
 
+_LASTING_REFUSALS = (
+    Code.WRONG_PLATFORM,
+    Code.MISSING_PLUGIN,
+    Code.MISSING_WIREGUARD,
+    Code.MISSING_DEVICE,
+    Code.MISSING_DOCKER_SOCKET,
+    Code.PROJECT_FILES_UNSUPPORTED,
+)
+"""What a node lacks until an administrator acts. The scheduler checks these only on nodes that meet the constraints."""
+
+
+def never_fits_pinned_node(task: Task) -> bool:
+    """Return whether a task that is constrained to one node cannot be scheduled, however long it waits."""
+    error = task.status.reason
+    if error is None or not fits_nowhere(task):
+        return False
+    elsewhere = (Code.CONSTRAINT_UNMET,) if error.code == Code.WAITING_FOR_VOLUME_NODE else ()
+    return any(cause.code in (*_LASTING_REFUSALS, *elsewhere) for cause in error.causes)
+
+
 def in_preflight(task: Task) -> bool:
     """Return whether this replacement task is waiting for its preflight check. The node of the task that it will
     replace runs that check: it pulls the new image and checks the mounts."""

@@ -1,0 +1,78 @@
+"""Detects containers that the project's node cannot run, and removes their services."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Collection
+from contextlib import asynccontextmanager, suppress
+
+from cli.app import warn
+from cli.compose import stack_guard
+from cli.compose.session import Scope, report_step
+from cli.compose.state import Container, containers, is_one_off, short_name
+from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.objects import TaskState
+from pyswarm.status.convergence.deadline import BLOCKED_TIMEOUT
+from pyswarm.status.tasks import fits_nowhere, never_fits_pinned_node
+from pyswarm.status.up_to_date import up_to_date
+
+
+class Unschedulable(PyswarmError):
+    """The project's node cannot run a container. The message names the container and the cause."""
+
+
+def _unscheduled(scope: Scope, ids: Collection[str]) -> list[Container]:
+    services = {service.id: service for service in scope.services if service.id in ids}
+    return [
+        container
+        for container in containers(list(services.values()), scope.tasks)
+        if fits_nowhere(container.task) and up_to_date(services[container.task.service_id], container.task)
+    ]
+
+
+def _error(scope: Scope, container: Container) -> Unschedulable:
+    text = f"container {container.name} cannot run on this node: {container.task.status.err}"
+    if container.owner and is_one_off(container.owner) and stack_guard.stack_services(scope.services):
+        text += f"\n{scope.name} is a stack. To run the command on any suitable node, use: pyswarm stack run"
+    return Unschedulable(text)
+
+
+def check(scope: Scope, ids: Collection[str]) -> None:
+    """Raise Unschedulable if waiting cannot help a container of the services `ids` to be scheduled."""
+    for container in _unscheduled(scope, ids):
+        if never_fits_pinned_node(container.task):
+            raise _error(scope, container)
+
+
+class PlacementWatch:
+    """Limits the wait for the containers of the services `ids` to be scheduled."""
+
+    def __init__(self, scope: Scope, ids: Collection[str]) -> None:
+        self._scope, self._ids = scope, ids
+        self._since: dict[str, float] = {}
+
+    def check(self) -> None:
+        """Like the function `check`, but also report an obstacle that may pass, and raise if it lasts."""
+        check(self._scope, self._ids)
+        now = asyncio.get_running_loop().time()
+        for container in _unscheduled(self._scope, self._ids):
+            if container.task.id not in self._since:
+                warn(f"{container.name} is pending: {container.task.status.err}")
+            if now - self._since.setdefault(container.task.id, now) >= BLOCKED_TIMEOUT:
+                raise _error(self._scope, container)
+
+
+@asynccontextmanager
+async def removing_unscheduled(scope: Scope) -> AsyncGenerator[None]:
+    """If the block raises Unschedulable, remove the services that it created and that have not begun to start."""
+    existing = {service.id for service in scope.services}
+    try:
+        yield
+    except Unschedulable:
+        kept = existing | {task.service_id for task in scope.tasks if task.status.state >= TaskState.STARTING}
+        for service in scope.services:
+            if service.id not in kept and not is_one_off(service):
+                with suppress(NotFound):
+                    await scope.client.remove("service", service.id)
+                report_step("Service", short_name(service), "Removed")
+        raise
