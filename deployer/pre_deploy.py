@@ -10,7 +10,7 @@ from pyswarm.api import LogsRequest
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import StackRevision
-from pyswarm.remote import releases
+from pyswarm.remote import releases, resuming
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -34,7 +34,7 @@ async def _follow_command(
     async def stream(job: str) -> None:
         nonlocal shown, last
         with suppress(PyswarmError):
-            async for message in client.logs(LogsRequest(services=(job,), follow=True)):
+            async for message in resuming.log_lines(client, LogsRequest(services=(job,), follow=True)):
                 for line in message.data.decode(errors="replace").splitlines():
                     on_event(PreDeployOutput(line))
                     shown, last = shown + 1, line

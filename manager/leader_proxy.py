@@ -165,7 +165,7 @@ class LeaderProxy:
         if self._address is None:
             raise Unavailable(self._explain_no_leader())
         if peer.forwarded:
-            raise Unavailable("the managers are changing their leader: try again")
+            raise _leader_changed_error()
         if self._stub is None or not forwardable(method):
             raise turn_to(self._address)
         return None
@@ -252,7 +252,7 @@ class LeaderProxy:
             stream = until_cut(serve(handler), self._streams, _leader_lost_error)
         else:
             assert self._stub is not None
-            stream = until_cut(forward(self._stub), self._forwarded_streams, _leader_lost_error)
+            stream = until_cut(forward(self._stub), self._forwarded_streams, _leader_changed_error)
         async with contextlib.aclosing(stream) as messages:
             async for message in messages:
                 yield message
@@ -297,6 +297,10 @@ class LeaderProxy:
 
 def _leader_lost_error() -> Unavailable:
     return Unavailable(NOT_LEADING)
+
+
+def _leader_changed_error() -> Unavailable:
+    return Unavailable("the managers are changing their leader: try again")
 
 
 def _is_read_only(method: AnyMethod, request: object) -> bool:

@@ -95,6 +95,7 @@ def line(event: EventMessage) -> str:
 async def events(client: Client, filters: tuple[str, ...], format: str, since: str, until: str) -> None:
     """Get real time events from the cluster."""
     from pyswarm.client import ending
+    from pyswarm.remote import resuming
 
     app = current_app()
     template = parsed("{{json .}}" if format == "json" else format) if format else None
@@ -102,9 +103,7 @@ async def events(client: Client, filters: tuple[str, ...], format: str, since: s
     first, last = moment(since, now), moment(until, now)
     if not first and (since or 0 < last < now):
         first = now - HISTORY_SECONDS
-    stream = client.events(
-        values.filters(filters), after=1 if first else 0, marked=True, since=first, until=last
-    )
+    stream = resuming.events(client, values.filters(filters), since=first, until=last)
     async with aclosing(ending(stream, last, app.now, past=bool(first), marked=True)) as bounded:
         async for event in bounded:
             if first <= event.time <= (last or event.time):

@@ -74,6 +74,8 @@ async def logs(
     until: str,
 ) -> None:
     """Fetch the logs of services, tasks or whole stacks, merged by time."""
+    from pyswarm.remote.resuming import log_lines
+
     del details  # pyswarm's log driver records no details, like Docker's json-file driver without labels.
     if bool(names) == everything:
         raise click.UsageError("specify services, tasks or stacks, or use --all")
@@ -101,7 +103,7 @@ async def logs(
         source = message.task_id, message.stream
         return threshold is None or threshold.passes(source, message.data.decode(errors="replace"))
 
-    async for message in client.logs(request):
+    async for message in log_lines(client, request):
         if message.warning or (severe_enough(message) and wanted.search(message.data)):
             show(message, prefix, timestamps)
 

@@ -157,5 +157,5 @@ async def logs(
     printer = Printer(
         services, prefix=not no_log_prefix, colours=coloured() and not no_color, timestamps=timestamps
     )
-    async for message in scope.client.logs(request):
+    async for message in log_lines(scope.client, request):
         printer.write(message)

@@ -236,13 +236,12 @@ def event_action(before: Task | None, now: Task) -> str:
 async def events(scope: Scope, as_json: bool, since: str, until: str, names: tuple[str, ...]) -> None:
     """Receive real time events from containers."""
     from pyswarm.client import ending
+    from pyswarm.remote import resuming
 
     services = {each.id: each for each in scope.chosen(names, one_offs=not names)}
     known = {each.id: each for each in scope.tasks} if not since else {}
     first, last = plain.moment(since, scope.app.now()), plain.moment(until, scope.app.now())
-    stream = scope.client.events(
-        [("type", "task"), ("type", "service")], after=1 if first else 0, marked=True, since=first, until=last
-    )
+    stream = resuming.events(scope.client, [("type", "task"), ("type", "service")], since=first, until=last)
     async with aclosing(ending(stream, last, scope.app.now, past=bool(first), marked=True)) as bounded:
         async for event in bounded:
             if event.time < first:

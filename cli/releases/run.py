@@ -25,6 +25,7 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Service, Task
 from pyswarm.one_off import one_off, without_logging
+from pyswarm.remote.resuming import log_lines
 from pyswarm.specs import STACK_LABEL, ServiceSpec, with_container
 from pyswarm.status.convergence.deadline import ProgressDeadline
 from pyswarm.status.convergence.progress import Progress, assess
@@ -153,7 +154,7 @@ class _Printer:
     async def print(self, task: str, *, follow: bool) -> None:
         seen: Counter[tuple[str, str]] = Counter()
         with suppress(PyswarmError):  # the exit code matters more than a log that its node cannot deliver
-            async for message in self._client.logs(LogsRequest(tasks=(task,), follow=follow)):
+            async for message in log_lines(self._client, LogsRequest(tasks=(task,), follow=follow)):
                 key = task, message.stream
                 seen[key] += not message.warning
                 if seen[key] > self._printed[key]:

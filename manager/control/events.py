@@ -100,9 +100,11 @@ class Events:
         queue: asyncio.Queue[Commit | None] = asyncio.Queue()
         replay: list[Commit] = []
         first_in_memory = 0
+        replayed = EventMessage(action="replayed")
 
         def subscribe(view: View) -> list[EventMessage]:
-            nonlocal first_in_memory
+            nonlocal first_in_memory, replayed
+            replayed = replace(replayed, time=self._clock.now(), revision=self._controller.state.revision)
             first_in_memory = self._history[0][0] if self._history else self._controller.state.revision + 1
             self._subscribers.add(queue)
             if request.after:
@@ -136,7 +138,7 @@ class Events:
                     yield message
                 del replay[:REPLAY_BATCH]
             if request.marked:
-                yield EventMessage(action="replayed")
+                yield replayed
             while (entry := await queue.get()) is not None:
                 for message in await self._controller.read_latest(passed(entry)):
                     yield message

@@ -133,6 +133,11 @@ class LogBroker:
         """Return whether the node is listening for stream requests."""
         return node_id in self._listeners
 
+    async def wait_connected(self, node_id: str) -> None:
+        """Wait until the node is listening for stream requests."""
+        while not self.connected(node_id):
+            await self._arrival.wait()
+
     async def listen(self, node_id: str) -> AsyncGenerator[Demand]:
         """Yield the managers' requests (logs, exec and node commands) for one node's agent. A second call for the same
         node ends the first call's stream, and takes over the requests that it had not yielded yet."""
@@ -183,10 +188,13 @@ class LogBroker:
                     await self._arrival.wait()
         listener = self._listeners.get(node_id)
         if listener is None:
-            raise Unavailable(
-                f"node {self.name_of(node_id)} is not connected to the leader: check it with `pyswarm node ls`"
-            )
+            raise self.not_connected(node_id)
         return listener
+
+    def not_connected(self, node_id: str) -> Unavailable:
+        return Unavailable(
+            f"node {self.name_of(node_id)} is not connected to the leader: check it with `pyswarm node ls`"
+        )
 
     async def answer(
         self, node_id: str, messages: AsyncIterator[AnswerMessage]

@@ -295,7 +295,8 @@ class EventsRequest(Message):
     labels if they equal its service's, and a config without its data. The objects that exist when the stream starts are
     sent in batches (`EventMessage.found`). Older managers ignore this field."""
     marked: bool = False
-    """Send a `replayed` event after the past events. Older managers do not send it."""
+    """Send a `replayed` event after the past events. Older managers do not send it. From 0.5.0 on, it has the time
+    and the store revision at which the stream began."""
     since: float = 0.0
     """With `after`: also send the stored history from about this Unix time. With `marked`, `replaying` events show
     that the search continues. Managers before 0.4.0 ignore this field."""

@@ -47,6 +47,8 @@ class Position:
         """The first delivered line, by task and stream. Set only for streams whose `--tail` may have started in the
         middle of a group of lines with the same timestamp.
         """
+        self._starts: dict[str, int] = {}
+        """The time at which each task's `--tail` began. A resumed request has no tail, and may send older lines."""
 
     def rest(self) -> LogsRequest:
         """Return the request that resumes the log. Filter its response with `is_new`."""
@@ -57,6 +59,8 @@ class Position:
             last[task] = max(last.get(task, 0), nanos)
             self._repeated[task, stream] = Mark(nanos, count)
             first = self._first[task, stream]
+            if self._request.tail >= 0:
+                self._starts[task] = min(self._starts.get(task, first.nanos), first.nanos)
             if self._lines[task] == self._request.tail and first.nanos == nanos:
                 self._tails[task, stream] = first
         since = Mark(min(last.values())).since
@@ -67,7 +71,7 @@ class Position:
         if message.warning:
             return True
         key = (message.task_id, message.stream)
-        if self._before_the_tail(key, message):
+        if message.nanos < self._starts.get(message.task_id, 0) or self._before_the_tail(key, message):
             return False
         nanos, count = self._repeated.get(key, Mark())
         if message.nanos < nanos or (message.nanos == nanos and count):

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from dataclasses import replace
 from typing import TYPE_CHECKING, cast
 
-from pyswarm.api import LogMessage, LogsRequest
+from pyswarm.api import EventMessage, LogMessage, LogsRequest
+from pyswarm.clock import SystemClock
 from pyswarm.errors import Unavailable
 from pyswarm.logs.batches import unpacked
 from pyswarm.logs.position import Position
@@ -20,6 +21,10 @@ RETRY_FOR = 30.0
 """Seconds without a leader after which a stream fails."""
 PAUSE = 0.2
 """Seconds between two attempts."""
+STEADY = 1.0
+"""Seconds for which a reopened stream must stay open to count as working, if it sends nothing."""
+CLOCK_SKEW = 60.0
+"""The most seconds by which a new leader's clock is assumed to be behind the previous leader's."""
 
 
 class RetryWindow:
@@ -28,18 +33,36 @@ class RetryWindow:
     def __init__(self, seconds: float = RETRY_FOR) -> None:
         self._seconds = seconds
         self._since: float | None = None
+        self._answered: float | None = None
 
     def reset(self) -> None:
         """Record that the stream works again."""
         self._since = None
 
     async def wait(self, error: Unavailable) -> None:
-        """Wait until the next attempt, or raise `error` if the time is up."""
+        """Wait until the next attempt, or raise Unavailable with `error` as its cause if the time is up."""
         now = asyncio.get_running_loop().time()
         self._since = now if self._since is None else self._since
         if now - self._since > self._seconds:
-            raise error
+            raise Unavailable(
+                f"the stream was interrupted, and no leader has resumed it in {self._seconds:g} seconds: {error}"
+            ) from error
         await asyncio.sleep(PAUSE)
+
+    async def wait_for_leader(self, client: Client, error: Unavailable) -> None:
+        """Wait until a leader answers. Use this for a stream that may be silent, and so cannot call `reset`."""
+        now = asyncio.get_running_loop().time
+        if self._answered is not None and now() - self._answered >= STEADY:
+            self.reset()
+        while True:
+            await self.wait(error)
+            try:
+                await client.info()
+            except Unavailable as latest:
+                error = latest
+            else:
+                self._answered = now()
+                return
 
 
 async def log_lines(
@@ -56,8 +79,11 @@ async def log_lines(
     an earlier call to skip the lines that it yielded.
     """
     position, retries = position or Position(request), RetryWindow(retry_for)
+    opened_at, resumed = SystemClock().now(), False
     while True:
         rest = replace(position.rest(), follow=request.follow)
+        if resumed and rest.tail == 0:  # no line marks the position yet
+            rest = replace(rest, tail=-1, since=max(rest.since, opened_at))
         source = client.logs(rest) if whole else unpacked(client.log_batches(rest))
         try:
             async with aclosing(cast("AsyncGenerator[LogMessage]", source)) as messages:
@@ -69,4 +95,65 @@ async def log_lines(
         except Unavailable as error:
             if not request.follow:
                 raise
-            await retries.wait(error)
+            await retries.wait_for_leader(client, error)
+            resumed = True
+
+
+async def events(
+    client: Client, filters: Sequence[tuple[str, str]], *, since: float = 0.0, until: float = 0.0
+) -> AsyncGenerator[EventMessage]:
+    """Yield each event once, from the Unix time `since` or else from now, with a `replayed` event after the past ones.
+
+    An interrupted stream is resumed from the managers' history. A stream that cannot be opened fails at once."""
+    position, retries = _EventPosition(since), RetryWindow()
+    opened = False
+    while True:
+        source = client.events(filters, after=position.after, marked=True, since=position.since, until=until)
+        try:
+            async with aclosing(cast("AsyncGenerator[EventMessage]", source)) as messages:
+                async for event in messages:
+                    opened = True
+                    retries.reset()
+                    if position.is_new(event):
+                        yield event
+            return
+        except Unavailable as error:
+            if not opened:
+                raise
+            await retries.wait_for_leader(client, error)
+
+
+class _EventPosition:
+    """Tracks the last delivered event by its store revision, which all leaders share."""
+
+    def __init__(self, since: float) -> None:
+        self.after = 1 if since else 0
+        self.since = since
+        self._earliest = since
+        self._revision = 0
+        self._delivered: set[tuple[str, str]] = set()
+        """The objects of `_revision` whose events were delivered. A stream can end in the middle of a revision."""
+
+    def is_new(self, event: EventMessage) -> bool:
+        """Return whether the event has not been delivered yet, and record it as delivered."""
+        if event.action == "replaying":
+            return True
+        if event.action == "replayed":
+            if event.revision:
+                self._advance(event.revision, event.time)
+            elif not self.after:  # managers before 0.5.0 send no revision
+                self.after = 1
+                self.since = self._earliest = SystemClock().now()
+            return True
+        if event.revision < self._revision or (not self._revision and event.time < self._earliest):
+            return False
+        if event.revision > self._revision:
+            self._revision, self._delivered = event.revision, set()
+            self._advance(event.revision - 1, event.time)
+        is_new = (event.kind, event.id) not in self._delivered
+        self._delivered.add((event.kind, event.id))
+        return is_new
+
+    def _advance(self, revision: int, time: float) -> None:
+        self.after = max(self.after, revision, 1)
+        self.since = max(self.since, time - CLOCK_SKEW)

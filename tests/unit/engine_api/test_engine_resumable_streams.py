@@ -31,6 +31,9 @@ class Leaders:
         if self.terms:
             raise Unavailable("this manager does not lead any more")
 
+    async def info(self) -> None:
+        pass
+
     def events(self, filters: Sequence[tuple[str, str]], *, snapshot: bool) -> AsyncIterator[Any]:
         return self._term()
 
