@@ -44,9 +44,7 @@ SUPPORT: Mapping[str, Support] = {
         "applies only to `compose up`: `stack deploy` never attaches to containers"
     ),
     "services.*.blkio_config.weight_device": _differs("applies on each node that has the device"),
-    "services.*.build": _differs(
-        "built once with buildah where the deploy runs, then distributed to the nodes"
-    ),
+    "services.*.build": _differs("built once with buildah on a manager, then distributed to the nodes"),
     "services.*.build.cache_to": _warned("build caches are not exported"),
     "services.*.build.entitlements": _warned("builds run without extra entitlements"),
     "services.*.build.isolation": _warned("builds run with buildah's own isolation"),

@@ -15,6 +15,7 @@ from deployer import credentials, defaults, ownership, target, variables
 from deployer.binds import bundles, nodes, project_files
 from deployer.binds.copying import copied
 from deployer.builds.images import build_images, log_line, with_built_images
+from deployer.builds.node_choice import choose_build_node
 from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, ignore
 from deployer.loading import Stack
 from deployer.rollout import Rollout
@@ -95,6 +96,7 @@ class Deployment:
     files: project_files.ProjectFiles
     start: DeployStart | None = field(default=None, kw_only=True)
     build_log: BoundedLog = field(default_factory=BoundedLog, kw_only=True)
+    build_node: str = field(default="", kw_only=True)
 
     @classmethod
     async def prepare(
@@ -147,12 +149,14 @@ class Deployment:
             self.build_log.write(log_line(event))
             self.on_event(event)
 
+        self.build_node = await choose_build_node(self.client, self.stack.name, specs.builds, self.on_event)
         try:
             async with asyncio.timeout(limit):
                 digests = await build_images(
                     self.client,
                     specs.builds,
                     on_event,
+                    node=self.build_node,
                     logins=options.logins,
                     git_stack=owner,
                     for_deploy=True,
@@ -201,7 +205,11 @@ class Deployment:
     def request(self) -> DeployRequest:
         options = self.options
         release = replace(
-            options.release, start=self.start, sources=self.stack.sources, build_log=self.build_log.text
+            options.release,
+            start=self.start,
+            sources=self.stack.sources,
+            build_log=self.build_log.text,
+            build_node=self.build_node,
         )
         if release.atomic and options.timeout:
             release = replace(release, timeout=options.timeout)

@@ -53,6 +53,14 @@ def request_for(build: Build) -> BuildImage:
     )
 
 
+def needs_local_paths(build: Build) -> bool:
+    """Return whether the building node must open paths of this machine itself: SSH agents and keys, and the additional
+    directories of a context that is given by URL."""
+    return bool(build.ssh) or (
+        _remote(build.context) and not all(map(_remote, build.additional_contexts.values()))
+    )
+
+
 async def build_on(
     client: Client,
     request: BuildImage,

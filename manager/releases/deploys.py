@@ -129,7 +129,11 @@ def _note_repetition(
 ) -> StackRevision:
     """Let the current revision stand for a deploy that repeats it. Returns that revision as the client should see it:
     if it has ended, the services that are failing now are excused."""
-    live = replace(live, declared_replicas=repetition.declared_replicas)
+    live = replace(
+        live,
+        declared_replicas=repetition.declared_replicas,
+        build_node=repetition.build_node or live.build_node,
+    )
     tx.put(live)
     order.note_change(tx, replace(repetition, number=live.number))
     if in_progress(live):
@@ -164,6 +168,7 @@ def _new_revision(
         message=one_line(release.message),
         commit_author=one_line(release.commit_author),
         log=logs.pack_build(factory, release.build_log),
+        build_node=one_line(release.build_node),
         min_wait=max(0.0, release.min_wait),
         atomic=release.atomic,
         timeout=max(0.0, release.timeout),

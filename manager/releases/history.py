@@ -86,11 +86,20 @@ def record(
     number = history[-1].number + 1 if history else 1
     id = f"{hashlib.sha256(revision.stack.encode()).hexdigest()[:24]}-{number}"
     revision = with_content(factory, replace(revision, id=id, number=number, started_at=tx.now), content)
+    revision = replace(revision, build_node=revision.build_node or _inherited_build_node(revision, history))
     tx.put(revision)
     if not revision.automatic and revision.trigger != "existing":
         order.note_change(tx, revision)
     _trim(tx, revision.stack)
     return revision
+
+
+def _inherited_build_node(revision: StackRevision, history: Sequence[StackRevision]) -> str:
+    """Return the build node for a revision that built nothing, such as a rollback or an edit: that of the newest
+    revision with the most images in common."""
+    images = set(revision.images)
+    source = max(history, key=lambda old: (len(images.intersection(old.images)), old.number), default=None)
+    return source.build_node if source else ""
 
 
 def complete_old_revisions(tx: Transaction, factory: ObjectFactory, stack: str) -> None:

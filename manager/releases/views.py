@@ -24,6 +24,7 @@ class RevisionRequest:
         *("atomic", "timeout", "min_wait", "start"),
         *("commit", "commit_author", "message", "live_commit"),
         *("content", "digest", "has_sources", "declared_replicas", "images", "files", "bundles"),
+        "build_node",
     )
 
     trigger: RevisionTrigger

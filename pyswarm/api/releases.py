@@ -81,6 +81,8 @@ class Release(Message):
     """Seconds for which the caller waits. Until then, the revision does not fail merely for being slow."""
     start: DeployStart | None = None
     """`RevisionsResponse.start` from before the builds. Without it, the deploy starts when it is submitted."""
+    build_node: str = ""
+    """The id of the node on which the deploy built its images; "" if it built none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -164,6 +164,8 @@ class StackRevision(Message):
     """Whether this is the rollback of a failed or cancelled revision."""
     not_started: tuple[str, ...] = ()
     """The other new services, which did not exist yet when the last `pre_deploy` command began."""
+    build_node: str = ""
+    """The id of the node that built the revision's images, and so has their build cache; "" if unknown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -416,7 +416,7 @@ class StackSources(_message.Message):
     def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., secret_variables: _Optional[_Mapping[str, str]] = ..., stored_variables: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Release(_message.Message):
-    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes", "build_log", "commit_author", "min_wait", "start")
+    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes", "build_log", "commit_author", "min_wait", "start", "build_node")
     TRIGGER_FIELD_NUMBER: _ClassVar[int]
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -429,6 +429,7 @@ class Release(_message.Message):
     COMMIT_AUTHOR_FIELD_NUMBER: _ClassVar[int]
     MIN_WAIT_FIELD_NUMBER: _ClassVar[int]
     START_FIELD_NUMBER: _ClassVar[int]
+    BUILD_NODE_FIELD_NUMBER: _ClassVar[int]
     trigger: str
     commit: str
     message: str
@@ -441,7 +442,8 @@ class Release(_message.Message):
     commit_author: str
     min_wait: float
     start: _objects_pb2.DeployStart
-    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ..., build_log: _Optional[str] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ...) -> None: ...
+    build_node: str
+    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ..., build_log: _Optional[str] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ..., build_node: _Optional[str] = ...) -> None: ...
 
 class RevisionContent(_message.Message):
     __slots__ = ("services", "networks", "volumes", "secrets", "configs", "sources")
