@@ -32,17 +32,16 @@ DEADLINE = 120.0
 
 def until(condition: Callable[[], T | None], what: str, seconds: float = DEADLINE) -> T:
     """Wait for a condition and return its value, or fail with its description. An error from the API or the command
-    line counts as "not yet"."""
-    end = time.monotonic() + seconds
-    reason = ""
-    while time.monotonic() < end:
+    line counts as "not yet". The pauses grow with the wait, because polling takes CPU time from the other lanes."""
+    start, reason = time.monotonic(), ""
+    while (waited := time.monotonic() - start) < seconds:
         try:
             value, reason = condition(), ""
         except PyswarmError as error:
             value, reason = None, f" ({error})"
         if value:
             return value
-        time.sleep(0.05)
+        time.sleep(min(0.05 + waited / 10, 1.0))
     raise AssertionError(f"not within {seconds:.0f} s: {what}{reason}")
 
 
