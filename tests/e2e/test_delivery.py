@@ -202,6 +202,7 @@ def test_a_deploy_loses_and_repeats_nothing(site: Site) -> None:
     check_replacement(site, lambda: site.deploy("new", "--detach"))
 
 
+@pytest.mark.extended
 def test_a_drain_loses_and_repeats_nothing(site: Site) -> None:
     site.set_availability("m1", "active")
     check_replacement(site, lambda: site.set_availability("w1", "drain"))

@@ -21,6 +21,7 @@ services:
     image: web
     command: [httpd, -f, -p, "80", -h, /www]
     ports: ["8080:80"]
+    stop_grace_period: 1s
     deploy: {replicas: 4}
   report:
     image: web
