@@ -1,0 +1,88 @@
+"""Names the kind of a workload, and lists the lifecycle rules of each kind. Does no I/O.
+
+Every workload is stored as a service with tasks, but users expect the rules of the command that created it. The managers,
+the agent and the Engine API ask `RULE.holds(task)` instead of testing for the labels that mark a kind."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from enum import Enum
+
+from pyswarm.docker.labels import PROJECT_LABEL
+from pyswarm.objects import Task
+from pyswarm.one_off import ONE_OFF_LABEL
+from pyswarm.specs import ServiceSpec
+
+DEFAULTS_LABEL = "pyswarm.defaults"
+"""Marks the services of a Compose-style stack."""
+
+
+class Workload(Enum):
+    SWARM_SERVICE = "Swarm service"
+    """From `service create`, or from a stack that `stack deploy -c FILE STACK` created."""
+    STACK_SERVICE = "Service of a Compose-style stack"
+    """From a stack that `stack deploy FILE` created."""
+    COMPOSE_CONTAINER = "`compose up` container"
+    RUN_CONTAINER = "`run` container"
+    """From `pyswarm run`, or from a Docker client through the Engine API."""
+    ONE_OFF = "One-off command"
+    """From `stack run` or `pre_deploy`."""
+
+
+SWARM, STACK, COMPOSE, RUN, ONE_OFF = Workload
+
+
+@dataclass(frozen=True, slots=True)
+class Rule:
+    """A statement about a workload's lifecycle, and the kinds for which it is true."""
+
+    statement: str
+    kinds: frozenset[Workload]
+
+    def holds(self, subject: ServiceSpec | Task) -> bool:
+        return workload_of(subject) in self.kinds
+
+
+def _rule(statement: str, *kinds: Workload) -> Rule:
+    return Rule(statement, frozenset(kinds))
+
+
+FOLLOWS_AVAILABILITY = _rule("Draining or pausing its node affects it", SWARM, STACK, COMPOSE, ONE_OFF)
+
+KEEPS_WRITABLE_LAYER = _rule("Its id and the files outside its volumes survive a restart", RUN)
+
+DEPENDS_ON_HEALTH = _rule(
+    "It gets traffic only while healthy, and is stopped when it turns unhealthy",
+    SWARM,
+    STACK,
+    COMPOSE,
+    ONE_OFF,
+)
+
+HAS_FIRST_START_GRACE = _rule(
+    "Its first start may fail health checks until the progress deadline", SWARM, STACK
+)
+
+STOPS_WITH_NETWORK_OWNER = _rule(
+    "It is stopped when the container whose network it shares exits", SWARM, STACK, COMPOSE, ONE_OFF
+)
+
+HAS_REVISIONS = _rule("Its stack's history records its changes", SWARM, STACK)
+
+
+def workload_of(subject: ServiceSpec | Task) -> Workload:
+    """Return the kind of a service, or of the service that a task was created from."""
+    if isinstance(subject, Task):
+        return _workload(bool(subject.layer), subject.service_labels, subject.spec.container.labels)
+    return _workload(bool(subject.standalone), subject.labels, subject.task.container.labels)
+
+
+def _workload(standalone: bool, labels: Mapping[str, str], container_labels: Mapping[str, str]) -> Workload:
+    if standalone:
+        return RUN
+    if ONE_OFF_LABEL in labels:
+        return ONE_OFF
+    if DEFAULTS_LABEL in labels:
+        return STACK
+    return COMPOSE if PROJECT_LABEL in container_labels else SWARM
