@@ -1,7 +1,7 @@
 """Names the kind of a workload, and lists the lifecycle rules of each kind. Does no I/O.
 
-Every workload is stored as a service with tasks, but users expect the rules of the command that created it. The managers,
-the agent and the Engine API ask `RULE.holds(task)` instead of testing for the labels that mark a kind."""
+Every workload is stored as a service with tasks, but users expect the rules of the command that created it. The
+managers, the agent and the Engine API ask `RULE.holds(task)` instead of testing for the labels that mark a kind."""
 
 from __future__ import annotations
 
