@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
+from deployer.binds.colocation import is_spread
 from deployer.binds.content import DATABASE_SUFFIXES, Content
 from deployer.binds.declared import Bind, below
 from deployer.binds.deployed import Deployed, Sends
@@ -119,6 +120,8 @@ def _on_node(bind: Bind, facts: Facts, parents: Mapping[str, Decision]) -> OnNod
 def _converted(bind: Bind, facts: Facts, parents: Mapping[str, Decision]) -> Shipped | InVolume:
     content, deployed = facts.contents[bind.path], facts.deployed
     root, before = _volume_root(bind, facts, parents), deployed.sends(bind.path)
+    if content.kind == "file" and content.obstacle and _is_being_copied(bind, root, parents):
+        return InVolume(root, "nothing")
     if bind.mode == "copy":
         return _copied(bind, facts, root)
     is_data = before == "nothing" and not content.committed
@@ -134,10 +137,11 @@ def _converted(bind: Bind, facts: Facts, parents: Mapping[str, Decision]) -> Shi
     if not root:
         return Shipped()
     kept = content.kind == "missing" and deployed.bundle(bind.path, root)
+    per_node = root == bind.path and _is_per_node(bind, content)
     if bind.mode == "files":
-        return InVolume(root, "everything", _is_per_node(bind, content))
+        return InVolume(root, "everything", per_node)
     sends = "files" if content.entries or kept or before == "files" else "nothing"
-    return InVolume(root, sends, _is_per_node(bind, content))
+    return InVolume(root, sends, per_node)
 
 
 def _volume_root(bind: Bind, facts: Facts, parents: Mapping[str, Decision]) -> str:
@@ -147,13 +151,27 @@ def _volume_root(bind: Bind, facts: Facts, parents: Mapping[str, Decision]) -> s
     content, deployed = facts.contents[bind.path], facts.deployed
     holds_data = bind.writable or bind.mode in ("data", "copy") or deployed.sends(bind.path) == "nothing"
     is_file = content.kind == "file" or (content.kind == "missing" and deployed.bundle(bind.path, bind.path))
-    if is_file and deployed.sends(bind.path) is None:
+    outer = [d.root for path, d in parents.items() if isinstance(d, InVolume) and below(bind.path, path)]
+    if is_file and deployed.sends(bind.path) is None and not (outer and _may_join_directory(bind, deployed)):
         return bind.path if holds_data else ""
     existing = deployed.volume_holding(bind.path)
-    outer = [d.root for path, d in parents.items() if isinstance(d, InVolume) and below(bind.path, path)]
     if holds_data or outer or (existing and not content.entries and not is_file):
         return max((existing, *outer), key=len) or bind.path
     return ""
+
+
+def _may_join_directory(file: Bind, deployed: Deployed) -> bool:
+    """Return whether a file can be in the volume of a directory above it.
+
+    That volume is on one node. A file that is already shipped separately joins on request, as its tasks restart."""
+    if any(is_spread(service) for service, _ in file.uses):
+        return False
+    return file.mode_from_option or not deployed.bundle(file.path, file.path)
+
+
+def _is_being_copied(bind: Bind, root: str, parents: Mapping[str, Decision]) -> bool:
+    outer = (decision for path, decision in parents.items() if below(bind.path, path))
+    return any(isinstance(d, InVolume) and d.root == root and d.copy_from for d in outer)
 
 
 def _copied(bind: Bind, facts: Facts, root: str) -> InVolume:

@@ -6,7 +6,7 @@ import hashlib
 import json
 import posixpath
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Literal
 
 from deployer.binds.declared import Bind, below
@@ -24,7 +24,7 @@ SENDS_LABEL = "pyswarm.bind.sends"
 
 
 class Deployed:
-    def __init__(self, stack: str, running: Sequence[ServiceSpec], volumes: Iterable[VolumeSpec]) -> None:
+    def __init__(self, stack: str, running: Sequence[ServiceSpec], volumes: Sequence[VolumeSpec]) -> None:
         self._stack = stack
         self._mounts = [(spec.name, mount) for spec in running for mount in spec.task.container.mounts]
         self.volumes: Mapping[str, VolumeSpec] = {
@@ -36,6 +36,25 @@ class Deployed:
             == self.volume_name(volume.labels[PATH_LABEL])  # not a replica's own, or a kept copy
         }
         """The volumes by project path. They outlive the stack."""
+        self._foreign = [
+            (volume.labels[STACK_LABEL], volume.labels[PATH_LABEL])
+            for volume in volumes
+            if PATH_LABEL in volume.labels and volume.labels.get(STACK_LABEL, stack) != stack
+        ]
+
+    def other_stacks_with(self, path: str) -> list[str]:
+        """Return the other stacks that have a volume for this path outside their projects, or for one around or in it.
+
+        The cluster does not know where projects are, so `../media` and `../../media` count as the same path."""
+        own = _outside_name(path)
+        others = ((stack, _outside_name(other)) for stack, other in self._foreign)
+        return sorted(
+            {
+                stack
+                for stack, other in others
+                if own and other and (own.startswith(other) or other.startswith(own))
+            }
+        )
 
     def volume_name(self, path: str) -> str:
         """Return `shop_bind-data` for `./data`. A path that a name cannot spell out gets a digest, to stay unique."""
@@ -90,3 +109,9 @@ class Deployed:
 def content_path(path: str, root: str) -> str:
     """Return where a project path is within the volume or bundle of `root`."""
     return f"{CONTENT}/{below(path, root)}".rstrip("/")
+
+
+def _outside_name(path: str) -> str:
+    """Return `media/` for `../media` or `~/media`, and "" for a path in the project."""
+    names = path.split("/")
+    return "" if names[0] == "." else "".join(f"{name}/" for name in names if name not in ("..", "~"))

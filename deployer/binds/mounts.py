@@ -51,6 +51,19 @@ class Layout:
         services = (self._service(spec, bundles) for spec in specs.services)
         return replace(specs, services=tuple(services), volumes=tuple(volumes))
 
+    def separated_from(self, inner: Bind) -> Bind | None:
+        """Return a directory above `inner` whose services see another copy of it, if either copy is writable."""
+        if inner.writable and not self._is_file(inner):
+            return None  # `_nested` mounts it into those services
+        places = {(service.name, mount.target) for service, mount in inner.uses}
+        for outer in reversed(self._facts.binds):
+            rest = below(inner.path, outer.path)
+            if rest and (inner.writable or outer.writable) and not self._together(inner, outer):
+                seen = {(service.name, f"{m.target.rstrip('/')}/{rest}") for service, m in outer.uses}
+                if not seen <= places:
+                    return outer
+        return None
+
     def _sends(self, bind: Bind) -> bool:
         decision = self._decisions[bind.path]
         return isinstance(decision, Shipped) or (
@@ -59,12 +72,15 @@ class Layout:
 
     def _nested(self, outer: Bind) -> Iterator[tuple[Bind, str]]:
         """Yield the data directories inside `outer` that are stored apart from it, with their relative paths."""
-        outer_on_node = isinstance(self._decisions[outer.path], OnNode)
         for bind in self._facts.binds:
-            rest, decision = below(bind.path, outer.path), self._decisions[bind.path]
-            together = outer_on_node if isinstance(decision, OnNode) else self.root(bind) == self.root(outer)
-            if rest and bind.writable and not together and not self._is_file(bind):
+            rest = below(bind.path, outer.path)
+            if rest and bind.writable and not self._together(bind, outer) and not self._is_file(bind):
                 yield bind, rest
+
+    def _together(self, inner: Bind, outer: Bind) -> bool:
+        if isinstance(self._decisions[inner.path], OnNode):
+            return isinstance(self._decisions[outer.path], OnNode)
+        return self.root(inner) == self.root(outer)
 
     def _is_file(self, bind: Bind) -> bool:
         kind, volume = self._facts.contents[bind.path].kind, self._facts.deployed.volumes.get(bind.path)

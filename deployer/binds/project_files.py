@@ -41,7 +41,7 @@ async def convert(
     binds = binds_of(stack.project, stack.specs, modes) if stack.project is not None else []
     if not binds or stack.reader is None:
         return stack.specs, ProjectFiles()
-    deployed = Deployed(stack.name, running, (volume.spec for volume in await client.volumes()))
+    deployed = Deployed(stack.name, running, [volume.spec for volume in await client.volumes()])
     facts = await _gather(client, binds, stack.reader, deployed, on_event)
     facts = replace(facts, prefers_nodes=not stack.compose_defaults)
     decisions = decide(facts)
@@ -50,9 +50,14 @@ async def convert(
     kept: dict[str, str] = {}
     trees: dict[str, dict[str, bundles.Source]] = {}
     for root, senders in layout.senders().items():
-        absent = all(facts.contents[bind.path].kind == "missing" for bind in senders)
-        if absent and (running_bundle := deployed.bundle(senders[0].path, root)):
+        first = senders[0].path
+        present = [bind.path for bind in senders if facts.contents[bind.path].kind != "missing"]
+        # An upload may have a file without the directory around it, and must not replace that directory.
+        absent = all(below(path, first) for path in present)
+        if absent and (running_bundle := deployed.bundle(first, root)):
             kept[root] = running_bundle
+            for path in present:
+                on_event(Notice(f"{path} is not sent without the rest of {first}: add that whole directory"))
         else:
             trees[root] = {name: source for bind in senders for name, source in layout.entries(bind).items()}
     packed = await bundles.pack(client, stack.name, trees)
@@ -62,9 +67,13 @@ async def convert(
         decision, bundle = decisions[bind.path], packed.get(layout.root(bind))
         sent = _size(bundle) if bundle is not None else "not here, so the deployed files are kept"
         on_event(BindDecided(bind.path, wording.describe(bind, decision, facts, sent)))
-        for warning in filter(
-            None, (wording.left_out(bind, decision, facts), wording.stops_first(bind, decision))
-        ):
+        warnings = (
+            wording.left_out(bind, decision, facts),
+            wording.not_shared(bind, layout.separated_from(bind), decision, facts),
+            wording.other_stacks(bind, decision, facts),
+            wording.stops_first(bind, decision),
+        )
+        for warning in filter(None, warnings):
             on_event(Notice(warning))
         if isinstance(decision, InVolume) and decision.copy_from:
             volume, subpath = deployed.volume_name(decision.root), content_path(bind.path, decision.root)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from deployer.binds.colocation import is_spread
 from deployer.binds.decisions import Decision, Facts, InVolume, OnNode, Shipped
 from deployer.binds.declared import Bind
 
@@ -55,6 +56,38 @@ def left_out(bind: Bind, decision: Decision, facts: Facts) -> str:
             f"the local content of {bind.path} is not sent, because it was first deployed as data: {remedy}"
         )
     return ""
+
+
+def not_shared(bind: Bind, outer: Bind | None, decision: Decision, facts: Facts) -> str:
+    """Return a warning that the services of `outer` see another copy of the bind; "" if `outer` is None."""
+    if outer is None:
+        return ""
+    text = (
+        f"{bind.path} is separate from its copy in {outer.path}, so a write to one does not reach the other"
+    )
+    if spread := next((service for service, _ in bind.uses if is_spread(service)), None):
+        return f"{text}, because {spread.name} runs on several nodes"
+    if not outer.writable:
+        return f"{text}. To share it, bind its directory in place of the file"
+    if isinstance(decision, OnNode) or not facts.deployed.sends(outer.path):
+        return text
+    if isinstance(decision, Shipped):
+        return f"{text}. `--bind {bind.path}=files` makes its services use the one in {outer.path}"
+    return (
+        f"{text}. To keep only the one in {outer.path}, remove the services that bind {bind.path}, run "
+        f"`pyswarm volume rm {facts.deployed.volume_name(decision.root)}`, and deploy again"
+    )
+
+
+def other_stacks(bind: Bind, decision: Decision, facts: Facts) -> str:
+    """Return a warning if other stacks have a volume for what may be the same path outside the project, or ""."""
+    stacks = () if isinstance(decision, OnNode) else facts.deployed.other_stacks_with(bind.path)
+    if not stacks:
+        return ""
+    return (
+        f"{bind.path} is not shared with stack {', '.join(stacks)}, which has a separate volume for it. "
+        "To share files between stacks, use an external volume or an absolute path"
+    )
 
 
 def stops_first(bind: Bind, decision: Decision) -> str:

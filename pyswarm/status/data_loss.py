@@ -140,7 +140,7 @@ def second_writer_warning(volume: Volume, nodes: Iterable[Node]) -> str:
 def drain_notices(
     node: Node,
     nodes: Sequence[Node],
-    volumes: Iterable[Volume],
+    volumes: Sequence[Volume],
     services: Sequence[Service],
     tasks: Sequence[Task],
 ) -> list[str]:
@@ -175,7 +175,21 @@ def drain_notices(
             )
         elif service_tasks and (paths := bound_paths(service.spec)):
             notices.append(f"{service.spec.name} leaves {', '.join(paths)} behind on {host}")
+        if service_tasks and (paths := _per_node_project_paths(service.spec, volumes)):
+            notices.append(
+                f"{service.spec.name} leaves any changes that it made to {', '.join(paths)} behind on {host}. "
+                "With `x-pyswarm: {per_node: false}` on a mount, its changes move with the service"
+            )
     return notices
+
+
+def _per_node_project_paths(spec: ServiceSpec, volumes: Iterable[Volume]) -> list[str]:
+    """Return the project paths that a replicated service may write to, and of which each node has its own copy."""
+    if not spec.mode.kind.startswith("replicated"):
+        return []
+    per_node = {volume.spec.name for volume in volumes if volume.spec.per_node}
+    mounts = (mount for mount in spec.task.container.mounts if mount.project_path and not mount.read_only)
+    return sorted({mount.project_path for mount in mounts if mount.source in per_node})
 
 
 def _users(volume: Volume, services: Iterable[Service]) -> str:

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from deployer.binds import content, nodes
+from deployer.binds import content, decisions, nodes
 from tests.unit.stack_releases import NODES, project, service, specs, swarm, write
 
 __all__ = ["project", "swarm"]
@@ -232,3 +232,56 @@ def test_replicas_share_one_database_file(swarm, project):
     write(project, {"web": service(volumes=["./app.db:/app.db"], deploy={"replicas": 2})})
     plan = swarm("stack", "plan", "-p", "shop").output
     assert "new volume shop_bind-app.db" in plan and "on each node" not in plan
+
+
+@pytest.mark.parametrize("access", ["rw", "ro"])
+def test_a_file_in_a_bound_directory_is_the_same_file(swarm, project, access):
+    create(project, "data/app.db", text="")
+    bind(project, web=["./data:/data"], backup=[f"./data/app.db:/app.db:{access}"])
+    assert "separate" not in deploy(swarm)
+    file = mounts(swarm, "backup")["/app.db"]
+    assert (file.source, file.volume_subpath) == (mounts(swarm)["/data"].source, "content/app.db")
+    assert "is up to date" in deploy(swarm)
+
+
+@pytest.mark.parametrize(("access", "remedy"), [("rw", "volume rm"), ("ro", "--bind ./data/a.json=files")])
+def test_a_file_that_was_deployed_separately_keeps_both_copies(swarm, project, monkeypatch, access, remedy):
+    create(project, "data/a.json")
+    bind(project, web=["./data:/data"], backup=[f"./data/a.json:/a.json:{access}"])
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr(decisions, "_may_join_directory", lambda *_: False)
+        deploy(swarm)
+    output = deploy(swarm)
+    assert "is up to date" in output and "separate from its copy in ./data" in output and remedy in output
+    deploy(swarm, "--bind", "./data/a.json=files")
+    assert (mounts(swarm, "backup")["/a.json"].source == "shop_bind-data") == (access == "ro")
+
+
+@pytest.mark.parametrize(("outer", "mode"), [("rw", "global"), ("ro", "replicated")])
+def test_the_plan_names_a_file_that_cannot_be_shared(swarm, project, outer, mode):
+    create(project, "data/a.json")
+    agent = service(volumes=["./data/a.json:/a.json"], deploy={"mode": mode})
+    write(project, {"web": service(volumes=[f"./data:/data:{outer}"]), "agent": agent})
+    assert "./data/a.json is separate from its copy in ./data" in swarm("stack", "plan", "-p", "shop").output
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "warned"),
+    [("../media", "../media", True), ("../media", "../media/tv", True), ("./media", "./media", False)],
+)
+def test_stacks_are_told_that_they_do_not_share_an_outside_path(swarm, project, first, second, warned):
+    bind(project, web=[f"{first}:/x"])
+    swarm("stack", "deploy", "-d", "-p", "films")
+    bind(project, web=[f"{second}:/x"])
+    assert ("not shared with stack films" in deploy(swarm)) == warned
+
+
+@pytest.mark.parametrize("per_node", [None, False])
+def test_a_drain_names_a_writable_file_that_stays_behind(swarm, project, per_node):
+    create(project, "app.conf")
+    settings = {} if per_node is None else {"x-pyswarm": {"per_node": per_node}}
+    bind(project, web=[{"type": "bind", "source": "./app.conf", "target": "/x", **settings}])
+    swarm("stack", "deploy", "-p", "shop")
+    host = swarm("service", "ps", "--format", "{{.Node}}", "shop_web").stdout.split()[0]
+    output = swarm("node", "update", "--availability", "drain", host).output
+    assert ("changes that it made to ./app.conf" in output) == (per_node is None)
