@@ -17,7 +17,6 @@ from compose.convert import StackSpecs
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.errors import Invalid
 from pyswarm.objects import Config, Network, Secret, Service, Volume
-from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import (
     STACK_LABEL,
     VERSION_OF_LABEL,
@@ -33,6 +32,7 @@ from pyswarm.specs import (
 )
 from pyswarm.transport.message import own_fields
 from pyswarm.validation.mount_options import without_passwords
+from pyswarm.workloads import ONE_OFF, workload_of
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -287,7 +287,7 @@ def _removals(
             for object_ in sorted(_objects(current, kind), key=lambda item: item.spec.name)
             if object_.spec.labels.get(STACK_LABEL) == desired.stack
             and (kind, _base_name(object_)) not in changes
-            and ONE_OFF_LABEL not in object_.spec.labels
+            and not (isinstance(object_, Service) and workload_of(object_.spec) is ONE_OFF)
         ]
         found.append(tuple(wave))
     return found

@@ -13,14 +13,14 @@ from compose.convert import StackSpecs
 from deployer.loading import Stack
 from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.specs import ServiceSpec, with_container
-from pyswarm.status.revisions import DEFAULTS_LABEL
+from pyswarm.workloads import DEFAULTS_LABEL, STACK, workload_of
 
 _MAX_DNS_LABEL = 63
 
 
 def applied(stack: Stack, running: Sequence[ServiceSpec]) -> StackSpecs:
     """Return the stack's specs with the defaults that it was created with. `running` are its deployed services."""
-    chosen = any(DEFAULTS_LABEL in spec.labels for spec in running) if running else stack.compose_defaults
+    chosen = any(workload_of(spec) is STACK for spec in running) if running else stack.compose_defaults
     if not chosen or stack.project is None:
         return stack.specs
     declared = {f"{stack.name}_{name}": service for name, service in stack.project.services.items()}

@@ -23,10 +23,10 @@ from pyswarm.api import DeployRequest, DeployResponse, Release
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unreachable
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import DeployStart
-from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.remote import releases
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.revisions import in_progress
+from pyswarm.workloads import ONE_OFF, workload_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -110,7 +110,7 @@ class Deployment:
         for notice in stack.notices:
             on_event(notice)
         services = await client.services([("label", f"{STACK_LABEL}={stack.name}")])
-        running = [s.spec for s in services if ONE_OFF_LABEL not in s.spec.labels and not s.pending_delete]
+        running = [s.spec for s in services if workload_of(s.spec) is not ONE_OFF and not s.pending_delete]
         await ownership.check(client, stack, running, on_event)
         stack = replace(stack, specs=defaults.applied(stack, running))
         specs, files = await project_files.convert(client, stack, running, options.binds, on_event)

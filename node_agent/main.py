@@ -78,7 +78,7 @@ from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.images.access import RegistryAccess
 from pyswarm.objects import Node, TaskStatusUpdate, alive
 from pyswarm.specs import NodeSpec
-from pyswarm.status.standalone import is_standalone
+from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 log = logging.getLogger(__name__)
 
@@ -247,7 +247,9 @@ class Agent:
         """Return the images of the tasks that have not ended, and of standalone containers, which can start again."""
         tasks = self._worker.tasks().values()
         return [
-            task.spec.container.image for task in tasks if alive(task.status.state) or is_standalone(task)
+            task.spec.container.image
+            for task in tasks
+            if alive(task.status.state) or KEEPS_WRITABLE_LAYER.holds(task)
         ]
 
     # ------------------------------------------------------------------------------ running

@@ -50,8 +50,8 @@ from pyswarm.objects import (
     terminal,
 )
 from pyswarm.specs import Hook
-from pyswarm.status.standalone import is_standalone
 from pyswarm.status.stopping import grace_period
+from pyswarm.workloads import CHANGES_IN_PLACE, KEEPS_WRITABLE_LAYER, RUN, workload_of
 
 _log = logging.getLogger(__name__)
 CONNECT_TIMEOUT = 10.0
@@ -391,7 +391,7 @@ class Worker:
         for id, supervisor in self._supervisors.items():
             networks = frozenset(attachment.network_id for attachment in supervisor.task.networks)
             if (
-                is_standalone(supervisor.task)
+                CHANGES_IN_PLACE.holds(supervisor.task)
                 and supervisor.running
                 and networks != supervisor.container.connected
             ):
@@ -464,7 +464,7 @@ class Worker:
             lost=container == "absent" and status.state >= TaskState.STARTING,
             clean=container == "absent" and terminal(status.state),
             reported=terminal(task.status.state),
-            image_ids=(status.image_id,) if is_standalone(task) and status.image_id else (),
+            image_ids=(status.image_id,) if KEEPS_WRITABLE_LAYER.holds(task) and status.image_id else (),
         )
 
     def _unassign(self, supervisor: Supervisor) -> None:
@@ -555,7 +555,7 @@ class Worker:
             names = (
                 (task.service_name, task.service_name.partition("_")[2])
                 if kind == "service"
-                else (task.id, task.name, task.layer, task.service_name if is_standalone(task) else "")
+                else (task.id, task.name, task.layer, task.service_name if workload_of(task) is RUN else "")
             )
             if name in names and supervisor.running:
                 return supervisor

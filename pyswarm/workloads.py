@@ -24,6 +24,7 @@ class Workload(Enum):
     STACK_SERVICE = "Service of a Compose-style stack"
     """From a stack that `stack deploy FILE` created."""
     COMPOSE_CONTAINER = "`compose up` container"
+    """Also from `compose run`."""
     RUN_CONTAINER = "`run` container"
     """From `pyswarm run`, or from a Docker client through the Engine API."""
     ONE_OFF = "One-off command"
@@ -67,6 +68,14 @@ HAS_FIRST_START_GRACE = _rule(
 STOPS_WITH_NETWORK_OWNER = _rule(
     "It is stopped when the container whose network it shares exits", SWARM, STACK, COMPOSE, ONE_OFF
 )
+
+CHANGES_IN_PLACE = _rule("Its networks and resource limits change without a restart", RUN)
+
+CAN_BE_RENAMED = _rule("It can be renamed", RUN)
+
+EXPANDS_TEMPLATES = _rule("Templates in its settings are expanded", SWARM, STACK, COMPOSE, ONE_OFF)
+
+REPORTS_CRASHES = _rule("A notification reports that it keeps crashing or has no node", SWARM, STACK, COMPOSE)
 
 HAS_REVISIONS = _rule("Its stack's history records its changes", SWARM, STACK)
 

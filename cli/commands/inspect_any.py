@@ -18,6 +18,7 @@ from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Config, Network, Node, Secret, Service, Task, Volume
 from pyswarm.remote import node_client
+from pyswarm.workloads import RUN, workload_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -108,7 +109,7 @@ def _lookups(client: Client) -> Mapping[str, Lookup]:
     async def service(ref: str) -> Struct:
         stored = await client.get(Service, ref)
         shown = structs.service(stored, defaults=True)
-        if stored.spec.standalone:  # the container has its service's name and id
+        if workload_of(stored.spec) is RUN:  # the container has its service's name and id
             return Struct({**shown, **await container(stored.id)}, zero=shown.zero)
         return shown
 

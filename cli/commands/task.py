@@ -38,6 +38,7 @@ from pyswarm.remote.node_client import ask, ready
 from pyswarm.specs import ContainerSpec
 from pyswarm.status.container_state import LIVE, described, state
 from pyswarm.status.tasks import last_made
+from pyswarm.workloads import RUN, workload_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -102,7 +103,7 @@ def container_row(
                 *(f"{p.target_port}/{p.protocol}" for p in container_filters.meshed(task)),
             ]
         ),
-        Names=task.service_name if task.layer else task.name,
+        Names=task.service_name if workload_of(task) is RUN else task.name,
         Mounts=",".join(mount.source or mount.target for mount in spec.mounts),
         Networks=",".join(
             networks.get(attachment.network_id, attachment.network_id) for attachment in task.networks
@@ -165,10 +166,10 @@ async def ps(
 
 async def _containers(client: Client, tasks: Sequence[Task]) -> list[Task]:
     """Return one task for each container. A standalone container has a task for each run, and the last one counts."""
-    containers = [task for task in tasks if task.status.container_id and not task.layer]
+    containers = [task for task in tasks if task.status.container_id and workload_of(task) is not RUN]
     runs: dict[str, list[Task]] = {}
     for task in tasks:
-        if task.layer:
+        if workload_of(task) is RUN:
             runs.setdefault(task.service_id, []).append(task)
     services = await client.services() if runs else ()
     return [*containers, *filter(None, (last_made(runs.get(service.id, ())) for service in services))]

@@ -54,13 +54,13 @@ allow_stack_option = click.option(
 def stack_services(services: Sequence[Service]) -> set[str]:
     """Return the ids of those services of a project that belong to a stack."""
     from pyswarm.docker.labels import PROJECT_LABEL
-    from pyswarm.one_off import ONE_OFF_LABEL
+    from pyswarm.workloads import ONE_OFF, RUN, workload_of
 
     # `compose` and `migrate` set the project label on a project's services. A stack may have it on containers only.
     return {
         service.id
         for service in services
-        if not (service.spec.standalone or service.spec.labels.keys() & {PROJECT_LABEL, ONE_OFF_LABEL})
+        if workload_of(service.spec) not in (RUN, ONE_OFF) and PROJECT_LABEL not in service.spec.labels
     }
 
 

@@ -14,7 +14,6 @@ import click
 from cli.app import current_app, warn
 from cli.compose.files import Sources, explained, show_warnings
 from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL
 
 if TYPE_CHECKING:
@@ -131,8 +130,10 @@ async def refuse_foreign_file(client: Client, sources: Sources, stack: Stack) ->
     file = Path(stack.project.files[0]).absolute()
     if file.parent not in Path.cwd().parents:
         return
+    from pyswarm.workloads import ONE_OFF, workload_of
+
     services = await client.services([("label", f"{STACK_LABEL}={stack.name}")])
-    deployed = {service.spec.name for service in services if ONE_OFF_LABEL not in service.spec.labels}
+    deployed = {service.spec.name for service in services if workload_of(service.spec) is not ONE_OFF}
     if missing := sorted(deployed - {spec.name for spec in stack.specs.services}):
         raise Invalid(
             f"this directory has no Compose file, and the nearest one, {file}, seems to belong to another project: "

@@ -26,6 +26,7 @@ from pyswarm.errors import PyswarmError
 from pyswarm.objects import Network, Service, Task
 from pyswarm.remote import node_client
 from pyswarm.status.container_state import LIVE
+from pyswarm.workloads import RUN, workload_of
 
 IMAGE_FILTERS = ("ancestor", "expose", "label")
 """Filters that also need the containers' images."""
@@ -65,7 +66,7 @@ async def _batches(
 
     All standalone (`docker run`) containers come in the last batch. Such a container has one task for each time it has
     run, and those tasks may be on different pages."""
-    standalone = {service.id for service in services if service.spec.standalone}
+    standalone = {service.id for service in services if workload_of(service.spec) is RUN}
     runs: list[Task] = []
     while page.next:
         runs += (task for task in page.tasks if task.service_id in standalone)

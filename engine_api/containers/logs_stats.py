@@ -32,6 +32,7 @@ from pyswarm.objects import ContainerStats, Node, Service, Task
 from pyswarm.remote import node_client, resuming
 from pyswarm.status.container_state import LIVE
 from pyswarm.status.tasks import last_made
+from pyswarm.workloads import RUN, workload_of
 
 PAUSE = 1.0
 """Seconds between two samples of a container's stats."""
@@ -45,7 +46,7 @@ async def find(client: Client, ref: str) -> Container:
     name = ref.removeprefix("/")
     with suppress(NotFound):
         service, run = await client.with_last_run(name)
-        if service.spec.standalone:
+        if workload_of(service.spec) is RUN:
             return (
                 Container(task=run, service=service) if run is not None else await refreshed(client, service)
             )

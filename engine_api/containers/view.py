@@ -26,8 +26,8 @@ from pyswarm.status.codes import Code
 from pyswarm.status.container_state import State
 from pyswarm.status.reasons import task_error
 from pyswarm.status.restarts import followed
-from pyswarm.status.standalone import is_standalone
 from pyswarm.status.tasks import last_made
+from pyswarm.workloads import RUN, workload_of
 
 NO_TIME = "0001-01-01T00:00:00Z"
 """Go's zero time, used for something that has not happened yet."""
@@ -117,7 +117,7 @@ class Container:
             self.service is not None
             and self.task is not None
             and self.running
-            and not is_standalone(self.task)
+            and workload_of(self.task) is not RUN
         )
 
     def reference(self) -> ContainerReference:
@@ -137,14 +137,14 @@ class Container:
 
 def containers(services: Iterable[Service], tasks: Iterable[Task]) -> list[Container]:
     """Return all containers, newest first."""
-    standalone = {service.id: service for service in services if service.spec.standalone}
+    standalone = {service.id: service for service in services if workload_of(service.spec) is RUN}
     runs: dict[str, list[Task]] = {id: [] for id in standalone}
     found: list[Container] = []
     for task in tasks:
         if task.service_id in standalone:
             runs[task.service_id].append(task)
         # A task with a layer belongs to a removed standalone container
-        elif task.status.container_id and not is_standalone(task):
+        elif task.status.container_id and workload_of(task) is not RUN:
             found.append(Container(task=task))
     found += [Container(task=last_made(runs[id]), service=service) for id, service in standalone.items()]
     return sorted(found, key=lambda each: (-each.created, each.id))

@@ -9,6 +9,7 @@ from engine_api.events.to_json import NOUNS, Message, Watched, message, messages
 from pyswarm.api import EventMessage
 from pyswarm.client import Client, unbox
 from pyswarm.objects import Network, Object, Service, Task
+from pyswarm.workloads import RUN, workload_of
 
 
 class ObjectCache:
@@ -35,7 +36,7 @@ class ObjectCache:
         """Cache the current standalone containers and networks. They are needed to describe events that are replayed
         from the past."""
         self._standalone = {
-            service.id: service for service in await client.services() if service.spec.standalone
+            service.id: service for service in await client.services() if workload_of(service.spec) is RUN
         }
         self._networks = {network.id: network for network in await client.networks()}
 
@@ -51,7 +52,7 @@ class ObjectCache:
         if event.action == "synced":
             return self._forget_missing(event.time)
         obj, before = unbox(event.object), self._watched.get(event.id)
-        if isinstance(obj, Service) and obj.spec.standalone:
+        if isinstance(obj, Service) and workload_of(obj.spec) is RUN:
             self._standalone[obj.id] = obj
         if isinstance(obj, Network):
             self._networks[obj.id] = obj
@@ -72,7 +73,7 @@ class ObjectCache:
         return [] if self._is_on_other_node(obj) else converted
 
     def _is_on_other_node(self, obj: Object) -> bool:
-        if isinstance(obj, Service) and obj.spec.standalone:
+        if isinstance(obj, Service) and workload_of(obj.spec) is RUN:
             return self._node not in ("", Container(task=None, service=obj).node)
         return isinstance(obj, Task) and self._node not in ("", obj.node_id)
 

@@ -16,9 +16,9 @@ from pyswarm.docker.labels import carries
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Object, Service, Task, TaskState, terminal
 from pyswarm.specs import Mount
-from pyswarm.status.standalone import is_standalone
 from pyswarm.status.tasks import wanted
 from pyswarm.validation.signals import signal_number
+from pyswarm.workloads import RUN, workload_of
 
 Watched = Mapping[str, str]
 """An object's attributes whose changes are reported in Docker's update events, by name. For example, a change of
@@ -56,7 +56,7 @@ def watched(obj: Object | None) -> Watched:
                 "image": obj.spec.task.container.image,
                 **replicas,
                 **({"updatestate": status.state} if status is not None else {}),
-                **({"name": obj.spec.name} if obj.spec.standalone else {}),
+                **({"name": obj.spec.name} if workload_of(obj.spec) is RUN else {}),
             }
         case Node():
             manager = obj.manager_status
@@ -104,10 +104,10 @@ def messages(
     """
     if isinstance(obj, Task):
         service = (standalone_services or {}).get(obj.service_id)
-        if is_standalone(obj) and service is None:
+        if workload_of(obj) is RUN and service is None:
             return []  # a leftover task of a container that is already removed
         return _container_events(event, Container(task=obj, service=service), before, networks or {})
-    if isinstance(obj, Service) and obj.spec.standalone:
+    if isinstance(obj, Service) and workload_of(obj.spec) is RUN:
         return _standalone_events(event, obj, before)
     if event.kind not in NOUNS or (isinstance(obj, Network) and event.action == "update"):
         return []

@@ -20,6 +20,7 @@ from pyswarm.errors import NotFound
 from pyswarm.objects import Service
 from pyswarm.specs import NetworkAttachmentSpec, ServiceSpec
 from pyswarm.status.replica_counts import ServiceCounts
+from pyswarm.workloads import RUN, workload_of
 
 
 async def ls(call: Call) -> web.Response:
@@ -28,7 +29,7 @@ async def ls(call: Call) -> web.Response:
     return list_response(
         _ENTRY_CACHE.encode(each.id, each, default_network, counts.get(each.id))
         for each in listed
-        if not each.spec.standalone
+        if workload_of(each.spec) is not RUN
     )
 
 
@@ -53,7 +54,7 @@ async def _find_service(call: Call) -> Service:
 
 
 def _reject_standalone(service: Service) -> Service:
-    if service.spec.standalone:
+    if workload_of(service.spec) is RUN:
         raise NotFound(f"service {service.spec.name} not found")
     return service
 

@@ -18,6 +18,7 @@ from pyswarm.client import Client
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Cluster
 from pyswarm.specs import INGRESS, NodeSpec
+from pyswarm.workloads import RUN, workload_of
 
 ALREADY_IN_SWARM = (
     "This node is already part of a swarm. Use `pyswarm leave` on this machine to leave it, and `pyswarm init` or "
@@ -122,7 +123,7 @@ async def leave(call: Call) -> web.Response:
 
 
 async def _remove_swarm_objects(client: Client) -> None:
-    services = [each for each in await client.services() if not each.spec.standalone]
+    services = [each for each in await client.services() if workload_of(each.spec) is not RUN]
     for service in services:
         with suppress(NotFound):
             await client.remove("service", service.id)

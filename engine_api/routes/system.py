@@ -24,6 +24,7 @@ from pyswarm.images.registries import HUB
 from pyswarm.objects import Node
 from pyswarm.remote import node_client
 from pyswarm.validation.constraints import normal_architecture
+from pyswarm.workloads import RUN, workload_of
 
 
 async def ping(call: Call) -> web.Response:
@@ -90,7 +91,9 @@ async def _containers(call: Call, found: InfoResponse) -> Mapping[str, int]:
     is normally one container. A standalone (`docker run`) container has one task for each time that it has run, so the
     counts are corrected to include such a container only once."""
     standalone = [
-        ("service", service.id) for service in await call.client.services() if service.spec.standalone
+        ("service", service.id)
+        for service in await call.client.services()
+        if workload_of(service.spec) is RUN
     ]
     runs = await call.client.tasks(standalone) if standalone else ()
     count = found.tasks - len(runs) + len(standalone)

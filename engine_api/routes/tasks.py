@@ -12,8 +12,8 @@ from engine_api.http.request import Call, Route, json_response, start_stream
 from engine_api.routes import logs
 from engine_api.structs.fields import Json
 from pyswarm.objects import Service, Task
-from pyswarm.status.standalone import is_standalone
 from pyswarm.status.up_to_date import Known, Matcher
+from pyswarm.workloads import RUN, workload_of
 
 UP_TO_DATE = "_up-to-date"
 """An undocumented filter: while waiting for a service, the Docker client requests only the tasks of the current
@@ -66,7 +66,7 @@ def _is_standalone(task: Task, service: Service | None) -> bool:
     This also works after the container was removed, when `service` is None, because only such tasks have their `layer`
     field set.
     """
-    return is_standalone(task) or (service is not None and bool(service.spec.standalone))
+    return workload_of(task) is RUN or (service is not None and workload_of(service.spec) is RUN)
 
 
 async def inspect(call: Call) -> web.Response:

@@ -49,8 +49,8 @@ from pyswarm.objects import (
 from pyswarm.specs import EndpointSpec, NetworkAttachmentSpec, PortConfig, TaskSpec
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
-from pyswarm.status.standalone import is_standalone
 from pyswarm.status.tasks import live, lost
+from pyswarm.workloads import CHANGES_IN_PLACE
 
 PENDING_MESSAGE = "pending task scheduling"
 PORTS: Key = ("ports", "")
@@ -273,7 +273,7 @@ class Allocator:
         for service_id in service_ids:
             self._plan_tasks(work, service_id, reasons.get(service_id, ""))
         for service in services:
-            if service.spec.standalone:
+            if CHANGES_IN_PLACE.holds(service.spec):
                 self._reconnect_standalone(work, service)
 
     # --------------------------------------------------------------------------------------------- services
@@ -432,7 +432,7 @@ class Allocator:
         requested the connection then gets the error."""
         requests = () if _no_networks(service.spec.task) else service.spec.task.networks
         for task in work.view.tasks_of_service(service.id):
-            if not is_standalone(task) or is_new(task) or not holds_addresses(task):
+            if not CHANGES_IN_PLACE.holds(task) or is_new(task) or not holds_addresses(task):
                 continue
             if task.desired_state > TaskState.RUNNING:
                 continue

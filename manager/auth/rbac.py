@@ -45,6 +45,7 @@ from pyswarm.objects import (
 from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, ServiceSpec, VolumeSpec
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.lan_networks import lan_of
+from pyswarm.workloads import RUN, workload_of
 
 RANK: Mapping[PersonRole, int] = {"viewer": 1, "operator": 2, "admin": 3}
 
@@ -319,7 +320,7 @@ def _authorize_references(view: View, spec: ServiceSpec, stack: str) -> None:
                 f"service {spec.name} may not use labels that assign a volume to another stack or to a replica"
             )
     # A link passes on the other container's environment
-    for link in container.links if spec.standalone else ():
+    for link in container.links if workload_of(spec) is RUN else ():
         other = view.service_named(link.partition(":")[0])
         if other is None or stack_of(other) != stack:
             raise PermissionDenied(

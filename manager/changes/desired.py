@@ -43,6 +43,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
 from pyswarm.status.tasks import JOB_KINDS, holds_resources, lost
 from pyswarm.validation import validate
+from pyswarm.workloads import CAN_BE_RENAMED, ONE_OFF, workload_of
 
 DEFAULT_NETWORK = "bridge"
 """The network for services that specify none, which gives them outbound access as in Docker."""
@@ -164,7 +165,7 @@ def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, for
     if service.pending_delete:
         raise RemovalPending(f"service {service.spec.name} is being removed", service)
     if spec.name != service.spec.name:
-        if not service.spec.standalone:
+        if not CAN_BE_RENAMED.holds(service.spec):
             raise Invalid(
                 f"service {service.spec.name}: services cannot be renamed: create a new service {spec.name}, "
                 "and remove the old one"
@@ -235,7 +236,7 @@ def with_one_off_login(view: View, spec: ServiceSpec) -> ServiceSpec:
 
 def with_private_output(spec: ServiceSpec) -> ServiceSpec:
     """Turn off logging for the job of a `stack run`, which a 0.3.0 client leaves on."""
-    attached = ONE_OFF_LABEL in spec.labels and spec.task.container.attach_first
+    attached = workload_of(spec) is ONE_OFF and spec.task.container.attach_first
     return without_logging(spec) if attached else spec
 
 

@@ -36,7 +36,6 @@ from pyswarm.objects import (
     Service,
     Volume,
 )
-from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import (
     STACK_LABEL,
     VERSION_OF_LABEL,
@@ -53,6 +52,7 @@ from pyswarm.status.database_ports import database_warnings
 from pyswarm.status.encryption import plain_text_warnings
 from pyswarm.status.skipped_workers import notes_on_sockets
 from pyswarm.validation import validate, volume_groups
+from pyswarm.workloads import ONE_OFF, workload_of
 
 
 def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> DeployResponse:
@@ -210,7 +210,7 @@ def _prune_resources(
 
 def _one_off_jobs(view: View) -> set[str]:
     """Return the names of the one-off jobs that `pyswarm stack run` started. A deploy must not interrupt them."""
-    return {service.spec.name for service in view.services() if ONE_OFF_LABEL in service.spec.labels}
+    return {service.spec.name for service in view.services() if workload_of(service.spec) is ONE_OFF}
 
 
 def _kept_versions(view: View, stack: str, kind: Kind, names: Mapping[tuple[Kind, str], str]) -> set[str]:

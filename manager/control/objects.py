@@ -45,6 +45,7 @@ from pyswarm.specs import ClusterSpec
 from pyswarm.status.tasks import last_made
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
+from pyswarm.workloads import RUN, workload_of
 
 T = TypeVar("T")
 _CREATED: tuple[Kind, ...] = ("service", "network", "volume", "secret", "config")
@@ -91,7 +92,7 @@ class ObjectService:
 
         def found(view: View) -> ObjectBox:
             obj = query.find(view, kind, request.ref, self.permissions.access(view, peer).sees)
-            standalone = request.last_run and isinstance(obj, Service) and obj.spec.standalone
+            standalone = request.last_run and isinstance(obj, Service) and workload_of(obj.spec) is RUN
             run = last_made(view.tasks_of_service(obj.id)) if standalone else None
             return box(obj) if run is None else replace(box(obj), task=box(run).task)
 

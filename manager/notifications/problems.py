@@ -26,7 +26,6 @@ from pyswarm.objects import (
     Topic,
 )
 from pyswarm.objects.nodes import CLONE_CHECK
-from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import context_expiry, diagnosis, domains, health
 from pyswarm.status.codes import Code
@@ -46,6 +45,7 @@ from pyswarm.status.tasks import (
 )
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import failures, late
+from pyswarm.workloads import REPORTS_CRASHES
 
 CRASH_LOOP_THRESHOLD = 3
 """The number of consecutive failures of one replica that count as a crash loop."""
@@ -139,9 +139,7 @@ def _path_problems(paths: PathMap) -> Iterator[Problem]:
 def _service_problems(view: View, service: Service, cluster: Cluster) -> Iterator[Problem]:
     tasks, key = view.tasks_of_service(service.id), f"service/{service.id}"
     crash_looping = any(_in_crash_loop(task, cluster.now) for task in tasks)
-    one_off = (
-        service.spec.standalone or ONE_OFF_LABEL in service.spec.labels
-    )  # its user sees the failure directly
+    one_off = not REPORTS_CRASHES.holds(service.spec)  # its user sees the failure directly
     crash = None if one_off else _repeated_crash(service, tasks, cluster.now)
     unplaced = not one_off and _has_no_node(service, tasks)
     run_failed = service.job_status is not None and service.job_status.failure is not None

@@ -18,7 +18,6 @@ from manager.scheduler.volume_affinity import Homes
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, alive
 from pyswarm.specs import GenericResource
-from pyswarm.status import standalone
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
 from pyswarm.status.tasks import (
@@ -32,6 +31,7 @@ from pyswarm.status.tasks import (
 )
 from pyswarm.status.up_to_date import same_work
 from pyswarm.validation.constraints import node_matches
+from pyswarm.workloads import FOLLOWS_AVAILABILITY
 
 ORPHAN_AFTER = 86_400.0
 """Seconds a node has to be down before its tasks count as lost."""
@@ -81,9 +81,9 @@ class ConstraintEnforcer:
                 _evict_from_down_node(plan, key, node, tasks, now)
             elif node.empties:
                 if node.status.state == NodeState.READY:  # drained, and not shutting down
-                    exempt = [t for t in tasks if not standalone.follows_availability(t)]
+                    exempt = [t for t in tasks if not FOLLOWS_AVAILABILITY.holds(t)]
                     _shut_down(plan, misplaced(view, node, exempt, now))
-                    tasks = [t for t in tasks if standalone.follows_availability(t)]
+                    tasks = [t for t in tasks if FOLLOWS_AVAILABILITY.holds(t)]
                 kept_running = start_replacements(plan, view, key, node, tasks, now)
                 kept_running |= move_with_tasks(
                     plan, view, node, [t for t in tasks if t.id not in kept_running], now

@@ -8,14 +8,14 @@ from __future__ import annotations
 from pyswarm.objects import Service, Task
 from pyswarm.specs import update_config
 from pyswarm.status.convergence.deadline import DEADLINE
-from pyswarm.status.revisions import from_compose_up
 from pyswarm.status.tasks import is_job, ran_for
+from pyswarm.workloads import HAS_FIRST_START_GRACE
 
 
 def deadline(service: Service) -> float | None:
     """Return `Task.first_start_deadline` for a new service's tasks. Jobs get none, and neither do `docker run` and
     `compose up`, which report an unhealthy container as soon as Docker would."""
-    if is_job(service) or service.spec.standalone or from_compose_up(service.spec):
+    if is_job(service) or not HAS_FIRST_START_GRACE.holds(service.spec):
         return None
     configured = update_config(service.spec.update).progress_deadline
     return DEADLINE if configured is None else configured

@@ -18,9 +18,8 @@ from dataclasses import replace
 from manager.orchestrator.tasks import node_lost
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, alive
-from pyswarm.one_off import ONE_OFF_LABEL
-from pyswarm.status.standalone import is_standalone
 from pyswarm.status.tasks import age_order, ended_at, lost, slot_key, wanted
+from pyswarm.workloads import KEEPS_WRITABLE_LAYER, ONE_OFF, workload_of
 
 LINGER = 10.0
 """Seconds for which a `--rm` container is kept after it exits, so that waiting clients can read its exit code."""
@@ -127,7 +126,7 @@ def _removed_on_exit(service: Service) -> bool:
     """Return whether the service is removed automatically when its task exits: a `docker run --rm` container, or the
     job of a `stack run`, whose client may have disconnected by then."""
     spec = service.spec
-    return spec.standalone == "remove" or (ONE_OFF_LABEL in spec.labels and spec.task.container.attach_first)
+    return spec.standalone == "remove" or (workload_of(spec) is ONE_OFF and spec.task.container.attach_first)
 
 
 def _expire(view: View, service_id: str, plan: Plan, now: float) -> None:
@@ -159,7 +158,7 @@ def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None]) -> None:
             history.append(task)
     newest = max((t for t in tasks if t.desired_state < TaskState.REMOVE), key=age_order, default=None)
     limit = view.settings.task_history_limit
-    if limit == 0 and newest is not None and is_standalone(newest):
+    if limit == 0 and newest is not None and KEEPS_WRITABLE_LAYER.holds(newest):
         limit = 1  # a node keeps a standalone container's files only while one of its tasks is on record
     if limit < 0:
         return

@@ -9,6 +9,7 @@ from pyswarm.objects import Meta, Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import TaskSpec
 from pyswarm.status import route_ports
 from pyswarm.status.tasks import PAUSED_UPDATE, lost
+from pyswarm.workloads import RUN, workload_of
 
 
 def paused(service: Service) -> bool:
@@ -58,7 +59,7 @@ def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task
         endpoint=replace(service.spec.endpoint, ports=ports),
         desired_state=TaskState.READY,
         slot_volumes=service.spec.volumes_per_slot,
-        layer=service.id if service.spec.standalone else "",
+        layer=service.id if workload_of(service.spec) is RUN else "",
         route_ports=route_ports.of_spec(service.routed_spec),
         tls_ports=route_ports.tls_of_spec(service.routed_spec),
         proxied=bool(service.routes),

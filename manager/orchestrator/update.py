@@ -76,6 +76,7 @@ from pyswarm.status.tasks import (
     wanted,
 )
 from pyswarm.validation.constraints import takes_new_tasks
+from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 PROGRESS_DEADLINE = 600.0
 MAX_SKIPPED_SLOTS = 100
@@ -534,7 +535,7 @@ def _replace(context: ServiceContext, slot: Slot, start_first: bool) -> None:
 def _prepares_early(context: ServiceContext) -> bool:
     """Return whether a new task can be prepared while the old one runs. That is impossible if both use the same
     writable layer, as happens when a standalone container is restarted."""
-    return not context.service.spec.standalone
+    return not KEEPS_WRITABLE_LAYER.holds(context.service.spec)
 
 
 def _ready_to_switch(context: ServiceContext, slot: Slot, task: Task) -> bool:

@@ -46,6 +46,7 @@ from pyswarm.objects import (
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_move_failure
 from pyswarm.status.tasks import holds_resources, live
+from pyswarm.workloads import RUN, workload_of
 
 UNREACHABLE_TIMEOUT = 60.0
 """Seconds for which the source or target node may be unreachable before a volume move is aborted. The move is aborted
@@ -126,7 +127,9 @@ def future_tasks(view: View, volume: Volume) -> Iterable[Task]:
     slot = volume.spec.name.rpartition(".")[2] if base else "1"
     for service in view.services_with_volume(base or volume.spec.name):
         spec = service.spec
-        movable = spec.mode.kind.startswith("replicated") and not (service.pending_delete or spec.standalone)
+        movable = spec.mode.kind.startswith("replicated") and not (
+            service.pending_delete or workload_of(spec) is RUN
+        )
         if movable and spec.volumes_per_slot == bool(base) and slot.isdecimal():
             yield blank_task(view, service, slot=int(slot), node_id=volume.node_id)
 

@@ -25,15 +25,15 @@ from pyswarm.objects import (
     TaskState,
 )
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status import standalone
 from pyswarm.status.tasks import holds_resources, running, wanted
 from pyswarm.validation.constraints import node_matches
 from pyswarm.validation.templating import task_context
+from pyswarm.workloads import DEPENDS_ON_HEALTH
 
 
 def healthy(task: Task) -> bool:
     """Return whether the task may receive load-balanced connections."""
-    if not standalone.depends_on_health(task):
+    if not DEPENDS_ON_HEALTH.holds(task):
         return wanted(task) and holds_resources(task) and bool(task.status.started_at or running(task))
     return (
         task.status.state == TaskState.RUNNING

@@ -21,12 +21,13 @@ from pyswarm.data_path import needs_tunnel
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Reason, Service, Task, TaskState
 from pyswarm.specs import EncryptionMode, GenericResource
-from pyswarm.status import docker_socket, standalone
+from pyswarm.status import docker_socket
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.tasks import holds_resources, wanted
 from pyswarm.validation.constraints import Constraint, normal_architecture, parse_all, unmatched
 from pyswarm.validation.devices import is_name, kind_of, serves
+from pyswarm.workloads import FOLLOWS_AVAILABILITY
 
 BUILT_IN_DRIVERS = {
     "Volume": frozenset({"", "local"}),
@@ -143,7 +144,7 @@ def _static(task: Task, view: View) -> Static:
             for r in container.device_requests
         ),
         bool(docker_socket.mounted(container)),
-        standalone.follows_availability(task),
+        FOLLOWS_AVAILABILITY.holds(task),
         any(map(is_project_mount, container.mounts)),
         view.encryption.send if shared else None,
     )

@@ -10,7 +10,7 @@ from pyswarm.docker.labels import carries
 from pyswarm.errors import Conflict, Invalid, NoSuchObject
 from pyswarm.objects import Network, Node, Service, Task, TaskState, TaskStatus, Volume, alive
 from pyswarm.specs import ServiceSpec
-from pyswarm.status.standalone import is_standalone
+from pyswarm.workloads import RUN, workload_of
 
 LocalObject = Task | Service | Node | Network | Volume
 _Object = TypeVar("_Object", bound=LocalObject)
@@ -28,7 +28,7 @@ def services(tasks: Iterable[Task]) -> list[Service]:
                 labels=task.service_labels,
                 task=task.spec,
                 endpoint=task.endpoint,
-                standalone="keep" if is_standalone(task) else "",
+                standalone="keep" if workload_of(task) is RUN else "",
             ),
         )
         for task in newest.values()
@@ -46,7 +46,7 @@ def _names(obj: LocalObject) -> tuple[str, ...]:
     if not isinstance(obj, Task):
         return (obj.spec.name,)
     names = obj.name, f"{obj.service_name}.{obj.slot or obj.node_id}"
-    return (*names, obj.service_name, obj.layer, obj.short_id) if is_standalone(obj) else names
+    return (*names, obj.service_name, obj.layer, obj.short_id) if workload_of(obj) is RUN else names
 
 
 def find(candidates: Sequence[_Object], kind: str, ref: str) -> _Object:

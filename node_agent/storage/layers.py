@@ -23,7 +23,7 @@ from node_agent.volumes import tree_size
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
 from pyswarm.objects import Task
-from pyswarm.status.standalone import is_standalone
+from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 DOCKERENV = "/.dockerenv"
 """An empty file by which programs detect that they run in a container. It is not listed as a change."""
@@ -73,7 +73,7 @@ class Layers:
     def _mount(self, task: Task, image_id: str, lower: Path) -> Path:
         base = self._paths.task_state(task.layer or task.id)
         merged = base / "merged"
-        if is_standalone(task):
+        if KEEPS_WRITABLE_LAYER.holds(task):
             self._users.setdefault(task.layer, set()).add(task.id)
         if not mounts.is_mount(merged):
             self._make(str(base), lower.stat())
@@ -81,7 +81,7 @@ class Layers:
                 mounts.mount_overlay([lower], base / "upper", base / "work", merged)
             except OSError as error:
                 raise Invalid(f"cannot mount the writable layer: {error.strerror} ({merged})") from error
-        if is_standalone(task):
+        if KEEPS_WRITABLE_LAYER.holds(task):
             self._write_metadata(task, base, image_id)
         return merged
 

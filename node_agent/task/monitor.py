@@ -15,9 +15,9 @@ from node_agent.task.lifecycle import Health, HealthPolicy
 from node_agent.task.task_container import TaskContainer
 from pyswarm.concurrency import first_result, run_concurrently, until_first
 from pyswarm.objects import Reason, TaskState
-from pyswarm.status import standalone
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.workloads import DEPENDS_ON_HEALTH, STOPS_WITH_NETWORK_OWNER
 
 
 class Monitor:
@@ -64,9 +64,7 @@ class Monitor:
         without a network, which is such a reason.
         """
         owner = (
-            self._container.network_owner()
-            if standalone.stops_with_network_owner(self._assigned.task)
-            else None
+            self._container.network_owner() if STOPS_WITH_NETWORK_OWNER.holds(self._assigned.task) else None
         )
         if owner is None:
             return await self._until_unhealthy()
@@ -91,7 +89,7 @@ class Monitor:
         task = self._assigned.task
         if task.first_start_deadline is not None and self._starting:
             policy = replace(policy, first_start_deadline=task.first_start_deadline or math.inf)
-        forever = not standalone.depends_on_health(task)
+        forever = not DEPENDS_ON_HEALTH.holds(task)
         checks = self.health.until_unhealthy(
             policy, self._assigned.status, self._unpaused, self._show_health, forever=forever
         )

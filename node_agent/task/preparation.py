@@ -16,8 +16,8 @@ from pyswarm.concurrency import both
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, Task
 from pyswarm.specs import ContainerSpec, GenericResource
-from pyswarm.status.standalone import is_standalone
 from pyswarm.validation.templating import expand_container
+from pyswarm.workloads import KEEPS_WRITABLE_LAYER, RUN, workload_of
 
 SHARED_MODES = ("service:", "container:")
 """Prefixes of the modes that share another container's namespace."""
@@ -40,10 +40,10 @@ class Preparation:
         """
         spec = expand_container(task, self._context.node)
         task, variables = replace(task, spec=replace(task.spec, container=spec)), ()
-        if is_standalone(task):
+        if workload_of(task) is RUN:
             task, variables = self.linked(task)
         refuse_unsupported(
-            replace(task.spec.container, links=()) if is_standalone(task) else task.spec.container
+            replace(task.spec.container, links=()) if workload_of(task) is RUN else task.spec.container
         )
         return task, variables
 
@@ -76,7 +76,11 @@ class Preparation:
         moved since.
         """
         spec = replace(task.spec.container, pull_policy=task.spec.pull_policy)
-        known = await in_thread(self._context.storage.layer_image, task.layer) if is_standalone(task) else ""
+        known = (
+            await in_thread(self._context.storage.layer_image, task.layer)
+            if KEEPS_WRITABLE_LAYER.holds(task)
+            else ""
+        )
         return replace(spec, image=f"sha256:{known}", pull_policy="never") if known else spec
 
     async def with_image_mounts(self, task: Task, use: Callable[[str], None]) -> Task:

@@ -18,10 +18,11 @@ from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import TaskState
 from pyswarm.specs import ContainerSpec, PortConfig, ResourceRequirements
-from pyswarm.status import external, standalone
+from pyswarm.status import external
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.stopping import grace_period
+from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 _log = logging.getLogger(__name__)
 
@@ -271,5 +272,5 @@ class TaskContainer:
         self._launch = None
         self.image = None
         # A standalone container's writable layer remains, and still needs the image.
-        if not standalone.is_standalone(self._assigned.task):
+        if not KEEPS_WRITABLE_LAYER.holds(self._assigned.task):
             self.image_ids = ()

@@ -20,6 +20,7 @@ from pyswarm.objects import Task
 from pyswarm.specs import PortConfig
 from pyswarm.status import container_state
 from pyswarm.status.container_state import STATES, State, health, state
+from pyswarm.workloads import RUN, workload_of
 
 Ports = Sequence[tuple[int, str]]
 """A list of (port number, protocol)."""
@@ -57,7 +58,7 @@ def traits(task: Task, networks: Mapping[str, str]) -> Traits:
     status, spec = task.status, task.spec.container
     return Traits(
         id=task.layer or task.id,
-        name=task.service_name if task.layer else task.name,
+        name=task.service_name if workload_of(task) is RUN else task.name,
         state=state(task),
         image=spec.image,
         image_id=status.image_id,

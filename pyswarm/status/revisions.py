@@ -5,28 +5,17 @@ from __future__ import annotations
 import heapq
 from collections.abc import Mapping, Sequence
 
-from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.objects import GitSource, StackRevision
-from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-
-DEFAULTS_LABEL = "pyswarm.defaults"
-"""Marks the services of a stack that has Compose's defaults instead of Swarm's."""
-
-
-def from_compose_up(spec: ServiceSpec) -> bool:
-    """Return whether `compose up` created the service. A stack with Compose's defaults has the project label too."""
-    return PROJECT_LABEL in spec.task.container.labels and DEFAULTS_LABEL not in spec.labels
+from pyswarm.workloads import HAS_REVISIONS
 
 
 def recorded_stack(spec: ServiceSpec) -> str:
     """Return the stack whose revisions record this service. Returns "" for services outside stacks, for one-off jobs,
     and for the containers of `compose up`."""
-    if spec.standalone or ONE_OFF_LABEL in spec.labels or from_compose_up(spec):
-        return ""
-    return spec.labels.get(STACK_LABEL, "")
+    return spec.labels.get(STACK_LABEL, "") if HAS_REVISIONS.holds(spec) else ""
 
 
 def in_progress(revision: StackRevision) -> bool:

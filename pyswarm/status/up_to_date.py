@@ -19,9 +19,9 @@ from typing import Protocol
 from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.specs import EndpointSpec, PortConfig, ServiceSpec
 from pyswarm.status import route_ports
-from pyswarm.status.standalone import is_standalone
 from pyswarm.status.tasks import running_since
 from pyswarm.validation.constraints import node_matches
+from pyswarm.workloads import CHANGES_IN_PLACE
 
 
 class Cluster(Protocol):
@@ -126,7 +126,7 @@ def same_work(task: Task, spec: ServiceSpec) -> bool:
     """Return whether the task matches `spec`, ignoring placement. For a standalone container, resource limits and
     networks are ignored too, because its node can change them without replacing the container."""
     template = spec.task
-    if is_standalone(task):
+    if CHANGES_IN_PLACE.holds(task):
         wanted = template.container
         container = replace(task.spec.container, network_mode=wanted.network_mode, links=wanted.links)
         changed = replace(

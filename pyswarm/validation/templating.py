@@ -14,7 +14,7 @@ from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields, invalid_field
 from pyswarm.objects import Config, Node, NodeDescription, Secret, Task, volume_name
 from pyswarm.specs import STACK_LABEL, ContainerSpec, FileReference, Mount, Platform, ServiceSpec
-from pyswarm.status.standalone import is_standalone
+from pyswarm.workloads import EXPANDS_TEMPLATES, RUN, workload_of
 
 Functions = Mapping[str, Callable[..., str]]
 Expand = Callable[[FieldPath, str], str]
@@ -74,7 +74,7 @@ def expand_container(task: Task, node: Node) -> ContainerSpec:
     if task.slot_volumes:
         mounts = [replace(m, source=volume_name(task, m) or m.source) for m in spec.mounts]
         spec = replace(spec, mounts=tuple(mounts))
-    if is_standalone(task) or not any("{{" in text for text in _templates(spec)):
+    if not EXPANDS_TEMPLATES.holds(task) or not any("{{" in text for text in _templates(spec)):
         return spec
     expand = _expander(task, node)
 
@@ -113,7 +113,7 @@ def invalid_fields(spec: ServiceSpec) -> Sequence[FieldProblem]:
         service_labels=spec.labels,
         node_id=placeholder,
         spec=spec.task,
-        layer=placeholder if spec.standalone else "",
+        layer=placeholder if workload_of(spec) is RUN else "",
     )
     description = NodeDescription(
         hostname=placeholder, platform=Platform(os=placeholder, architecture=placeholder)

@@ -46,6 +46,7 @@ from pyswarm.validation.domains import ui_domain_problems
 from pyswarm.validation.log_drivers import problem as log_problem
 from pyswarm.validation.schedules import parse as parse_schedule
 from pyswarm.validation.signals import signal_number
+from pyswarm.workloads import RUN, workload_of
 
 Problems = Iterator[FieldProblem]
 
@@ -311,7 +312,7 @@ def _payload(spec: SecretSpec | ConfigSpec, limit: int, subject: str) -> Problem
 
 
 def _service(spec: ServiceSpec) -> Problems:
-    if spec.standalone:  # a container's name need not be a valid DNS name
+    if workload_of(spec) is RUN:  # a container's name need not be a valid DNS name
         yield from _named(re.sub(r"[-_.]\Z", "0", spec.name))
     else:
         # A stack's services reach each other without its prefix, so only the rest must fit in a DNS label.

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import SLOT_OF_LABEL, Volume
 from pyswarm.specs import Mount, ServiceSpec, TaskSpec, VolumeSpec
+from pyswarm.workloads import RUN, workload_of
 
 ServicesWith = Callable[[str], Iterable[ServiceSpec]]
 """A function that returns the services that mount the volume with a given name."""
@@ -33,7 +34,7 @@ def forms_groups(service: ServiceSpec) -> bool:
 
     Jobs and standalone containers are excluded because they are short-lived. Global services are excluded because each
     of their tasks uses the volume on its own node, wherever the other services keep their data."""
-    return service.mode.kind == "replicated" and not service.standalone
+    return service.mode.kind == "replicated" and workload_of(service) is not RUN
 
 
 def group_of(

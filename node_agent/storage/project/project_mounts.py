@@ -24,6 +24,7 @@ from pyswarm.bundles import is_project_mount
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
 from pyswarm.specs import Mount
+from pyswarm.workloads import RUN, workload_of
 
 Bundles = Mapping[str, UnpackedBundle]
 """A task's bundles, by id."""
@@ -61,7 +62,7 @@ class ProjectMounts:
         for mount in filter(is_project_mount, task.spec.container.mounts):
             if mount.type == "volume":
                 by_volume.setdefault(mount.source, []).append(mount)
-        service = "" if task.layer or task.job_iteration is not None else task.service_name
+        service = "" if workload_of(task) is RUN or task.job_iteration is not None else task.service_name
         for name, uses in by_volume.items():
             bundle = next((bundles[mount.bundle] for mount in uses if mount.bundle), None)
             yield name, ProjectVolume(self._volumes.data(name), service, uses, bundle)
