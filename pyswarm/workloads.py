@@ -53,6 +53,8 @@ FOLLOWS_AVAILABILITY = _rule("Draining or pausing its node affects it", SWARM, S
 
 KEEPS_WRITABLE_LAYER = _rule("Its id and the files outside its volumes survive a restart", RUN)
 
+KEEPS_HOSTNAME = _rule("Its default host name survives a restart, an update and a move", STACK, RUN)
+
 DEPENDS_ON_HEALTH = _rule(
     "It gets traffic only while healthy, and is stopped when it turns unhealthy",
     SWARM,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import aclosing, nullcontext, suppress
 from dataclasses import replace
@@ -53,7 +54,17 @@ async def find(client: Client, ref: str) -> Container:
     try:
         return Container(task=await client.get(Task, name))
     except NotFound:
+        if task := await _by_default_hostname(client, name):
+            return Container(task=task)
         raise NotFound(f"No such container: {ref}") from None
+
+
+async def _by_default_hostname(client: Client, name: str) -> Task | None:
+    """Find a replica's newest started task. Programs pass their host name as the id of their own container."""
+    if not re.fullmatch("[0-9a-z]{12}", name):
+        return None
+    tasks = await client.tasks([("desired-state", "running")])
+    return last_made([task for task in tasks if task.replica_hostname == name and task.status.container_id])
 
 
 async def refreshed(client: Client, service: Service) -> Container:

@@ -407,7 +407,8 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
         "Mounts": [mount_point(mount) for mount in spec.mounts],
         "Config": {
             **config,
-            "Hostname": spec.hostname or container.id[:12],
+            "Hostname": spec.hostname
+            or (container.task.default_hostname if container.task else container.id[:12]),
             "Labels": {**config["Labels"], **labels(container)},
         },
         "NetworkSettings": {

@@ -334,6 +334,7 @@ def _blank(context: ServiceContext, slot: Slot) -> Task:
         slot=slot.number,
         node_id=slot.node_id,
         iteration=iteration,
+        earlier=slot.tasks,
         first_start_deadline=first_start.deadline(context.service) if first else None,
     )
 

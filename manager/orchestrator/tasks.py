@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+from collections.abc import Sequence
 from dataclasses import replace
 
 from manager.state import View
@@ -9,7 +11,7 @@ from pyswarm.objects import Meta, Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import TaskSpec
 from pyswarm.status import route_ports
 from pyswarm.status.tasks import PAUSED_UPDATE, lost
-from pyswarm.workloads import RUN, workload_of
+from pyswarm.workloads import KEEPS_HOSTNAME, RUN, workload_of
 
 
 def paused(service: Service) -> bool:
@@ -31,9 +33,10 @@ def new_task(
     node_id: str = "",
     iteration: int | None = None,
     first_start_deadline: float | None = None,
+    earlier: Sequence[Task] = (),
 ) -> Task:
     """Create a task of the service's current spec. Its desired state stays READY (prepared but not started) until
-    `slots.release` lets it start."""
+    `slots.release` lets it start. `earlier` are the slot's tasks, oldest first."""
     return replace(
         blank_task(view, service, slot=slot, node_id=node_id),
         id=view.new_id(),
@@ -41,7 +44,22 @@ def new_task(
         status=TaskStatus(state=TaskState.NEW, timestamp=now, message="created"),
         job_iteration=iteration,
         first_start_deadline=first_start_deadline,
+        replica_hostname=_replica_hostname(service, slot or node_id, earlier),
     )
+
+
+def _replica_hostname(service: Service, replica: int | str, earlier: Sequence[Task]) -> str:
+    """Return the default host name for a replica's next task, or "" if the task's own id serves.
+
+    `replica` is the slot number, or the node id for a global service. `earlier` are its tasks, oldest first. The name
+    of the last one that started is inherited, because a task of 0.4.0 is named after its id. A new replica's name is
+    derived from the service's name, so that it finds its data again after the stack was removed and deployed anew."""
+    if not KEEPS_HOSTNAME.holds(service.spec) or workload_of(service.spec) is RUN:
+        return ""
+    inherited = [task for task in earlier if task.replica_hostname or task.status.started_at]
+    if inherited:
+        return inherited[-1].default_hostname
+    return hashlib.sha256(f"{service.spec.name}.{replica}".encode()).hexdigest()[:12]
 
 
 def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task:

@@ -107,7 +107,7 @@ def _member_names(task: Task, node: Node, attachment: NetworkAttachment) -> tupl
 
 def _hostname(task: Task, node: Node) -> str:
     """Return the container's host name with its template expanded, or "" if that fails. The agent reports the error."""
-    text = task.spec.container.hostname
+    text = task.spec.container.hostname or task.default_hostname
     if "{{" not in text:
         return text
     try:

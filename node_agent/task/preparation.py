@@ -198,11 +198,11 @@ def _merge_mounts(
 
 
 def hostname(task: Task, node: Node) -> str:
-    """Return the container's host name: the spec's, else the node's on the host network, else the short task id."""
+    """Return the container's host name: the spec's, else the node's on the host network, else the default."""
     spec = task.spec.container
     if spec.hostname:
         return spec.hostname
-    return node.description.hostname if spec.network_mode == "host" else task.short_id
+    return node.description.hostname if spec.network_mode == "host" else task.default_hostname
 
 
 def generic_resources(assigned: Sequence[GenericResource]) -> tuple[str, ...]:

@@ -179,11 +179,18 @@ class Task(Message):
     image's port."""
     tls_ports: tuple[int, ...] = ()
     """Those of `route_ports` that must also answer in TLS."""
+    replica_hostname: str = ""
+    """The default host name that the tasks of this slot (replica) share; "" if each task has its own."""
 
     @property
     def short_id(self) -> str:
-        """Return the short form of the task's container id, which is also the container's default hostname."""
+        """Return the short form of the task's container id."""
         return (self.layer or self.id)[:12]
+
+    @property
+    def default_hostname(self) -> str:
+        """Return the container's host name for a spec that sets none."""
+        return self.replica_hostname or self.short_id
 
     @property
     def name(self) -> str:

@@ -131,7 +131,8 @@ def test_port_forward_relays_connections_across_a_stack_restart(cluster):
         (old,) = cluster.running("daily_db")
         with ThreadPoolExecutor(8) as pool:
             assert all(
-                old.short_id.encode() in page for page in pool.map(exchange, [web] * 40, [request] * 40)
+                old.default_hostname.encode() in page
+                for page in pool.map(exchange, [web] * 40, [request] * 40)
             )
         assert "already in use" in cluster.run_cli("port-forward", "daily_db", f"{web}:80").stderr
 
@@ -139,7 +140,7 @@ def test_port_forward_relays_connections_across_a_stack_restart(cluster):
         assert "is a job" in cluster.run_cli("stack", "restart", "daily", "db", "job").stderr
         cluster.cli("stack", "restart", "daily")
         (new,) = [task for task in cluster.tasks() if task.id not in before]
-        assert new.short_id.encode() in exchange(web, request)
+        assert new.default_hostname.encode() in exchange(web, request)
         assert cluster.cli("stack", "history", "--format", "{{.State}}", "daily") == "succeeded\n"
 
 

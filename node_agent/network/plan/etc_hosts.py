@@ -9,8 +9,8 @@ from pyswarm.specs import ContainerSpec
 
 
 def hostname(task: Task) -> str:
-    """Return the container's hostname: the spec's, or its short id."""
-    return task.spec.container.hostname or task.short_id
+    """Return the container's hostname: the spec's, or the default."""
+    return task.spec.container.hostname or task.default_hostname
 
 
 def hosts_file(task: Task, plan: TaskPlan, host_address: str) -> str:
