@@ -10,6 +10,8 @@ MAX_STORED = 100 << 20
 """The most bytes that one stack can ship, after compression."""
 MAX_SIZE = 1 << 30
 """The most bytes that one stack can ship, before compression."""
+MAX_OWNERS = 200
+"""The most entries in a mount's `owners`."""
 
 
 def exceeded_limit(entries: int, size: int, stored: int = 0) -> str:

@@ -66,6 +66,16 @@ BIND_READ_ONLY: Mapping[str, str] = {"writable": "top", "readonly": "whole"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class FileOwner(Message):
+    """The owner of a shipped file, or of a directory and all below it that has no owner of its own."""
+
+    name: str = ""
+    """The path below the mount's source; "" for the source itself."""
+    uid: int = 0
+    gid: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Mount(Message):
     """One entry of `mounts`: a named volume, a bind, a tmpfs, or a read-only image or bundle."""
 
@@ -101,6 +111,10 @@ class Mount(Message):
     on_conflict: str = ""
     """What happens to a file in a volume that both a container and the bundle have changed: `keep` the container's
     version, `replace` it, or fail the update ("")."""
+    owners: tuple[FileOwner, ...] = ()
+    """The owners that the user gave to the files of `project_path`."""
+    directory_mode: int = 0
+    """The permission bits of a `project_path` directory for which no files are shipped; 0 means 755."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

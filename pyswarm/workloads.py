@@ -79,6 +79,10 @@ EXPANDS_TEMPLATES = _rule("Templates in its settings are expanded", SWARM, STACK
 
 REPORTS_CRASHES = _rule("A notification reports that it keeps crashing or has no node", SWARM, STACK, COMPOSE)
 
+SECRETS_KEEP_OWNERS = _rule(
+    "A secret keeps its file's owner and mode, if you gave the file to another user", STACK
+)
+
 HAS_REVISIONS = _rule("Its stack's history records its changes", SWARM, STACK)
 
 

@@ -15,6 +15,7 @@ from deployer.binds.decisions import Facts, InVolume, decide
 from deployer.binds.declared import Bind, below, binds_of
 from deployer.binds.deployed import Deployed, content_path
 from deployer.binds.mounts import Layout
+from deployer.binds.owners import Owners
 from deployer.events import BindDecided, Listener, Notice
 from deployer.loading import Stack
 from pyswarm.compatibility import Feature, supports
@@ -39,8 +40,10 @@ async def convert(
 ) -> tuple[StackSpecs, ProjectFiles]:
     """Return the stack's specs with its relative binds converted, without changing the cluster. Raises Invalid."""
     binds = binds_of(stack.project, stack.specs, modes) if stack.project is not None else []
-    if not binds or stack.reader is None:
+    if stack.project is None or stack.reader is None:
         return stack.specs, ProjectFiles()
+    if not binds:
+        return await _with_owners(Owners(stack, {}), stack.specs, running, on_event), ProjectFiles()
     deployed = Deployed(stack.name, running, [volume.spec for volume in await client.volumes()])
     facts = await _gather(client, binds, stack.reader, deployed, on_event)
     facts = replace(facts, prefers_nodes=not stack.compose_defaults)
@@ -79,7 +82,18 @@ async def convert(
             volume, subpath = deployed.volume_name(decision.root), content_path(bind.path, decision.root)
             copies.append(Copy(bind.path, decision.copy_from, volume, subpath))
     ids = kept | {root: bundle.id for root, bundle in packed.items()}
-    return layout.rewrite(stack.specs, ids), ProjectFiles(tuple(packed.values()), copies)
+    owners = Owners(stack, {bind.path: (bind.source, facts.contents[bind.path]) for bind in facts.binds})
+    specs = await _with_owners(owners, layout.rewrite(stack.specs, ids), running, on_event)
+    return specs, ProjectFiles(tuple(packed.values()), copies)
+
+
+async def _with_owners(
+    owners: Owners, specs: StackSpecs, running: Sequence[ServiceSpec], on_event: Listener
+) -> StackSpecs:
+    specs = await asyncio.to_thread(owners.applied, specs, running)
+    for notice in dict.fromkeys(owners.notices):
+        on_event(notice)
+    return specs
 
 
 async def _gather(

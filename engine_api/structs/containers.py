@@ -361,6 +361,8 @@ def _with_project_files(mount: Mount, base: ContainerSpec) -> Mount:
                 project_path=old.project_path,
                 bundle=old.bundle,
                 on_conflict=old.on_conflict,
+                owners=old.owners,
+                directory_mode=old.directory_mode,
                 volume_subpath=mount.volume_subpath or old.volume_subpath,  # older clients drop it
             )
     return mount

@@ -80,8 +80,18 @@ class Healthcheck(_message.Message):
     start_interval: float
     def __init__(self, test: _Optional[_Iterable[str]] = ..., interval: _Optional[float] = ..., timeout: _Optional[float] = ..., retries: _Optional[int] = ..., start_period: _Optional[float] = ..., start_interval: _Optional[float] = ...) -> None: ...
 
+class FileOwner(_message.Message):
+    __slots__ = ("name", "uid", "gid")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    UID_FIELD_NUMBER: _ClassVar[int]
+    GID_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    uid: int
+    gid: int
+    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., gid: _Optional[int] = ...) -> None: ...
+
 class Mount(_message.Message):
-    __slots__ = ("type", "source", "target", "read_only", "consistency", "bind_propagation", "bind_create_host_path", "bind_non_recursive", "bind_read_only", "volume_no_copy", "volume_subpath", "volume_labels", "volume_driver", "tmpfs_size", "tmpfs_mode", "tmpfs_options", "project_path", "bundle", "on_conflict")
+    __slots__ = ("type", "source", "target", "read_only", "consistency", "bind_propagation", "bind_create_host_path", "bind_non_recursive", "bind_read_only", "volume_no_copy", "volume_subpath", "volume_labels", "volume_driver", "tmpfs_size", "tmpfs_mode", "tmpfs_options", "project_path", "bundle", "on_conflict", "owners", "directory_mode")
     class VolumeLabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -108,6 +118,8 @@ class Mount(_message.Message):
     PROJECT_PATH_FIELD_NUMBER: _ClassVar[int]
     BUNDLE_FIELD_NUMBER: _ClassVar[int]
     ON_CONFLICT_FIELD_NUMBER: _ClassVar[int]
+    OWNERS_FIELD_NUMBER: _ClassVar[int]
+    DIRECTORY_MODE_FIELD_NUMBER: _ClassVar[int]
     type: str
     source: str
     target: str
@@ -127,7 +139,9 @@ class Mount(_message.Message):
     project_path: str
     bundle: str
     on_conflict: str
-    def __init__(self, type: _Optional[str] = ..., source: _Optional[str] = ..., target: _Optional[str] = ..., read_only: _Optional[bool] = ..., consistency: _Optional[str] = ..., bind_propagation: _Optional[str] = ..., bind_create_host_path: _Optional[bool] = ..., bind_non_recursive: _Optional[bool] = ..., bind_read_only: _Optional[str] = ..., volume_no_copy: _Optional[bool] = ..., volume_subpath: _Optional[str] = ..., volume_labels: _Optional[_Mapping[str, str]] = ..., volume_driver: _Optional[_Union[Driver, _Mapping]] = ..., tmpfs_size: _Optional[int] = ..., tmpfs_mode: _Optional[int] = ..., tmpfs_options: _Optional[_Iterable[str]] = ..., project_path: _Optional[str] = ..., bundle: _Optional[str] = ..., on_conflict: _Optional[str] = ...) -> None: ...
+    owners: _containers.RepeatedCompositeFieldContainer[FileOwner]
+    directory_mode: int
+    def __init__(self, type: _Optional[str] = ..., source: _Optional[str] = ..., target: _Optional[str] = ..., read_only: _Optional[bool] = ..., consistency: _Optional[str] = ..., bind_propagation: _Optional[str] = ..., bind_create_host_path: _Optional[bool] = ..., bind_non_recursive: _Optional[bool] = ..., bind_read_only: _Optional[str] = ..., volume_no_copy: _Optional[bool] = ..., volume_subpath: _Optional[str] = ..., volume_labels: _Optional[_Mapping[str, str]] = ..., volume_driver: _Optional[_Union[Driver, _Mapping]] = ..., tmpfs_size: _Optional[int] = ..., tmpfs_mode: _Optional[int] = ..., tmpfs_options: _Optional[_Iterable[str]] = ..., project_path: _Optional[str] = ..., bundle: _Optional[str] = ..., on_conflict: _Optional[str] = ..., owners: _Optional[_Iterable[_Union[FileOwner, _Mapping]]] = ..., directory_mode: _Optional[int] = ...) -> None: ...
 
 class FileReference(_message.Message):
     __slots__ = ("source_id", "source_name", "target", "uid", "gid", "mode")

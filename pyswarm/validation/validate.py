@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import PurePosixPath
 
 from pyswarm.bundle_format import DIGEST
+from pyswarm.bundles import MAX_OWNERS
 from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields
 from pyswarm.specs import (
     AUTOSCALE_METRICS,
@@ -485,6 +486,11 @@ def _project_files(where: FieldPath, mount: Mount) -> Problems:
         yield FieldProblem((*where, "bundle"), "can be written only into a named volume")
     if mount.bundle and (mount.volume_subpath.startswith("/") or ".." in mount.volume_subpath.split("/")):
         yield FieldProblem((*where, "volume_subpath"), "must be a relative path without '..'")
+    ids = (id for owner in mount.owners for id in (owner.uid, owner.gid))
+    if len(mount.owners) > MAX_OWNERS or not all(0 <= id < 2**32 - 1 for id in ids):
+        yield FieldProblem((*where, "owners"), f"must be at most {MAX_OWNERS} valid user and group ids")
+    if mount.directory_mode & ~0o777:
+        yield FieldProblem((*where, "directory_mode"), "must be between 0 and 0777")
     if mount.on_conflict not in ("", "keep", "replace"):
         yield FieldProblem((*where, "on_conflict"), f"must be keep or replace, not {mount.on_conflict!r}")
 

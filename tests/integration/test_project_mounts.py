@@ -26,7 +26,7 @@ from node_agent.task.lifecycle import start_error
 from pyswarm.bundle_format import Entry
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, Task
-from pyswarm.specs import ContainerSpec, Mount, TaskSpec
+from pyswarm.specs import ContainerSpec, FileOwner, Mount, TaskSpec
 from pyswarm.status.codes import Code
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab
@@ -146,6 +146,35 @@ async def test_what_a_root_service_created_passes_to_the_user_who_writes_there(s
     await site.start(site.volume({"key": ("2", 0o600), "new": ("", 0o775)}), service="root")
     assert owner_and_mode(site.content / "key") == (33, 0o600)
     assert owner_and_mode(site.content / "new") == (1000, 0o775)
+
+
+@pytest.mark.parametrize("kind", ["shipped", "volume"])
+async def test_files_get_their_given_owners(site: Site, kind: str) -> None:
+    files = {"key": ("1", 0o600), "lib/a": "1", "lib/mine": "1", "other": "1"}
+    owners = (
+        FileOwner(name="key", uid=999),
+        FileOwner(name="lib", uid=33, gid=34),
+        FileOwner(name="lib/mine"),
+    )
+    await site.start(getattr(site, kind)(files))
+    seen = await site.start(getattr(site, kind)(files, owners=owners))
+    expected = {"key": 999, "lib": 33, "lib/a": 33, "lib/mine": 0, "other": 0}
+    assert {name: (seen / name).stat().st_uid for name in expected} == expected
+    assert owner_and_mode(seen / "key") == (999, 0o600) and (seen / "lib/a").stat().st_gid == 34
+    assert {path.stat().st_uid for path in site.bundles[site.bundle(files)].root.rglob("*")} == {0}
+
+
+async def test_a_prepared_directory_keeps_its_owner_and_mode_until_a_container_sets_them(site: Site) -> None:
+    mount = site.volume(owners=(FileOwner(uid=33, gid=33),), directory_mode=0o777)
+    assert owner_and_mode(await site.start(mount)) == (33, 0o777)
+    assert owner_and_mode(await site.start(replace(mount, read_only=True), uid=101, service="a")) == (
+        33,
+        0o777,
+    )
+    assert owner_and_mode(await site.start(replace(mount, directory_mode=0o770), uid=7)) == (7, 0o770)
+    os.chown(site.content, 70, 70)
+    site.content.chmod(0o700)
+    assert owner_and_mode(await site.start(mount, uid=8)) == (70, 0o700)
 
 
 async def test_an_update_changes_only_what_the_project_changed_and_rolls_back(site: Site) -> None:

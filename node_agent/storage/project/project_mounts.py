@@ -96,11 +96,10 @@ class ProjectMounts:
 
     def _bind_bundle(self, launch: Launch, mount: Mount, bundle: UnpackedBundle, source: Path) -> None:
         """Bind a bundle onto `source`. Tasks share its tree, so other owners and mount points go into an overlay."""
-        uid, gid, _ = launch.user
-        private = [entry.name for entry in bundle.entries if _is_private(entry.mode)] if uid else []
+        owners = dict(_bundle_owners(bundle, mount, launch.user[:2]))
         with confined.path_in_root(bundle.root, mount.volume_subpath) as content:
             mount_points = _missing_mount_points(content, launch, mount)
-        if not private and not mount_points:
+        if not owners and not mount_points:
             bind_subpath(bundle.root, mount.volume_subpath, source)
             return
         layer, merged = self._layers(launch.task.id) / source.name, source.with_suffix(".merged")
@@ -111,13 +110,25 @@ class ProjectMounts:
             directory.mkdir(parents=True, exist_ok=True)
         mounts.mount_overlay([bundle.root], layer / "upper", layer / "work", merged)
         try:
-            for name in private:
-                os.lchown(merged / name, uid, gid)
+            for name, owner in owners.items():
+                os.lchown(merged / name, *owner)
             with confined.path_in_root(merged, mount.volume_subpath) as content:
                 _create_mount_points(content, mount_points)
             bind_subpath(merged, mount.volume_subpath, source)
         finally:
             mounts.unmount(merged)
+
+
+def _bundle_owners(
+    bundle: UnpackedBundle, mount: Mount, user: tree.Owner
+) -> Iterator[tuple[str, tree.Owner]]:
+    """Yield the entries that are not root's. A non-root user gets those that it could not read otherwise."""
+    given = tree.owners_of(mount)
+    for entry in bundle.entries:
+        if user[0] and _is_private(entry.mode):
+            yield entry.name, user
+        elif given and (owner := tree.given_owner(given, entry.name)) != tree.ROOT:
+            yield entry.name, owner
 
 
 def _is_private(mode: int) -> bool:

@@ -63,6 +63,10 @@ class Summary:
     """The subpaths that tasks have mounted. Such a directory is never removed, since a container may be using it."""
     created: list[str] = field(default_factory=list[str])
     """The directories that were created for subpaths."""
+    owners: dict[str, tree.Owner] = field(default_factory=dict[str, tree.Owner])
+    """The owners that the user gave to files, as in `tree.owners_of`."""
+    modes: dict[str, int] = field(default_factory=dict[str, int])
+    """The `directory_mode` that was last applied, by subpath."""
 
     def claim_on(self, name: str) -> Claim | None:
         """Return the innermost claim that covers a name. Writers take precedence over readers."""
@@ -70,8 +74,11 @@ class Summary:
         return max(claims, key=lambda claim: claim.writes, default=None)
 
     def owner(self, name: str, default: tree.Owner = tree.ROOT) -> tree.Owner:
-        claim = self.claim_on(name)
-        return default if claim is None else (claim.uid, claim.gid)
+        """Return a name's owner: a non-root user who writes there, else the given owner, else a reader."""
+        claim, given = self.claim_on(name), tree.given_owner(self.owners, name)
+        if claim is not None and (claim.writes or not given[0]):
+            return claim.uid, claim.gid
+        return default if self.owners.keys().isdisjoint(tree.lineage(name)) else given
 
 
 def is_content(name: str) -> bool:
@@ -93,6 +100,8 @@ def read_summary(root: Path) -> Summary:
             },
             subpaths=list(filter(is_content, stored["subpaths"])),
             created=list(filter(is_content, stored["created"])),
+            owners={name: (int(uid), int(gid)) for name, (uid, gid) in stored.get("owners", {}).items()},
+            modes={subpath: int(mode) for subpath, mode in stored.get("modes", {}).items()},
         )
     return Summary()
 

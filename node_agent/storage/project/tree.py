@@ -6,12 +6,13 @@ import hashlib
 import os
 import posixpath
 import stat
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 
 from node_agent.storage import confined
 from pyswarm.bundle_format import Entry
+from pyswarm.specs import Mount
 
 Owner = tuple[int, int]
 """A uid and a gid."""
@@ -25,6 +26,16 @@ def lineage(name: str) -> Iterator[str]:
     while name:
         yield name
         name = name.rpartition("/")[0]
+
+
+def owners_of(mount: Mount) -> dict[str, Owner]:
+    """Return the owners that the user gave to a mount's files, by name in its volume or bundle."""
+    return {f"{mount.volume_subpath}/{o.name}".rstrip("/"): (o.uid, o.gid) for o in mount.owners}
+
+
+def given_owner(owners: Mapping[str, Owner], name: str) -> Owner:
+    """Return the owner that a name has or inherits according to `owners_of`."""
+    return next((owners[parent] for parent in lineage(name) if parent in owners), ROOT)
 
 
 def entry_fingerprint(entry: Entry) -> str:

@@ -59,7 +59,8 @@ class ProjectVolume:
         summary = deepcopy(stored)
         summary.subpaths = sorted({*summary.subpaths, *self._mounts})
         self._claim(summary, user)
-        if summary.claims != stored.claims:
+        self._note_owners(summary)
+        if (summary.claims, summary.owners) != (stored.claims, stored.owners):
             self._change_owners(stored, summary)
         applied = self._bundle is not None and self._apply(self._bundle, summary)
         missing = sorted({name for subpath in self._mounts for name in tree.missing(self._root, subpath)})
@@ -68,6 +69,7 @@ class ProjectVolume:
             record.write_summary(self._root, summary)
         for name in missing:
             tree.create(self._root, name, summary.owner(name))
+        self._change_modes(summary)
 
     def _mount_of(self, name: str) -> Mount | None:
         return next(
@@ -91,6 +93,28 @@ class ProjectVolume:
                 or (claim.writes, bool(claim.service)) > (held.writes, bool(held.service))
             ):
                 summary.claims[subpath] = claim
+
+    def _note_owners(self, summary: Summary) -> None:
+        """Replace the given owners within each mount that has any, apart from those of other mounts nested in it."""
+        for subpath, mount in self._mounts.items():
+            if mount.owners:
+                kept = {
+                    name: owner
+                    for name, owner in summary.owners.items()
+                    if next((p for p in tree.lineage(name) if p in summary.subpaths), "") != subpath
+                }
+                summary.owners = kept | tree.owners_of(mount)
+
+    def _change_modes(self, summary: Summary) -> None:
+        """Give directories their `directory_mode`, unless a container has chosen another mode."""
+        for subpath, mount in self._mounts.items():
+            old, new = summary.modes.get(subpath, 0o755), mount.directory_mode
+            if new and new != old:
+                with confined.pinned(self._root, f"{subpath}/.") as path:
+                    if path is not None and path.stat().st_mode & 0o7777 == old:
+                        path.chmod(new)
+                summary.modes[subpath] = new
+                record.write_summary(self._root, summary)
 
     def _change_owners(self, before: Summary, after: Summary) -> None:
         """Give what the agent has made to its new owner, unless a container has chosen another owner."""
