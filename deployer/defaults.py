@@ -12,7 +12,8 @@ from compose import model
 from compose.convert import StackSpecs
 from deployer.loading import Stack
 from pyswarm.docker.labels import PROJECT_LABEL
-from pyswarm.specs import ServiceSpec, with_container
+from pyswarm.specs import IMAGE_LABEL, ServiceSpec, with_container
+from pyswarm.status.restarts import IMPLICIT_LABEL
 from pyswarm.workloads import DEFAULTS_LABEL, STACK, workload_of
 
 _MAX_DNS_LABEL = 63
@@ -28,7 +29,31 @@ def applied(stack: Stack, running: Sequence[ServiceSpec]) -> StackSpecs:
         _with_compose_defaults(_with_compose_names(spec, stack.name), declared[spec.name])
         for spec in stack.specs.services
     )
-    return replace(stack.specs, services=tuple(services))
+    deployed = {spec.name: spec for spec in running}
+    marked = (_with_implicit_restart(spec, declared[spec.name], deployed.get(spec.name)) for spec in services)
+    return replace(stack.specs, services=tuple(marked))
+
+
+def _with_implicit_restart(
+    spec: ServiceSpec, service: model.Service, deployed: ServiceSpec | None
+) -> ServiceSpec:
+    """Mark a service that declares no restart policy. A service that was deployed without the mark gets it with its
+    next change of image, command or environment, so that an unchanged deploy stays unchanged."""
+    if service.restart or service.deploy is not None or spec.mode.kind != "replicated":
+        return spec
+    if (
+        deployed is not None
+        and IMPLICIT_LABEL not in deployed.labels
+        and _program(deployed) == _program(spec)
+    ):
+        return spec
+    return replace(spec, labels={**spec.labels, IMPLICIT_LABEL: "true"})
+
+
+def _program(spec: ServiceSpec) -> tuple[object, ...]:
+    container = spec.task.container
+    image = spec.labels.get(IMAGE_LABEL, "").partition("@")[0]
+    return image, container.command, container.args, container.env, spec.task.restart
 
 
 def _with_compose_defaults(spec: ServiceSpec, service: model.Service) -> ServiceSpec:

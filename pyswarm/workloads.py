@@ -71,6 +71,10 @@ STOPS_WITH_NETWORK_OWNER = _rule(
     "It is stopped when the container whose network it shares exits", SWARM, STACK, COMPOSE, ONE_OFF
 )
 
+RESTARTS_ONLY_IF_PROVEN = _rule(
+    "Without `restart` or `deploy`, it is restarted after an error only if it has worked before", STACK
+)
+
 CHANGES_IN_PLACE = _rule("Its networks and resource limits change without a restart", RUN)
 
 CAN_BE_RENAMED = _rule("It can be renamed", RUN)

@@ -137,6 +137,11 @@ class ServiceContext:
             map(first_start.continues, self.view.tasks_of_service(self.service.id))
         )
 
+    @cached_property
+    def unproven(self) -> bool:
+        """`Task.unproven` for the service's new tasks."""
+        return restarts.is_unproven(self.service, self.view.tasks_of_service(self.service.id))
+
     def change_service(self, service: Service) -> None:
         """Record the service's new state."""
         self._service_put = self.service = service
@@ -335,6 +340,7 @@ def _blank(context: ServiceContext, slot: Slot) -> Task:
         node_id=slot.node_id,
         iteration=iteration,
         earlier=slot.tasks,
+        unproven=context.unproven,
         first_start_deadline=first_start.deadline(context.service) if first else None,
     )
 

@@ -32,6 +32,7 @@ def new_task(
     slot: int = 0,
     node_id: str = "",
     iteration: int | None = None,
+    unproven: bool = False,
     first_start_deadline: float | None = None,
     earlier: Sequence[Task] = (),
 ) -> Task:
@@ -43,6 +44,7 @@ def new_task(
         meta=Meta(created_at=now, updated_at=now),
         status=TaskStatus(state=TaskState.NEW, timestamp=now, message="created"),
         job_iteration=iteration,
+        unproven=unproven,
         first_start_deadline=first_start_deadline,
         replica_hostname=_replica_hostname(service, slot or node_id, earlier),
     )

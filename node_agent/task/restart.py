@@ -6,6 +6,7 @@ import asyncio
 import logging
 from collections.abc import Generator
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from typing import Any
 
 from node_agent.interfaces import Exit
@@ -97,6 +98,9 @@ class Restarter:
         Normally the managers replace such a task. `state` is the terminal state that the task would otherwise enter.
         """
         assigned = self._assigned
+        ended = replace(assigned.status, state=state, exit_code=exit_.code, finished_at=self._clock.now())
+        if restarts.is_given_up(replace(assigned.task, status=ended)):
+            return False
         stable = self._clock.now() - assigned.status.started_at >= restarts.STABLE
         self._crashes = 0 if state == TaskState.COMPLETE else 1 if stable else self._crashes + 1
         delay = restart_delay(assigned.with_status(), state, self._crashes)

@@ -181,6 +181,9 @@ class Task(Message):
     """Those of `route_ports` that must also answer in TLS."""
     replica_hostname: str = ""
     """The default host name that the tasks of this slot (replica) share; "" if each task has its own."""
+    unproven: bool = False
+    """Whether the service declares no restart policy, and had never worked when this task was created. If the task
+    exits with an error before it has worked, it is not restarted."""
 
     @property
     def short_id(self) -> str:

@@ -5,17 +5,22 @@ exponential backoff for crash loops. After the n-th consecutive crash, the resta
 wait is capped at `max_delay` (300 s, or `delay` if that is longer).
 
 The backoff resets once a task has run for at least a minute, and for at least twice as long as it had to wait before it
-started. It also resets when the task is lost in a reboot. A successful exit is never a crash."""
+started. It also resets when the task is lost in a reboot. A successful exit is never a crash.
+
+A Compose file without `restart` does not say whether a service is a server or a step, such as a seed, that must not be
+repeated. Such a service is restarted after its own error only once it has worked."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 from pyswarm.objects import Service, Task, TaskState
-from pyswarm.specs import RestartPolicy
+from pyswarm.specs import RestartPolicy, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.status.tasks import SELF_ENDED, ended_at, is_job, ran_for
+from pyswarm.workloads import RESTARTS_ONLY_IF_PROVEN
 
 DEFAULT_DELAY = 5.0
 DEFAULT_MAX_DELAY = 300.0
@@ -27,6 +32,10 @@ REJECTED)."""
 CRASHES = 5
 """The number of consecutive crashes after which a task is considered broken, if it starts and then exits. This is
 higher than `REJECTIONS`, because the task may crash only until another service has become ready."""
+IMPLICIT_LABEL = "pyswarm.implicit-restart"
+"""Marks a service whose `on-failure` policy is a default, and not from its Compose file."""
+_KILLED = (137, 143)
+"""The exit codes after SIGKILL and SIGTERM, which come from outside the program."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,9 +75,59 @@ def should_restart(task: Task, service: Service) -> bool:
         return False
     if task.status.state == TaskState.COMPLETE and (policy.condition == "on-failure" or is_job(service)):
         return False
+    if _is_implicit(service.spec) and is_given_up(task):
+        return False
     if not policy.max_attempts or task.status.state not in SELF_ENDED:
         return True
     return _attempts(task, policy, ended_at(task))[1] < policy.max_attempts
+
+
+def _is_implicit(spec: ServiceSpec) -> bool:
+    """Return whether the service has the default restart policy of a Compose file that declares none."""
+    return (
+        IMPLICIT_LABEL in spec.labels
+        and RESTARTS_ONLY_IF_PROVEN.holds(spec)
+        and spec.task.restart == RestartPolicy(condition="on-failure")
+    )
+
+
+def is_unproven(service: Service, tasks: Iterable[Task]) -> bool:
+    """Return `Task.unproven` for the next task of a service that has these tasks."""
+    return _is_implicit(service.spec) and not any(
+        _has_worked(task) or (task.spec_version == service.spec_version and not task.unproven)
+        for task in tasks
+    )
+
+
+def is_given_up(task: Task) -> bool:
+    """Return whether the task exited with an error although its service has never worked, and stays stopped.
+
+    A service with a port or a domain is a server, which may only have started before a service that it needs. It gets
+    `CRASHES` attempts."""
+    is_server = bool(task.endpoint.ports or task.route_ports)
+    attempts = task.backoff + 1
+    return (
+        task.unproven
+        and _exited_with_error(task)
+        and not _has_worked(task)
+        and attempts >= (CRASHES if is_server else 1)
+    )
+
+
+def _exited_with_error(task: Task) -> bool:
+    status = task.status
+    return status.state == TaskState.FAILED and status.exit_code not in (0, *_KILLED)
+
+
+def _has_worked(task: Task) -> bool:
+    """Return whether the task was healthy, served its domain or ran for `STABLE` seconds. So has a task that still
+    runs, or that ran until it was stopped, killed or lost."""
+    ran, status = ran_for(task), task.status
+    if ran is None:
+        return False
+    if status.state != TaskState.COMPLETE and not _exited_with_error(task):
+        return True
+    return ran >= STABLE or status.health == "healthy" or bool(task.route_ports or status.offline_restarts)
 
 
 def followed(task: Task, service: Service) -> bool:

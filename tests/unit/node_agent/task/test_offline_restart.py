@@ -89,3 +89,11 @@ def test_the_delay_follows_the_restart_policy():
     assert restart_delay(replace(with_policy(), job_iteration=0), S.FAILED, 1) is None
     used = replace(with_policy(max_attempts=3), restarts=2, status=TaskStatus(offline_restarts=1))
     assert restart_delay(used, S.FAILED, 1) is None
+
+
+async def test_a_service_that_has_never_worked_is_not_restarted_after_its_error(bench):
+    async with bench.agent() as worker:
+        await worker.apply(full(replace(with_policy(condition="on-failure"), unproven=True)))
+        await bench.reaches("t1", S.RUNNING)
+        bench.machine.exit("t1", 1)
+        assert (await bench.reaches("t1", S.FAILED)).offline_restarts == 0

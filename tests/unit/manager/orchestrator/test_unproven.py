@@ -1,0 +1,92 @@
+"""When a Compose service that declares no restart policy is restarted."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from deployer import defaults
+from deployer.loading import load
+from manager.changes.desired import create_service
+from pyswarm.objects import TaskState
+from pyswarm.status.restarts import IMPLICIT_LABEL
+from pyswarm.status.tasks import live
+from tests.golden.stage import Stage
+
+
+class Project(Stage):
+    """A stage on which a task can exit with a code, and a service can be deployed from a Compose file."""
+
+    def deploy(self, spec):
+        self._change(lambda tx: create_service(tx, replace(spec, task=replace(spec.task, networks=()))))
+
+    def do_exit(self, codes, options):
+        task = self._task("app_seed.1")
+        assert task.status.state == TaskState.RUNNING
+        status = replace(
+            task.status, state=TaskState.FAILED, exit_code=int(codes[0]), finished_at=self.now, **options
+        )
+        self._put(replace(task, status=status))
+
+
+@pytest.fixture
+def spec_of(tmp_path):
+    def build(keys="", running=(), **form):
+        (file := tmp_path / "compose.yml").write_text(f"services: {{seed: {{image: app, {keys}}}}}")
+        return defaults.applied(load(file, **form or {"project_name": "app"}), running).services[0]
+
+    return build
+
+
+def runs_after(spec, commands):
+    stage = Project()
+    stage.do("node n1")
+    stage.deploy(spec)
+    for command in ("node n2", *commands.split("; "), "tick 10m"):
+        stage.do(command)
+        stage.tick(1)
+    return any(map(live, stage.view.tasks()))
+
+
+PORT = "ports: [{target: 80, published: 80, mode: host}]"
+FOUR_CRASHES = "exit 1; tick 5s; exit 1; tick 10s; exit 1; tick 20s; exit 1"
+
+
+@pytest.mark.parametrize(
+    ("keys", "commands", "runs"),
+    [
+        ("", "exit 1", False),
+        ("", "tick 30s; exit 1; new-leader", False),
+        ("", "exit 1; force app_seed", True),
+        ("", "exit 1; force app_seed; tick 10s; exit 1", False),
+        ("", "complete app_seed.1; update app_seed image=next; tick 10s; exit 1", False),
+        ("", "exit 1; update app_seed restart.condition=any", True),
+        ("", "exit 137", True),
+        ("", "exit 1 health=healthy", True),
+        ("", "tick 2m; exit 1", True),
+        ("", "tick 2m; exit 1; tick 5s; exit 1; tick 10s; exit 1", True),
+        ("", "down n1; tick 20s; exit 1", True),
+        ("", "availability n1 drain; tick 20s; exit 1", True),
+        ("", "update app_seed image=next; tick 20s; exit 1", True),
+        (PORT, FOUR_CRASHES, True),
+        (PORT, FOUR_CRASHES + "; tick 40s; exit 1", False),
+        ("restart: on-failure", "exit 1", True),
+        ("deploy: {replicas: 1}", "exit 1", True),
+    ],
+)
+def test_an_error_is_final_until_the_service_has_worked(spec_of, keys, commands, runs):
+    assert runs_after(spec_of(keys), commands) is runs
+
+
+def test_a_swarm_stack_keeps_restarting(spec_of):
+    assert runs_after(spec_of(stack_name="app"), "exit 1")
+
+
+def test_a_service_from_an_earlier_release_adopts_the_rule_with_its_next_change(spec_of):
+    new = spec_of()
+    old = replace(new, labels={key: value for key, value in new.labels.items() if key != IMPLICIT_LABEL})
+    assert spec_of(running=[old]) == old
+    assert spec_of(running=[new]) == new
+    assert runs_after(old, "exit 1")
+    assert not runs_after(spec_of("command: seed", running=[old]), "exit 1")
