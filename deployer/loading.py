@@ -71,7 +71,7 @@ def load(
     """Load Compose files, or a project's directory. Without `paths`, search from the working directory upwards.
 
     The stack is named as Compose names a project: by `project_name`, the file's `name:`, or the directory. Passing
-    `stack_name` instead selects the behavior of `docker stack deploy`, with Swarm's defaults.
+    `stack_name` and `paths` instead selects the behavior of `docker stack deploy -c FILE STACK`, with Swarm's defaults.
 
     A deploy adds the stack's stored variables by itself. Pass them as `stored` if the files are invalid without them.
 
@@ -213,7 +213,7 @@ class Loader:
                 project, specs, environ, [str(path) for path in self._env_files], self._profiles
             ),
             derived_name=not (self._stack_name or environ.get("COMPOSE_PROJECT_NAME")),
-            compose_defaults=self._stack_name is None,
+            compose_defaults=self._stack_name is None or not self._paths,
             reader=DiskReader(Path(project.directory)) if self._local else None,
         )
 

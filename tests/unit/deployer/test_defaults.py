@@ -10,7 +10,7 @@ from tests.unit.stack_releases import project, swarm
 __all__ = ["project", "swarm"]
 
 
-@pytest.mark.parametrize(("form", "named"), [("-p shop", True), ("shop", False)])
+@pytest.mark.parametrize(("form", "named"), [("-p shop", True), ("-c compose.yml shop", False)])
 def test_compose_names_do_not_make_a_compose_up_project(swarm, project, form, named):
     for user in ("old", "new"):
         (project / "compose.yml").write_text(f"services: {{web: {{image: app, user: {user}}}}}")

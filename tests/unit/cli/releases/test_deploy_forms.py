@@ -102,7 +102,15 @@ def test_a_clone_is_the_same_project_but_a_sibling_in_the_repository_is_not(swar
     deploy(swarm, create(project / "clone/shop/docker", WEB + "# edited"))
 
 
-@pytest.mark.parametrize(("first", "second", "default"), [("-p s", "s", "on-failure"), ("s", "-p s", "any")])
+@pytest.mark.parametrize(
+    ("first", "second", "default"),
+    [
+        ("-p s", "-c compose.yml s", "on-failure"),
+        ("s", "-c compose.yml s", "on-failure"),
+        ("-c compose.yml s", "s", "any"),
+        ("-c compose.yml s", "-p s", "any"),
+    ],
+)
 def test_the_first_deploy_decides_the_restart_default(swarm, project, first, second, default):
     create(project, "services: {seed: {image: app}, web: {image: app, deploy: {replicas: 1}}}")
     deploy(swarm, *first.split())
