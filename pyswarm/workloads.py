@@ -67,6 +67,14 @@ HAS_FIRST_START_GRACE = _rule(
     "Its first start may fail health checks until the progress deadline", SWARM, STACK
 )
 
+FINISHES_START_WITH_DATA = _rule(
+    "If it holds data, no health check or deadline stops it before it has been healthy", STACK
+)
+
+FAILS_DEPLOY_WITHOUT_CHECK = _rule("A health check whose program is missing fails its deploy", STACK)
+
+REACHABLE_WHILE_STARTING = _rule("While no task is healthy, its name leads to the starting ones", STACK)
+
 STOPS_WITH_NETWORK_OWNER = _rule(
     "It is stopped when the container whose network it shares exits", SWARM, STACK, COMPOSE, ONE_OFF
 )

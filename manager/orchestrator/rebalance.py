@@ -24,6 +24,7 @@ from manager.scheduler.place import branches_of, removal_order
 from manager.scheduler.usage import Usage
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, Volume
+from pyswarm.status import startup
 from pyswarm.status.tasks import running, updating
 from pyswarm.validation.constraints import takes_new_tasks
 
@@ -126,8 +127,13 @@ class _Balance:
         return len(self.moves) + self._volume_moves
 
     def cancel_late_moves(self) -> None:
-        """Cancel moves that have taken too long, so that they do not block other moves."""
-        late = [(s, t) for s, t in self.moves if t.meta.created_at + MOVE_TIMEOUT <= self.context.now]
+        """Cancel moves that have taken too long, so that they do not block other moves. A task that is starting with
+        data is left to finish."""
+        late = [
+            (s, t)
+            for s, t in self.moves
+            if t.meta.created_at + MOVE_TIMEOUT <= self.context.now and not startup.blocks_rollback(t)
+        ]
         for slot, task in late:
             self.context.set_desired_state(slot, task, TaskState.SHUTDOWN)
         self.moves = [move for move in self.moves if move not in late]

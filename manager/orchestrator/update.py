@@ -48,7 +48,7 @@ from manager.orchestrator.slots import (
 )
 from pyswarm.objects import Reason, Service, Task, TaskState, UpdateStatus
 from pyswarm.specs import Canary
-from pyswarm.status import canary
+from pyswarm.status import canary, startup
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import (
     reason,
@@ -130,7 +130,8 @@ def advance(context: ServiceContext, slots: Sequence[Slot], paused_slots: Sequen
     ]
     stuck = _stuck(context, slots, in_flight_tasks, status)
     if _too_many_failures(context, status, len(failures) + len(stuck)):
-        _act_on_failure(context, status, _failure_cause(context, slots, status, failures, stuck))
+        if failures or not _postpones_rollback(context, (*slots, *paused_slots), status):
+            _act_on_failure(context, status, _failure_cause(context, slots, status, failures, stuck))
         return
     for task in stuck:
         _give_up_waiting(context, (*slots, *paused_slots), task)
@@ -386,12 +387,25 @@ def _last_progress(context: ServiceContext, slots: Sequence[Slot], status: Updat
     return max(status.started_at, status.progressed_at, *started)
 
 
+def _rolls_back(context: ServiceContext, status: UpdateStatus) -> bool:
+    """Return whether a failure rolls the update back, rather than pausing it."""
+    undo = rollout_config(context.service).failure_action == "rollback" or context.canary is not None
+    return undo and status.state != "rollback_started" and context.service.previous_spec is not None
+
+
+def _postpones_rollback(context: ServiceContext, slots: Sequence[Slot], status: UpdateStatus) -> bool:
+    """Return whether an update that is past its deadline keeps waiting, because its rollback would stop a new task that
+    may be migrating data."""
+    return _rolls_back(context, status) and any(
+        startup.blocks_rollback(task) and context.clean(task) for slot in slots for task in slot.live
+    )
+
+
 def _act_on_failure(context: ServiceContext, status: UpdateStatus, cause: Reason) -> None:
     """Roll the update back or pause it, as its `failure_action` says. A failed rollback is always paused."""
     service, now = context.service, context.now
     rolling_back = status.state == "rollback_started"
-    undo = rollout_config(service).failure_action == "rollback" or context.canary is not None
-    if undo and not rolling_back and service.previous_spec is not None:
+    if _rolls_back(context, status):
         context.change_service(rolled_back(service, cause, now))
         return
     paused = replace(status, state="rollback_paused" if rolling_back else "paused")

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from manager.releases.scope import Health
-from manager.releases.views import RevisionProgress, RevisionScope
+from manager.releases.views import RevisionProgress, RevisionScope, views
 from manager.state import View
 from pyswarm.objects import Reason, Service, StackRevision
 from pyswarm.specs import update_config
+from pyswarm.status import startup
 from pyswarm.status.codes import Code
 from pyswarm.status.convergence.deadline import ProgressDeadline
 from pyswarm.status.convergence.progress import Progress, assess, monitor
@@ -65,6 +66,14 @@ def size(view: View, revision: StackRevision) -> int:
     return sum(len(view.tasks_of_service(each.id)) for each in _awaited(view, revision))
 
 
+def rollback_blocker(view: View, names: Collection[str]) -> Reason | None:
+    """Return why these services must not be rolled back automatically: one of them may be working on its data."""
+    for service in filter(None, map(view.service_named, sorted(names))):
+        if any(map(startup.blocks_rollback, view.tasks_of_service(service.id))):
+            return reason(Code.STARTING_WITH_DATA, service=service.spec.name)
+    return None
+
+
 def _awaited(view: View, revision: StackRevision) -> list[Service]:
     found = map(view.service_named, revision.services)
     return [each for each in found if each is not None and not each.pending_delete]
@@ -104,11 +113,15 @@ def _rollout_outcome(
     # An inherited atomic change is judged first, so that another service's failure cannot leave it unjudged.
     inherited = RevisionScope.of(revision).inherited
     unsettled = [state for state in unsettled if state.name in inherited] or unsettled
-    if failed := next((state for state in unsettled if state.verdict == "failed"), None):
-        return _failure(failed, failed.failure or reason(Code.ERROR, detail=failed.why))
     lagging = [state for state in unsettled if state.verdict == "going"]
     limit = _exceeded_limit(revision, services, now)
     gives_up = stalled and not revision.timeout and now >= revision.started_at + revision.min_wait
+    if failed := next((state for state in unsettled if state.verdict == "failed"), None):
+        # The rollback has to wait for the other services' tasks that are starting with data.
+        undone = views(revision).guarded & {state.name for state in lagging}
+        if not (limit or gives_up) and rollback_blocker(view, undone):
+            return None
+        return _failure(failed, failed.failure or reason(Code.ERROR, detail=failed.why))
     if not lagging or not (limit or gives_up):
         return None
     worst = max(lagging, key=_blame_rank)

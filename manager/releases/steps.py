@@ -12,11 +12,11 @@ from manager.planner import Transaction
 from manager.release_images.plan import refuse_lost_images
 from manager.releases import content as contents
 from manager.releases import history, order, pre_deploy, rollbacks
-from manager.releases.outcome import Outcome
+from manager.releases.outcome import Outcome, rollback_blocker
 from manager.releases.views import RevisionOutcome, RevisionProgress, RevisionScope, updated, views
 from pyswarm.api import DeployResponse
 from pyswarm.errors import NotFound, PyswarmError
-from pyswarm.objects import Reason, StackRevision
+from pyswarm.objects import Reason, Service, StackRevision
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.revisions import (
@@ -48,7 +48,7 @@ def conclude(
     """Record the outcome of the current step of a stack deploy (`revision`), and start the next step.
 
     A deploy runs each `pre_deploy` command and then the rollout. A failed rollout may be followed by an automatic
-    rollback, which is refused if it needs one of the `lost_images`.
+    rollback, which is refused if it needs one of the `lost_images`, or would stop a task that is starting with data.
 
     The next step runs with the current permissions of the user who started the deploy. The callback `author` returns
     those permissions. Raises RemovalPending if the step would create an object while an old one of the same name is
@@ -59,8 +59,12 @@ def conclude(
         revision = updated(revision, progress.job_removed())
         failure = outcome.failure or _attempt(tx, author, lambda _: _continue(tx, factory, revision))
         if failure is not None:
-            pre_deploy.remove(tx, progress.started_early)
-            tx.put(_ended(revision, failure, tx.now))
+            early = filter(None, (tx.view.get(Service, id) for id in progress.started_early))
+            refusal = _blocker(tx, outcome, [service.spec.name for service in early])
+            if refusal is None:
+                pre_deploy.remove(tx, progress.started_early)
+            ended = _ended(revision, failure, tx.now)
+            tx.put(updated(ended, replace(RevisionOutcome.of(ended), rollback_refusal=refusal)))
         return
     ended = _ended(revision, outcome.failure, tx.now)
     tx.put(ended)
@@ -70,9 +74,15 @@ def conclude(
             rollbacks.undo(tx, factory, ended, names, access)
             refuse_lost_images(tx.changes, lost_images)
 
-        refusal = _attempt(tx, author, undo)
+        refusal = _blocker(tx, outcome, names) or _attempt(tx, author, undo)
         if refusal is not None:
             tx.put(updated(ended, replace(RevisionOutcome.of(ended), rollback_refusal=refusal)))
+
+
+def _blocker(tx: Transaction, outcome: Outcome, names: Collection[str]) -> Reason | None:
+    """Return why a failed revision must leave these services in place. Nothing blocks a user's cancellation."""
+    cancelled = outcome.failure is not None and outcome.failure.code == Code.RELEASE_CANCELLED
+    return None if cancelled else rollback_blocker(tx.view, names)
 
 
 def _ended(revision: StackRevision, failure: Reason | None, now: float) -> StackRevision:

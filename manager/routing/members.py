@@ -2,7 +2,7 @@
 
 A service's task starts to get traffic when it reaches the state RUNNING, which its agent reports only after the health
 check has passed. It stops getting traffic when it is told to stop or its node is down. It is removed from DNS and from
-every VIP before it gets its stop signal."""
+every VIP before it gets its stop signal. A starting task may be a fallback for a service without a healthy task."""
 
 from __future__ import annotations
 
@@ -25,10 +25,11 @@ from pyswarm.objects import (
     TaskState,
 )
 from pyswarm.specs import STACK_LABEL
+from pyswarm.status import startup
 from pyswarm.status.tasks import holds_resources, running, wanted
 from pyswarm.validation.constraints import node_matches
 from pyswarm.validation.templating import task_context
-from pyswarm.workloads import DEPENDS_ON_HEALTH
+from pyswarm.workloads import DEPENDS_ON_HEALTH, REACHABLE_WHILE_STARTING
 
 
 def healthy(task: Task) -> bool:
@@ -68,6 +69,7 @@ def member_of(view: View, task: Task, network_id: str) -> Member | None:
     network = view.get(Network, network_id)
     address, address6 = _by_family(attachment.addresses)
     down = node.status.state == NodeState.DOWN
+    ingress = network is not None and network.spec.ingress
     return Member(
         task_id=task.id,
         service_id=task.service_id,
@@ -78,9 +80,10 @@ def member_of(view: View, task: Task, network_id: str) -> Member | None:
         mac_address=attachment.mac_address,
         healthy=healthy(task) and not down,
         starting=wanted(task) and task.status.state < TaskState.RUNNING and not down,
-        names=() if network is not None and network.spec.ingress else _member_names(task, node, attachment),
+        names=() if ingress else _member_names(task, node, attachment),
         lost=down and not node.status.answers,
         stack="" if task.service_id else stack_of(task),
+        fallback=startup.starting(task) and not down and not ingress and REACHABLE_WHILE_STARTING.holds(task),
     )
 
 

@@ -6,6 +6,7 @@ functions do no I/O and read no clock; the task's supervisor carries out their d
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Literal
@@ -162,6 +163,9 @@ DEFAULT_START_INTERVAL = 5.0
 FIRST_PROBE = 0.25
 """Seconds until the first probe of a container whose spec sets no start interval."""
 OUTPUT_LIMIT = 4096
+MIN_INSTALL_TIME, MAX_INSTALL_TIME = 10.0, 30.0
+"""An entrypoint may install the health check's program. It gets the `start_period` for that, within these limits in
+seconds, before the program is reported as missing."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -239,6 +243,8 @@ class Health:
     output: str = ""
     """The output of the last probe."""
     exit_code: int = 0
+    missing_program: str = ""
+    """The check's program, if the last probe did not find it."""
 
 
 def health_start(now: float) -> Health:
@@ -277,7 +283,12 @@ def observe(
 ) -> Health:
     """Return the health state after a probe that ran from `began` to `ended`."""
     seen = replace(
-        health, probes=health.probes + 1, last_at=ended, output=output[:OUTPUT_LIMIT], exit_code=code
+        health,
+        probes=health.probes + 1,
+        last_at=ended,
+        output=output[:OUTPUT_LIMIT],
+        exit_code=code,
+        missing_program=external.missing_program(policy.argv, code, output) if code else "",
     )
     if code == 0:
         return replace(seen, state="healthy", streak=0)
@@ -303,6 +314,15 @@ def unhealthy_error(health: Health) -> Reason:
     return reason(Code.UNHEALTHY, exit_code=health.exit_code, output=" ".join(health.output.split())[:200])
 
 
+def missing_program_error(policy: HealthPolicy, health: Health) -> Reason | None:
+    """Return the error for a check whose program is still missing after the entrypoint has had time to install it."""
+    install_time = min(max(policy.start_period, MIN_INSTALL_TIME), MAX_INSTALL_TIME)
+    if not health.missing_program or health.last_at < health.started_at + install_time:
+        return None
+    output = " ".join(health.output.split())[:200]
+    return reason(Code.HEALTH_CHECK_NOT_FOUND, program=health.missing_program, output=output)
+
+
 def waiting_message(policy: HealthPolicy, health: Health) -> str:
     """Return the message that `ps` shows while a container is not healthy yet."""
     if not health.probes:
@@ -311,4 +331,6 @@ def waiting_message(policy: HealthPolicy, health: Health) -> str:
     failed = f"{health.streak}/{policy.retries} failed checks" if health.streak else "not healthy yet"
     if health.state == "starting" and health.streak >= policy.retries:
         failed = "health check fails, but a first start may take until the progress deadline"
+        if policy.first_start_deadline == math.inf:
+            failed = "health check fails, but the task is left running so that it can finish its start"
     return f"starting container, {failed}: {excerpt}" if excerpt else f"starting container, {failed}"

@@ -15,9 +15,10 @@ from node_agent.task.lifecycle import Health, HealthPolicy
 from node_agent.task.task_container import TaskContainer
 from pyswarm.concurrency import first_result, run_concurrently, until_first
 from pyswarm.objects import Reason, TaskState
+from pyswarm.status import startup
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.workloads import DEPENDS_ON_HEALTH, STOPS_WITH_NETWORK_OWNER
+from pyswarm.workloads import DEPENDS_ON_HEALTH, FAILS_DEPLOY_WITHOUT_CHECK, STOPS_WITH_NETWORK_OWNER
 
 
 class Monitor:
@@ -87,7 +88,9 @@ class Monitor:
             await asyncio.Event().wait()
         assert policy is not None
         task = self._assigned.task
-        if task.first_start_deadline is not None and self._starting:
+        if startup.has_unlimited_start(self._assigned.with_status()):
+            policy = replace(policy, first_start_deadline=math.inf)
+        elif task.first_start_deadline is not None and self._starting:
             policy = replace(policy, first_start_deadline=task.first_start_deadline or math.inf)
         forever = not DEPENDS_ON_HEALTH.holds(task)
         checks = self.health.until_unhealthy(
@@ -116,8 +119,15 @@ class Monitor:
         if cause.text != self._assigned.status.err:
             self._assigned.set_status_and_error(self._assigned.status.state, cause)
 
+    def _show_missing_program(self, error: Reason | None) -> None:
+        """Report that the health check's program is missing or, with None, that it no longer is."""
+        if (error is None) != (startup.missing_check(self._assigned.with_status()) is None):
+            self._assigned.set_status_and_error(self._assigned.status.state, error)
+
     def _show_health(self, policy: HealthPolicy, health: Health) -> None:
         """Report a change in the container's health, or in the reason why it is not healthy yet."""
+        if self._starting and FAILS_DEPLOY_WITHOUT_CHECK.holds(self._assigned.task):
+            self._show_missing_program(lifecycle.missing_program_error(policy, health))
         status = self._assigned.status
         message = status.message
         if health.state == "healthy" and self.awaits_ports:

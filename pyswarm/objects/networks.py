@@ -59,6 +59,8 @@ class Member(Message):
     """The task's stack or, for a standalone container, its Compose project. If several stacks on the network use the
     same DNS name, lookups from this stack prefer this task's names (the field `names`) to those of other stacks.
     `ServiceEntry.stack` does the same for a service's DNS names."""
+    fallback: bool = False
+    """Whether the task, which is starting, gets its service's connections while the service has no healthy task."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -56,7 +56,7 @@ def explained(revision: StackRevision, details: Sequence[str] = ()) -> str:
     if revision.output:
         text += f"\n  last lines of {output_origin(revision)}:"
         text += "".join(f"\n    {line}" for line in revision.output.splitlines())
-    if not revision.applied_at:
+    if not revision.applied_at and revision.rollback_refusal is None:
         text += "\nNo service was changed"
     if revision.rollback_refusal is not None:
         text += f"\nIt was not rolled back: {revision.rollback_refusal}"

@@ -64,6 +64,8 @@ class Code(StrEnum):
     PREVIOUS_TASK_FAILED = auto()
     PREFLIGHT = auto()
     KEEPS_COMPLETING = auto()
+    HEALTH_CHECK_NOT_FOUND = auto()
+    STARTING_WITH_DATA = auto()
 
     # Why a task failed.
     PREFLIGHT_FAILED = auto()

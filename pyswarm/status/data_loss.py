@@ -74,8 +74,12 @@ def bound_paths(spec: ServiceSpec) -> list[str]:
     if not spec.mode.kind.startswith("replicated"):
         return []
     binds = (each for each in spec.task.container.mounts if each.type == "bind" and not each.read_only)
-    system = tuple(f"{path}/" for path in _SYSTEM_PATHS)
-    return sorted({each.source for each in binds if not f"{each.source}/".startswith(system)} - {"/"})
+    return sorted({each.source for each in binds if not is_system_path(each.source)})
+
+
+def is_system_path(source: str) -> bool:
+    """Return whether a bind mount of this path gives access to the node itself, rather than holding data."""
+    return source == "/" or f"{source}/".startswith(tuple(f"{path}/" for path in _SYSTEM_PATHS))
 
 
 # ---------------------------------------------------------------------------------------------- nodes

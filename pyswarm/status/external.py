@@ -7,6 +7,7 @@ output from the container or its health check, which can look like one of these 
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
 from pyswarm.status.codes import Code
 
@@ -21,6 +22,15 @@ _DENIED = re.compile(
 such as Debian 13's, leave out the registry's error code "unauthorized" and report only its message."""
 _EXEC = re.compile(r'(exec: ".*?": |\bexec /\S*: |executable file )(?P<error>.*)', re.DOTALL)
 """How runc (Go's `exec.Error`) and crun report a command that they cannot run."""
+_SHELL_NOT_FOUND = re.compile(
+    r"^\S*sh: (?:(?:line )?\d+: )?(?P<program>\S+): (?:(?:command )?not found|(?P<path>No such file or directory))$",
+    re.MULTILINE,
+)
+"""How dash, bash and BusyBox report a command that does not exist. Bash words a failed redirection like a missing path,
+but then exits with 1."""
+_NOT_FOUND_STATUS = 127
+_ALTERNATIVE = re.compile(r"\|\|(?!\s*(?:exit\b|false\b))|;|\n")
+"""Shell syntax with which a command line may succeed although one of its programs is missing."""
 
 
 def access_denied(output: str) -> bool:
@@ -43,3 +53,17 @@ def start_error(output: str) -> Code:
         missing = "not found" in found["error"] or "no such file" in found["error"]
         return Code.COMMAND_NOT_FOUND if missing else Code.COMMAND_NOT_EXECUTABLE
     return Code.DISK_FULL if _DISK_FULL in output else Code.ERROR
+
+
+def missing_program(argv: Sequence[str], exit_code: int, output: str) -> str:
+    """Return the program without which the failed health check `argv` cannot pass, or "".
+
+    Only a program that the check itself names counts. What a script calls may depend on how far the start has got."""
+    not_found = exit_code == _NOT_FOUND_STATUS
+    if not_found and argv[0] in output and start_error(output) == Code.COMMAND_NOT_FOUND:
+        return argv[0]
+    command = " ".join(argv).strip()
+    answer = _SHELL_NOT_FOUND.search(output)
+    if answer is None or (answer["path"] and not not_found) or _ALTERNATIVE.search(command):
+        return ""
+    return answer["program"] if answer["program"] in re.split(r"[\s|&()'\"`]+", command) else ""

@@ -130,6 +130,9 @@ TEXT: dict[str, Template] = {
     Code.OOM_KILLED: "task: non-zero exit ({exit_code}): OOM killed",  # Docker
     Code.NODE_OUT_OF_MEMORY: "task: non-zero exit ({exit_code}): OOM killed: the node ran out of memory",
     Code.UNHEALTHY: _with("task: unhealthy container (probe exited {exit_code})", "output", ": {output}"),
+    Code.HEALTH_CHECK_NOT_FOUND: "the health check cannot pass, because its program is missing: {output}",
+    Code.STARTING_WITH_DATA: "{service} is still starting, and may be importing or migrating its data. "
+    "Let it finish, or interrupt it by rolling it back or removing it",
     Code.NOT_LISTENING: "nothing listens on port {port}",
     Code.LISTENS_ON_OTHER_ADDRESS: "listens on {addresses} only",
     Code.LISTENS_ON_OTHER_PORT: "listens on {ports}, not {port}",
@@ -413,6 +416,7 @@ ADVICE: Mapping[str, Template] = {
     "project's version, and renames the container's to NAME.container-N.",
     Code.BIND_SOURCE_MISSING: "Constrain the service to the node that has {source}, or use a volume or a path in "
     "the project. An empty directory on another node would start the service without its data.",
+    Code.HEALTH_CHECK_NOT_FOUND: "Add {program} to the image, or change or disable `healthcheck`.",
     Code.UNHEALTHY: _health_advice,
     Code.NOT_LISTENING: "The task gets requests once it listens on 0.0.0.0:{port}. See `pyswarm service logs {name}`.",
     Code.LISTENS_ON_OTHER_ADDRESS: "Make the application listen on 0.0.0.0:{port}, so that the proxy can reach it.",

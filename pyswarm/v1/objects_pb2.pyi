@@ -1540,7 +1540,7 @@ class Network(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[NetworkSpec, _Mapping]] = ..., pools: _Optional[_Iterable[_Union[AllocatedPool, _Mapping]]] = ..., vni: _Optional[int] = ..., pending_delete: _Optional[bool] = ...) -> None: ...
 
 class Member(_message.Message):
-    __slots__ = ("task_id", "service_id", "node_id", "node_addr", "address", "mac_address", "healthy", "names", "address6", "starting", "lost", "stack")
+    __slots__ = ("task_id", "service_id", "node_id", "node_addr", "address", "mac_address", "healthy", "names", "address6", "starting", "lost", "stack", "fallback")
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1553,6 +1553,7 @@ class Member(_message.Message):
     STARTING_FIELD_NUMBER: _ClassVar[int]
     LOST_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
+    FALLBACK_FIELD_NUMBER: _ClassVar[int]
     task_id: str
     service_id: str
     node_id: str
@@ -1565,7 +1566,8 @@ class Member(_message.Message):
     starting: bool
     lost: bool
     stack: str
-    def __init__(self, task_id: _Optional[str] = ..., service_id: _Optional[str] = ..., node_id: _Optional[str] = ..., node_addr: _Optional[str] = ..., address: _Optional[str] = ..., mac_address: _Optional[str] = ..., healthy: _Optional[bool] = ..., names: _Optional[_Iterable[str]] = ..., address6: _Optional[str] = ..., starting: _Optional[bool] = ..., lost: _Optional[bool] = ..., stack: _Optional[str] = ...) -> None: ...
+    fallback: bool
+    def __init__(self, task_id: _Optional[str] = ..., service_id: _Optional[str] = ..., node_id: _Optional[str] = ..., node_addr: _Optional[str] = ..., address: _Optional[str] = ..., mac_address: _Optional[str] = ..., healthy: _Optional[bool] = ..., names: _Optional[_Iterable[str]] = ..., address6: _Optional[str] = ..., starting: _Optional[bool] = ..., lost: _Optional[bool] = ..., stack: _Optional[str] = ..., fallback: _Optional[bool] = ...) -> None: ...
 
 class ServiceEntry(_message.Message):
     __slots__ = ("service_id", "name", "mode", "vip", "names", "vip6", "stack")

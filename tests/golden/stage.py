@@ -73,6 +73,7 @@ from pyswarm.status.convergence.progress import Progress, assess
 from pyswarm.status.reasons import reason
 from pyswarm.status.up_to_date import Known
 from pyswarm.transport.rpc import Peer
+from pyswarm.workloads import DEFAULTS_LABEL
 
 START = 1_700_006_400.0
 """2023-11-15 00:00:00 UTC."""
@@ -229,6 +230,8 @@ class Stage:
         status = replace(task.status, state=state, timestamp=self.now, err=err)
         if state == TaskState.RUNNING:
             status = replace(status, running_since=self.now, started_at=self.now)
+        if state == TaskState.STARTING:
+            status = replace(status, started_at=self.now)
         if not alive(state):
             status = replace(status, finished_at=self.now)
         tx.put(replace(task, status=status))
@@ -634,6 +637,8 @@ def _set_rest(spec: ServiceSpec, key: str, value: str) -> ServiceSpec:
             else replace(attachment, mac_address=value)
         )
         return replace(spec, task=replace(task, networks=(attachment,)))
+    if key == "defaults":
+        return replace(spec, labels={**spec.labels, DEFAULTS_LABEL: value})
     if key == "rebalance":
         return replace(spec, rebalance=value)
     if key in ("volume", "reads"):

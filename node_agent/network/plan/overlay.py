@@ -266,13 +266,22 @@ def _bridge_addresses(table: NetworkTable) -> frozenset[str]:
     return frozenset(found)
 
 
+def serving(members: Sequence[Member]) -> list[Member]:
+    """Return the members that get their service's connections: the healthy ones or, if it has none, the fallbacks."""
+    served = {member.service_id for member in members if member.healthy}
+    return [
+        member
+        for member in members
+        if member.healthy or (member.fallback and member.service_id not in served)
+    ]
+
+
 def _vip_targets(
     table: NetworkTable, members: Sequence[Member], unreachable: Collection[str]
 ) -> dict[str, tuple[str, ...]]:
     backends: dict[tuple[str, bool], list[Member]] = {}
-    for member in members:
-        if member.healthy:
-            backends.setdefault((member.service_id, is_v4(member.address)), []).append(member)
+    for member in serving(members):
+        backends.setdefault((member.service_id, is_v4(member.address)), []).append(member)
     return {
         vip: tuple(
             member.address

@@ -1,7 +1,8 @@
 """Service discovery: builds one DNS zone per network.
 
 A service's name resolves to its VIP in the `vip` endpoint mode, and to the addresses of all its healthy tasks in the
-`dnsrr` endpoint mode (DNS round robin). A service's network aliases resolve like its name.
+`dnsrr` endpoint mode (DNS round robin). A service's network aliases resolve like its name. While a service has no
+healthy task, its fallback members take their place.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from node_agent.network.plan.addresses import by_address
-from node_agent.network.plan.overlay import vips_of
+from node_agent.network.plan.overlay import serving, vips_of
 from pyswarm.objects import Member, NetworkTable, ServiceEntry, Task
 
 Names = Mapping[str, tuple[str, ...]]
@@ -43,7 +44,7 @@ def zone(table: NetworkTable) -> Zone:
     """
     stacks: dict[str, dict[str, dict[str, None]]] = {"": {}}
     reverse: dict[str, str] = {}
-    healthy: dict[str, list[str]] = {}
+    backends: dict[str, list[str]] = {}
 
     def add(stack: str, name: str, addresses: Iterable[str]) -> None:
         for part in dict.fromkeys(("", stack)):
@@ -51,9 +52,9 @@ def zone(table: NetworkTable) -> Zone:
 
     members = [each for each in by_address(table.members) if each.healthy or each.starting]
     served = {(each.stack, name.lower()) for each in members if each.healthy for name in each.names}
+    for member in serving(members):
+        backends.setdefault(member.service_id, []).append(member.address)
     for member in members:
-        if member.healthy:
-            healthy.setdefault(member.service_id, []).append(member.address)
         # Starting tasks get their names too, because members of a clustered database become healthy only
         # after they have found each other by name. If a starting task shares a name with a healthy one, such
         # as the replica's name `db.1`, the name stays with the healthy task.
@@ -63,7 +64,7 @@ def zone(table: NetworkTable) -> Zone:
         if member.names:
             reverse[member.address] = member.names[0]
     for entry in sorted(table.services, key=lambda entry: entry.service_id):
-        addresses = healthy.get(entry.service_id, [])
+        addresses = backends.get(entry.service_id, [])
         vips = vips_of(entry)
         for name in _service_names(entry):
             add(entry.stack, name, vips if entry.mode == "vip" and vips else addresses)

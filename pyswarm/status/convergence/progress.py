@@ -7,7 +7,8 @@ A service has converged when no update is running, and every slot either runs an
 that runs only once. Two things do not delay convergence: a stopping task on a node that is down, and an outdated task
 of a global service on a paused node.
 
-The verdict is `failed` if the service's update was rolled back, or if a task has stopped and will not be restarted."""
+The verdict is `failed` if the service's update was rolled back, if a task has stopped and will not be restarted, or if
+the program of its health check is missing."""
 
 from __future__ import annotations
 
@@ -18,6 +19,7 @@ from typing import Literal
 from pyswarm.docker import human
 from pyswarm.objects import Reason, Service, Task, TaskState, alive
 from pyswarm.specs import update_config
+from pyswarm.status import startup
 from pyswarm.status.codes import Code
 from pyswarm.status.pending_reasons import end_reason, pending_reason, restart_delay
 from pyswarm.status.reasons import reason, task_error, task_waiting, update_state
@@ -197,6 +199,9 @@ class _Snapshot:
         )
         return newest if completed and self._matcher.clean(newest) else None
 
+    def up_to_date(self, task: Task) -> bool:
+        return self._matcher.clean(task)
+
     def runs_outdated(self, slot: Sequence[Task]) -> bool:
         return any(running(task) and not self._matcher.clean(task) for task in slot)
 
@@ -288,6 +293,9 @@ def _with_verdict(snapshot: _Snapshot, base: Progress, rolling_back: bool) -> Pr
         cause = end_reason(dead) if dead.status.state in SELF_ENDED else reason(Code.EVICTED)
         failure = reason(Code.NOT_RESTARTED, cause, task=_name(dead))
         return replace(base, verdict="failed", why=failure.text, failure=failure, failing_task=dead.id)
+    for task in snapshot.tasks:
+        if (failure := startup.missing_check(task)) and snapshot.up_to_date(task):
+            return replace(base, verdict="failed", why=failure.text, failure=failure)
     if updating(snapshot.service) or base.running < base.desired or base.lagging:
         return base
     return replace(base, verdict="stable")

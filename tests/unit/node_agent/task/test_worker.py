@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from node_agent.interfaces import Paths
+from node_agent.task import lifecycle
 from node_agent.task.context import WorkerOptions
 from node_agent.task.lifecycle import StopOverrides
 from node_agent.task.preparation import generic_resources
@@ -47,12 +48,14 @@ from pyswarm.specs import (
     GenericResource,
     Healthcheck,
     Hook,
+    Mount,
     PortConfig,
     SecretSpec,
     TaskSpec,
 )
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.workloads import DEFAULTS_LABEL
 from tests.agent_fakes import (
     FakeImages,
     FakeNetwork,
@@ -540,6 +543,28 @@ async def test_a_first_start_may_fail_its_checks_until_the_deadline(
         await worker.apply(full(replace(task(healthcheck=check), first_start_deadline=deadline)))
         status = await bench.reaches("t1", S.FAILED)
         assert (status.health, bool(status.running_since)) == ("unhealthy", ran)
+
+
+@pytest.mark.parametrize(
+    ("mounts", "ran"), [((Mount(type="bind", source="/srv", target="/data"),), True), ((), False)]
+)
+async def test_a_task_with_data_is_stopped_only_after_it_has_been_healthy(bench, mounts, ran):
+    bench.machine.probes["t1"] = [(1, "migrating")] * 8 + [(0, "ok"), (1, "down")]
+    database = task(healthcheck=Healthcheck(test=("CMD", "x"), interval=0.01, retries=2), mounts=mounts)
+    async with bench.agent() as worker:
+        await worker.apply(full(replace(database, service_labels={DEFAULTS_LABEL: "compose"})))
+        status = await bench.reaches("t1", S.FAILED)
+        assert (status.health, bool(status.running_since)) == ("unhealthy", ran)
+
+
+async def test_a_missing_check_program_is_reported_until_it_appears(bench, monkeypatch):
+    monkeypatch.setattr(lifecycle, "MAX_INSTALL_TIME", 0.0)
+    bench.machine.probes["t1"] = [(127, "/bin/sh: curl: not found\n"), (0, "ok")]
+    web = task(healthcheck=Healthcheck(test=("CMD-SHELL", "curl localhost"), interval=0.01))
+    async with bench.agent() as worker:
+        await worker.apply(full(replace(web, service_labels={DEFAULTS_LABEL: "compose"})))
+        assert not (await bench.reaches("t1", S.RUNNING)).err
+        assert {s.reason.code for s in bench.reports["t1"] if s.reason} == {Code.HEALTH_CHECK_NOT_FOUND}
 
 
 async def test_an_unhealthy_standalone_container_keeps_running_and_can_recover(bench: Bench) -> None:

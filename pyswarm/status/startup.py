@@ -1,0 +1,53 @@
+"""Finds the tasks whose start must not be interrupted, and those whose health check cannot run. Does no I/O.
+
+A start may import or migrate data for any length of time, and many images do not resume such work: the next task finds
+a data directory, skips the import and serves what is there."""
+
+from __future__ import annotations
+
+import posixpath
+
+from pyswarm.objects import Reason, Task, TaskState
+from pyswarm.specs import Mount
+from pyswarm.status.codes import Code
+from pyswarm.status.data_loss import is_system_path
+from pyswarm.status.reasons import task_error
+from pyswarm.status.tasks import wanted
+from pyswarm.workloads import FINISHES_START_WITH_DATA
+
+
+def starting(task: Task) -> bool:
+    """Return whether the task's container runs and is meant to, but is not ready yet."""
+    return wanted(task) and task.status.state == TaskState.STARTING and bool(task.status.started_at)
+
+
+def has_unlimited_start(task: Task) -> bool:
+    """Return whether the task may take any time to become healthy. Its status must list the image's volumes."""
+    if not FINISHES_START_WITH_DATA.holds(task):
+        return False
+    mounts = task.spec.container.mounts
+    covered = {posixpath.normpath(mount.target) for mount in mounts}
+    return any(map(_stores_data, mounts)) or any(
+        posixpath.normpath(path) not in covered for path in task.status.image_volumes
+    )
+
+
+def _stores_data(mount: Mount) -> bool:
+    if mount.type == "bind":
+        return not mount.read_only and not is_system_path(mount.source)
+    return not mount.read_only and mount.type in ("volume", "cluster")
+
+
+def blocks_rollback(task: Task) -> bool:
+    """Return whether an automatic rollback could interrupt the task's work on its data.
+
+    A task that replaces a failed one does not count. Otherwise a version that keeps crashing would escape its rollback.
+    """
+    retry = task.backoff > 0 or task.rollout == "failed"
+    return starting(task) and has_unlimited_start(task) and not retry
+
+
+def missing_check(task: Task) -> Reason | None:
+    """Return the error of a starting task whose health check's program is not in the container."""
+    error = task_error(task.status) if starting(task) else None
+    return error and error.find(Code.HEALTH_CHECK_NOT_FOUND)
