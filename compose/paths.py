@@ -121,11 +121,17 @@ class Resolver:
     def _volume(self, node: Node) -> Node:
         """Resolve the device path of a local volume that is really a bind mount."""
         driver, options = node.get("driver"), below(node, "driver_opts", "o")
+        if options is None or "bind" not in options.text().split(","):
+            return node
+        if driver is not None and driver.value == "local":
+            return changed(node, "driver_opts.device", self._bind_source)
+        # As in Docker Compose, the path is resolved only if the driver is named. `${PWD}/data` needs no resolving.
+        device = below(node, "driver_opts", "device")
         if (
             driver is None
-            or driver.value != "local"
-            or options is None
-            or "bind" not in options.text().split(",")
+            and device is not None
+            and device.text().startswith("/")
+            and self._on_bind is not None
         ):
-            return node
-        return changed(node, "driver_opts.device", self._path)
+            self._on_bind(device.text(), device.text())
+        return node

@@ -87,6 +87,12 @@ async def place(
         on_event(
             Notice(f"{path} is created on {node.description.hostname}, and its services stay there", "note")
         )
+    for path, node in placement.chosen.items():
+        text = (
+            f"the services that use {path} stay on {node.description.hostname}. If every node has the same files "
+            "there, set `x-pyswarm: {per_node: true}` on its volume"
+        )
+        on_event(Notice(text, "note"))
     return placement.specs()
 
 

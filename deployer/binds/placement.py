@@ -17,7 +17,7 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Node
 from pyswarm.specs import Mount, ServiceSpec, with_container
 from pyswarm.status import docker_socket
-from pyswarm.status.node_paths import NODES_LABEL, only_node, recorded_nodes
+from pyswarm.status.node_paths import NODES_LABEL, bound_device, only_node, recorded_nodes
 from pyswarm.validation.mount_options import FILE_SUFFIXES
 
 _NEVER_CREATED = ("/dev", "/proc", "/sys", "/etc/localtime", "/etc/timezone", "/etc/machine-id")
@@ -36,11 +36,16 @@ class Cluster:
 
 
 def node_binds(spec: ServiceSpec) -> list[tuple[str, Mount]]:
-    """Return the service's binds of fixed node paths, each with its normalized source."""
-    binds = (
-        m for m in spec.task.container.mounts if m.type == "bind" and m.source not in docker_socket.PATHS
+    """Return the service's mounts of fixed node paths, each with its normalized path: binds, and `o: bind` volumes."""
+    paths = (
+        (mount.source if mount.type == "bind" else bound_device(mount.volume_driver), mount)
+        for mount in spec.task.container.mounts
     )
-    return [(str(PurePosixPath(mount.source)), mount) for mount in binds if "{{" not in mount.source]
+    return [
+        (str(PurePosixPath(path)), mount)
+        for path, mount in paths
+        if path and path not in docker_socket.PATHS and "{{" not in path
+    ]
 
 
 def is_within(path: str, *directories: str) -> bool:
@@ -59,19 +64,28 @@ class PathPlacement:
         self._recorded = {
             p: ids for spec in cluster.running for p, ids in recorded_nodes(spec.labels).items()
         }
+        self._exempt = {volume.name for volume in specs.volumes if volume.per_node is not None}
         self._users: dict[str, list[tuple[ServiceSpec, Mount]]] = {}
         for spec in specs.services:
-            for path, mount in node_binds(spec):
+            for path, mount in self._binds(spec):
                 self._users.setdefault(path, []).append((spec, mount))
         self._nodes = {path: ids for path in self._users if (ids := self._existing_nodes(path))}
         self._missing = {path for path in self._users if path not in self._nodes and self._is_missing(path)}
         self.created: dict[str, Node] = {}
         """The node on which each missing directory will be created."""
+        self.chosen: dict[str, Node] = {}
+        """The node whose directory a new `o: bind` volume uses, where several nodes have that directory."""
+        for path in sorted(filter(self._is_new_device, self._users)):
+            self._choose_among_existing(path)
         for path in sorted(self._missing):
             self._choose_node(path)
 
     def specs(self) -> StackSpecs:
         return replace(self._specs, services=tuple(map(self._placed, self._specs.services)))
+
+    def _binds(self, spec: ServiceSpec) -> list[tuple[str, Mount]]:
+        """Return `node_binds`, except the volumes whose `per_node` leaves their placement to the scheduler."""
+        return [(path, mount) for path, mount in node_binds(spec) if mount.source not in self._exempt]
 
     def _statuses(self, path: str) -> dict[str, PathStatus]:
         return {node_id: paths[path] for node_id, paths in self._cluster.answers.items() if path in paths}
@@ -107,10 +121,29 @@ class PathPlacement:
             "run: copy the directory to the node that should take over, and deploy again"
         )
 
+    def _is_in_use(self, path: str) -> bool:
+        return any(path in dict(node_binds(spec)) for spec in self._cluster.running)
+
+    def _is_new_device(self, path: str) -> bool:
+        """Return whether a volume begins to keep its data at a path that several nodes have."""
+        writers = [
+            spec for spec, mount in self._users[path] if mount.type == "volume" and not mount.read_only
+        ]
+        on_one_node = bool(writers) and not any(map(is_spread, writers))
+        return on_one_node and len(self._statuses(path)) > 1 and not self._is_in_use(path)
+
+    def _choose_among_existing(self, path: str) -> None:
+        """Keep the path's services on one node that has it, preferring a directory with content."""
+        statuses = self._statuses(path)
+        having = [node for node in self._cluster.nodes if node.id in statuses]
+        filled = [node for node in having if statuses[node.id]["has_content"]]
+        if node := self._best_node(path, filled)[0] or self._best_node(path, having)[0]:
+            self._nodes[path], self.chosen[path] = frozenset([node.id]), node
+
     def _is_missing(self, path: str) -> bool:
         """Return whether the path is a directory to create."""
         cluster = self._cluster
-        in_use = any(path in dict(node_binds(spec)) for spec in cluster.running)
+        in_use = self._is_in_use(path)
         # A running service's data may be on the node that did not answer.
         known = len(cluster.answers) == len(cluster.nodes) or not in_use
         mapped = in_use and is_within(path, _DOCKER_DATA)
@@ -119,23 +152,31 @@ class PathPlacement:
     def _may_create(self, path: str) -> bool:
         if not self._cluster.answers or path in self._must_exist or is_within(path, *_NEVER_CREATED):
             return False
+        if all(mount.type != "bind" for _, mount in self._users[path]):
+            return False  # as in Docker, a volume's device must exist
         if statuses := self._statuses(path):
             return all(status["is_directory"] for status in statuses.values())
         return PurePosixPath(path).suffix.lower() not in FILE_SUFFIXES
 
-    def _choose_node(self, path: str) -> None:
-        local = [other for other in (*self._nodes, *self._missing) if not is_within(other, _DOCKER_DATA)]
+    def _best_node(self, path: str, nodes: Iterable[Node]) -> tuple[Node | None, list[ServiceSpec]]:
+        """Return the best of `nodes` for the path, and the services that must run there."""
+        local = [
+            other for other in (path, *self._nodes, *self._missing) if not is_within(other, _DOCKER_DATA)
+        ]
 
         def local_paths(spec: ServiceSpec) -> list[str]:
-            return [outer for source, _ in node_binds(spec) for outer in local if is_within(source, outer)]
+            return [outer for source, _ in self._binds(spec) for outer in local if is_within(source, outer)]
 
-        users = [spec for spec, _ in self._users[path] if not is_spread(spec)]
-        if not users or path not in local:
-            return
+        users = [spec for spec, _ in self._users[path]]
         group = connected(users, self._specs.services, self._specs.volumes, local_paths)
         limits = [self._nodes[other] for spec in group for other in local_paths(spec) if other in self._nodes]
-        candidates = (node for node in self._cluster.nodes if all(node.id in ids for ids in limits))
-        node = best_node(group, candidates, self._cluster.homes)
+        candidates = (node for node in nodes if all(node.id in ids for ids in limits))
+        return best_node(group, candidates, self._cluster.homes), group
+
+    def _choose_node(self, path: str) -> None:
+        if is_within(path, _DOCKER_DATA) or all(is_spread(spec) for spec, _ in self._users[path]):
+            return
+        node, group = self._best_node(path, self._cluster.nodes)
         if node is None:
             raise Invalid(
                 f"{path} cannot be created, because no node suits the constraints, volumes and bind mounts of "
@@ -148,7 +189,7 @@ class PathPlacement:
 
     def _created_before(self, spec: ServiceSpec, path: str) -> bool:
         mount = self._running_mount(spec, path)
-        return mount is not None and mount.bind_create_host_path
+        return mount is not None and mount.type == "bind" and mount.bind_create_host_path
 
     def _restricts(self, spec: ServiceSpec, path: str) -> bool:
         """A service that already runs without a restriction keeps its spec."""
@@ -168,13 +209,15 @@ class PathPlacement:
         return lacking and self._running_mount(spec, path) is None and self._may_create(path)
 
     def _placed(self, spec: ServiceSpec) -> ServiceSpec:
-        creating = [mount for path, mount in node_binds(spec) if self._creates(spec, path)]
+        creating = [
+            mount for path, mount in node_binds(spec) if mount.type == "bind" and self._creates(spec, path)
+        ]
         mounts = (
             replace(m, bind_create_host_path=True) if m in creating else m for m in spec.task.container.mounts
         )
         spec = with_container(spec, mounts=tuple(mounts))
         limits = {
-            path: sorted(self._nodes[path]) for path, _ in node_binds(spec) if self._restricts(spec, path)
+            path: sorted(self._nodes[path]) for path, _ in self._binds(spec) if self._restricts(spec, path)
         }
         if not limits:
             return spec

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from compose.convert import StackSpecs
-from deployer.binds import bundles, nodes, wording
+from deployer.binds import bundles, device_volumes, nodes, wording
 from deployer.binds.content import Content, Reader
 from deployer.binds.copying import Copy
 from deployer.binds.decisions import Facts, InVolume, decide
@@ -39,8 +39,11 @@ async def convert(
     client: Client, stack: Stack, running: Sequence[ServiceSpec], modes: Mapping[str, str], on_event: Listener
 ) -> tuple[StackSpecs, ProjectFiles]:
     """Return the stack's specs with its relative binds converted, without changing the cluster. Raises Invalid."""
-    binds = binds_of(stack.project, stack.specs, modes) if stack.project is not None else []
-    if stack.project is None or stack.reader is None:
+    if stack.project is None:
+        return stack.specs, ProjectFiles()
+    specs = device_volumes.as_binds(stack.project, stack.specs, running)
+    binds = binds_of(stack.project, specs, modes)
+    if stack.reader is None:
         return stack.specs, ProjectFiles()
     if not binds:
         return await _with_owners(Owners(stack, {}), stack.specs, running, on_event), ProjectFiles()
@@ -74,6 +77,7 @@ async def convert(
             wording.left_out(bind, decision, facts),
             wording.not_shared(bind, layout.separated_from(bind), decision, facts),
             wording.other_stacks(bind, decision, facts),
+            wording.stays_behind(bind, decision, facts),
             wording.stops_first(bind, decision),
         )
         for warning in filter(None, warnings):
@@ -83,7 +87,7 @@ async def convert(
             copies.append(Copy(bind.path, decision.copy_from, volume, subpath))
     ids = kept | {root: bundle.id for root, bundle in packed.items()}
     owners = Owners(stack, {bind.path: (bind.source, facts.contents[bind.path]) for bind in facts.binds})
-    specs = await _with_owners(owners, layout.rewrite(stack.specs, ids), running, on_event)
+    specs = await _with_owners(owners, layout.rewrite(specs, ids), running, on_event)
     return specs, ProjectFiles(tuple(packed.values()), copies)
 
 

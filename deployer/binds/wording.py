@@ -5,6 +5,7 @@ from __future__ import annotations
 from deployer.binds.colocation import is_spread
 from deployer.binds.decisions import Decision, Facts, InVolume, OnNode, Shipped
 from deployer.binds.declared import Bind
+from pyswarm.status.data_loss import is_system_path
 
 
 def describe(bind: Bind, decision: Decision, facts: Facts, sent: str) -> str:
@@ -87,6 +88,19 @@ def other_stacks(bind: Bind, decision: Decision, facts: Facts) -> str:
     return (
         f"{bind.path} is not shared with stack {', '.join(stacks)}, which has a separate volume for it. "
         "To share files between stacks, use an external volume or an absolute path"
+    )
+
+
+def stays_behind(bind: Bind, decision: Decision, facts: Facts) -> str:
+    """Return a warning for data that several nodes have separately, where the managers would take it for the node's
+    own files and say nothing: in a project below /etc or /tmp, for example."""
+    if not isinstance(decision, OnNode) or not bind.writable or not is_system_path(decision.source):
+        return ""
+    if len(facts.on_nodes.get(bind.source, ())) < 2 or facts.contents[bind.path].kind == "special":
+        return ""
+    return (
+        f"{bind.path} does not move with its tasks to another node. Use a named volume, mount the path read-only, "
+        "or constrain its services to one node"
     )
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 
 from manager.state import View
 from pyswarm.objects import Service
-from pyswarm.status.data_loss import anonymous_paths, bound_paths
+from pyswarm.status.data_loss import anonymous_paths, bound_paths, device_paths
 from pyswarm.status.tasks import wanted
 from pyswarm.validation.constraints import node_matches
 
@@ -26,6 +26,11 @@ def data_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
             yield (
                 f"service {name}: {', '.join(paths)} does not move with its tasks to another node. Use a "
                 "named volume, mount the path read-only, or constrain the service to one node"
+            )
+        if (paths := device_paths(service.spec, view.volumes())) and _may_change_nodes(view, service):
+            yield (
+                f"service {name}: {', '.join(paths)} does not move with its tasks to another node. Constrain the "
+                "service to one node, or set `x-pyswarm: {per_node: true}` on the volume if it is shared storage"
             )
 
 

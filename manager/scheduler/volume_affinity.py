@@ -7,7 +7,7 @@ instead. From then on, tasks that mount the volume are placed on the home node, 
 `volume_group` steers that first task to a node that suits the other services too. These volumes have no home node:
 
 - volumes whose content is elsewhere: NFS, CIFS, a directory or device of the node, or a tmpfs (`device` or `type` in
-  the driver's options);
+  the driver's options). A deploy pins the users of a node's directory, and `volume_group` gathers those of a tmpfs;
 - per-node volumes: those that a global service writes to, those of a service whose tasks cannot all be on one node, and
   those that were in use on several nodes before volumes had home nodes;
 - volumes that no service writes to.

@@ -1,7 +1,9 @@
 """Chooses one home node for the volumes that services connect.
 
 If one service mounts two volumes, both must be on one node, and so must every other service that mounts either, with
-its sidecars. The first task to be placed therefore decides for the whole group."""
+its sidecars. The first task to be placed therefore decides for the whole group.
+
+A tmpfs volume connects its services too. It has no home node: its tasks follow each other."""
 
 from __future__ import annotations
 
@@ -13,6 +15,7 @@ from manager.scheduler.usage import Usage
 from manager.scheduler.volume_affinity import Homes, is_unbound, spread_out, writers
 from manager.state import View
 from pyswarm.objects import Node, Service, Task
+from pyswarm.specs import Mount
 from pyswarm.validation.volume_groups import namespace_owners, needs_several_nodes
 
 
@@ -42,6 +45,8 @@ class VolumeGroups:
         nodes = dict.fromkeys(node.id for node in candidates)
         for suitable in self._requirements(group, volumes, candidates):
             nodes = {node_id: None for node_id in nodes if node_id in suitable} or nodes
+        if self._shared_tmpfs(service):  # no home node will gather the replicas
+            return {min(nodes, key=lambda node_id: (len(self._view.tasks_of_node(node_id)), node_id)): None}
         return nodes
 
     def _requirements(
@@ -51,6 +56,10 @@ class VolumeGroups:
         usage, requests = self._usage, [self._request(service) for service in group]
         records = filter(None, map(self._homes.record, volumes))
         yield {volume.move.to if volume.move else volume.node_id for volume in records}
+        # The first service's own tasks come last, so that it rejoins the others if they have been separated.
+        for service in (*group[1:], group[0]):
+            if self._shared_tmpfs(service):
+                yield set(usage.service_counts(service.id))
         for request in requests[1:]:
             yield {node.id for node in nodes if not static_reason(request.static, node)}
         owners = {name for service in group for name in namespace_owners(service.spec.task)}
@@ -85,8 +94,8 @@ class VolumeGroups:
         return group, volumes
 
     def _volumes(self, service: Service) -> set[str]:
-        """Return the service's volumes that have a home node, or will get one."""
-        names: set[str] = set()
+        """Return the service's volumes that have a home node, or will get one, and its shared tmpfs volumes."""
+        names = self._shared_tmpfs(service)
         for mount in service.spec.task.container.mounts:
             name, record = mount.source, self._homes.record(mount.source)
             if mount.type != "volume" or not name or is_unbound(record, mount):
@@ -96,6 +105,22 @@ class VolumeGroups:
             ):
                 names.add(name)
         return names
+
+    def _shared_tmpfs(self, service: Service) -> set[str]:
+        """Return the service's tmpfs volumes that another service mounts too."""
+        names = (mount.source for mount in service.spec.task.container.mounts if self._is_tmpfs(mount))
+        return {
+            name for name in names if sum(map(_stays_together, self._view.services_with_volume(name))) > 1
+        }
+
+    def _is_tmpfs(self, mount: Mount) -> bool:
+        if mount.type != "volume" or not mount.source:
+            return False
+        record = self._homes.record(mount.source)
+        if record is not None and record.spec.per_node is not None:
+            return False
+        driver = record.spec.driver if record is not None else mount.volume_driver
+        return driver is not None and driver.options.get("type") == "tmpfs"
 
     def _request(self, service: Service) -> Request:
         task = Task(

@@ -15,7 +15,7 @@ from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Service, Task, Volume
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
-from pyswarm.status.node_paths import recorded_nodes
+from pyswarm.status.node_paths import bound_device, recorded_nodes
 from pyswarm.status.reasons import node_status
 from pyswarm.status.tasks import wanted
 
@@ -80,6 +80,18 @@ def bound_paths(spec: ServiceSpec) -> list[str]:
 def is_system_path(source: str) -> bool:
     """Return whether a bind mount of this path gives access to the node itself, rather than holding data."""
     return source == "/" or f"{source}/".startswith(tuple(f"{path}/" for path in _SYSTEM_PATHS))
+
+
+def device_paths(spec: ServiceSpec, volumes: Iterable[Volume]) -> list[str]:
+    """Return the host directories that a replicated service writes to through volumes with `o: bind`. A volume with
+    `per_node` is left out, because its user has said where its data is."""
+    if not spec.mode.kind.startswith("replicated"):
+        return []
+    mounts = (each for each in spec.task.container.mounts if each.type == "volume" and not each.read_only)
+    drivers = {mount.source: mount.volume_driver for mount in mounts}
+    for volume in (each.spec for each in volumes if each.spec.name in drivers):
+        drivers[volume.name] = volume.driver if volume.per_node is None else None
+    return sorted(set(map(bound_device, drivers.values())) - {""})
 
 
 # ---------------------------------------------------------------------------------------------- nodes
@@ -177,7 +189,7 @@ def drain_notices(
             notices.append(
                 f"{service.spec.name} cannot run until {host}, which has {', '.join(pinned)}, is active"
             )
-        elif service_tasks and (paths := bound_paths(service.spec)):
+        elif service_tasks and (paths := bound_paths(service.spec) + device_paths(service.spec, volumes)):
             notices.append(f"{service.spec.name} leaves {', '.join(paths)} behind on {host}")
         if service_tasks and (paths := _per_node_project_paths(service.spec, volumes)):
             notices.append(

@@ -1,9 +1,11 @@
-"""The label with which a deploy records the nodes that have a service's bind sources."""
+"""The node paths that a service depends on, and the label with which a deploy records the nodes that have them."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+
+from pyswarm.specs import Driver
 
 NODES_LABEL = "pyswarm.bind.nodes"
 """A JSON object with the ids of the nodes for each path. Placement constraints enforce it."""
@@ -20,3 +22,11 @@ def recorded_nodes(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
 def only_node(node_id: str) -> str:
     """Return the constraint that pins a service to a node."""
     return f"node.id=={node_id}"
+
+
+def bound_device(driver: Driver | None) -> str:
+    """Return the node's directory that a volume with `o: bind` stands for, or "" for any other volume."""
+    if driver is None or {"bind", "rbind"}.isdisjoint(driver.options.get("o", "").split(",")):
+        return ""
+    device = driver.options.get("device", "")
+    return device if device.startswith("/") else ""

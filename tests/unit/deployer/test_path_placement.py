@@ -10,7 +10,17 @@ from compose.convert import StackSpecs
 from deployer.binds.placement import Cluster, PathPlacement
 from pyswarm.api.node_commands import PathStatus
 from pyswarm.errors import Invalid
-from pyswarm.specs import ContainerSpec, Mount, Placement, ServiceMode, ServiceSpec, TaskSpec
+from pyswarm.specs import (
+    ContainerSpec,
+    Driver,
+    Mount,
+    Placement,
+    ServiceMode,
+    ServiceSpec,
+    TaskSpec,
+    VolumeSpec,
+    with_container,
+)
 from pyswarm.validation.constraints import node_matches
 from tests.unit.rounds import node
 
@@ -98,3 +108,28 @@ def test_a_service_changes_nodes_only_after_its_directory() -> None:
     with pytest.raises(Invalid, match="copy the directory"):
         place(moved, paths={**NOWHERE, "n1": "/srv/db"}, running=first)
     assert outcome(place(moved, paths=EVERYWHERE, running=first)[0])[0] == "n2"
+
+
+def with_device(name: str) -> ServiceSpec:
+    driver = Driver(name="local", options={"type": "none", "o": "bind", "device": "/srv/db"})
+    return with_container(binding(name), mounts=(Mount(source="data", target="/x", volume_driver=driver),))
+
+
+@pytest.mark.parametrize(
+    ("paths", "allowed"), [(EVERYWHERE, "n1"), ({**EVERYWHERE, "n1": ""}, "n3"), (NOWHERE, "n1 n2 n3")]
+)
+def test_the_services_of_a_device_volume_stay_on_one_node_that_has_it(paths, allowed) -> None:
+    services = (with_device("db"), with_device("backup"))
+    first = place(*services, paths=paths)
+    assert [outcome(spec)[0] for spec in first] == [allowed] * 2
+    assert place(*services, paths=paths, running=first) == first
+    assert place(*services, paths=paths, running=services) == services
+
+
+@pytest.mark.parametrize(("per_node", "allowed"), [(None, "n2"), (True, "n1 n2 n3")])
+def test_a_device_with_content_is_preferred_unless_any_will_do(per_node, allowed) -> None:
+    answers = {n.id: {"/srv/db": PathStatus(**{**DIRECTORY, "has_content": n.id == "n2"})} for n in NODES}
+    volumes = (VolumeSpec(name="data", per_node=per_node),)
+    specs = StackSpecs(stack="s", services=(with_device("db"),), volumes=volumes)
+    placement = PathPlacement(specs, Cluster(nodes=NODES, answers=answers, homes={}, running=()))
+    assert outcome(placement.specs().services[0])[0] == allowed

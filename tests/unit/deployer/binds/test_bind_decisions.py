@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 import subprocess
 
@@ -285,3 +286,34 @@ def test_a_drain_names_a_writable_file_that_stays_behind(swarm, project, per_nod
     host = swarm("service", "ps", "--format", "{{.Node}}", "shop_web").stdout.split()[0]
     output = swarm("node", "update", "--availability", "drain", host).output
     assert ("changes that it made to ./app.conf" in output) == (per_node is None)
+
+
+def bind_device(project, device, **volume):
+    volume["driver_opts"] = {"type": "none", "o": "bind", "device": device}
+    text = json.dumps({"services": {"web": service(volumes=["data:/x"])}, "volumes": {"data": volume}})
+    (project / "compose.yml").write_text(text)
+
+
+@pytest.mark.parametrize(("device", "volume"), [("./data", {"driver": "local"}), ("${PWD}/data", {})])
+def test_a_device_in_the_project_is_a_relative_bind(swarm, project, device, volume):
+    bind_device(project, device, **volume)
+    assert "./data: data in new volume shop_bind-data" in deploy(swarm)
+    assert "is up to date" in deploy(swarm)
+
+
+def test_a_device_that_is_in_use_stays_and_is_warned_about(swarm, project):
+    bind_device(project, f"{project}/data", driver="local")
+    assert f"{project}/data does not move" in swarm("stack", "deploy", "-p", "shop").output
+    bind_device(project, "./data", driver="local")
+    assert "is up to date" in deploy(swarm)
+    host = swarm("service", "ps", "--format", "{{.Node}}", "shop_web").stdout.split()[0]
+    assert f"leaves {project}/data behind" in swarm("node", "update", "--availability", "drain", host).output
+
+
+def test_dockers_form_warns_of_a_writable_bind_that_several_nodes_have(swarm, project, on_nodes):
+    on_nodes[f"{project}/data"] = [nodes.Presence(node.id, node.id, False, False) for node in NODES]
+    bind(project, web=["./data:/x"])
+    assert (
+        "data does not move with its tasks"
+        in swarm("stack", "deploy", "-d", "-c", "compose.yml", "shop").output
+    )

@@ -9,7 +9,7 @@ import pytest
 
 from manager.scheduler.scheduler import Scheduler
 from pyswarm.objects import Service
-from pyswarm.specs import Dependency, Mount, Placement, with_container
+from pyswarm.specs import Dependency, Driver, Mount, Placement, with_container
 from pyswarm.status import wording
 from pyswarm.status.node_paths import NODES_LABEL
 from tests.golden.stage import Stage
@@ -18,7 +18,10 @@ from tests.unit.rounds import GIB, Rounds, node, service, tasks_of
 
 def mounting(name: str, *volumes: str, on: str = "", joins: str = "", memory: int = 0) -> Service:
     plain = service(name, memory=memory)
-    mounts = tuple(Mount(source=volume, target=f"/{volume}") for volume in volumes)
+    drivers = {
+        kind: Driver(name="local", options={"type": kind, "device": kind}) for kind in ("tmpfs", "nfs")
+    }
+    mounts = tuple(Mount(source=v, target=f"/{v}", volume_driver=drivers.get(v)) for v in volumes)
     spec = with_container(plain.spec, mounts=mounts, network_mode=joins and f"service:{joins}")
     task = replace(spec.task, placement=Placement(constraints=(f"node.id=={on}",) if on else ()))
     return replace(
@@ -39,6 +42,22 @@ def test_connected_volumes_get_one_home_in_any_order(on: str) -> None:
         [mounting("a", "one"), mounting("b", "two", on=on), mounting("c", "one", "two")]
     ):
         assert set(placed(*order).values()) == {on or "n1"}
+
+
+@pytest.mark.parametrize("on", ["", "n3"])
+def test_the_users_of_a_tmpfs_volume_run_together_in_any_order(on: str) -> None:
+    for order in permutations(
+        [mounting("a", "tmpfs"), mounting("b", "tmpfs", "one"), mounting("c", "one", on=on)]
+    ):
+        assert set(placed(*order).values()) == {on or "n1"}
+
+
+@pytest.mark.parametrize(("volume", "nodes"), [("tmpfs", 1), ("nfs", 3)])
+def test_replicas_gather_at_a_shared_tmpfs_but_not_at_network_storage(volume: str, nodes: int) -> None:
+    rounds, services = Rounds(Scheduler()), (mounting("a", volume), mounting("b", volume))
+    rounds.put(node("n1"), node("n2"), node("n3"))
+    rounds.put(*services, *(task for owner in services for task in tasks_of(owner, 3)))
+    assert len({task.node_id for s in services for task in rounds.view.tasks_of_service(s.id)}) == nodes
 
 
 def test_unconnected_volumes_are_spread() -> None:
