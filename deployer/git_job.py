@@ -15,6 +15,7 @@ from pathlib import Path
 from compose.errors import ComposeErrors
 from compose.load import load_name
 from compose.start import shown_path
+from deployer.binds import device_volumes
 from deployer.binds.content import DiskReader
 from deployer.builds.images import log_line
 from deployer.checkout import Checkout
@@ -89,7 +90,10 @@ def _load(job: GitJob, checkout: Checkout) -> Stack:
     stack = loader.load(job.inputs.variables, job.inputs.variables.keys() - set(job.inputs.edited))
     if not stack.specs.services:
         raise Invalid("the Compose file has no services")
-    checkout.check(stack.specs, privileged=settings.privileged)
+    assert stack.project is not None
+    checkout.check(
+        device_volumes.as_binds(stack.project, stack.specs, running=()), privileged=settings.privileged
+    )
     return replace(stack, compose_defaults=settings.compose_defaults, reader=DiskReader(directory, checkout))
 
 

@@ -518,3 +518,11 @@ def test_stored_variables_stand_in_for_a_dotenv_that_is_not_committed(swarm, rep
     connect(swarm, repository)
     swarm("stack", "env", "set", "shop", "LATE=2", "--deploy")
     assert sorted(specs(swarm)["shop_web"].task.container.env) == ["EARLY=1", "LATE=2"]
+
+
+def test_a_volumes_device_in_the_repository_is_a_relative_bind(swarm, repository):
+    volume = "{driver: local, driver_opts: {type: none, o: bind, device: ./data}}"
+    text = f"services: {{web: {{image: 'app:1', volumes: ['data:/x']}}}}\nvolumes: {{data: {volume}}}\n"
+    repository.push("First", {"compose.yml": text})
+    connect(swarm, repository)
+    assert [mount.source for mount in specs(swarm)["shop_web"].task.container.mounts] == ["shop_bind-data"]
