@@ -16,6 +16,7 @@ from compose.project import Project
 from compose.short_syntax import MAX_PORTS
 from compose.support import without_effect
 from compose.tree import child_path
+from pyswarm.anonymous_volumes import DISCARD_LABEL
 from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import Invalid
 from pyswarm.specs import (
@@ -305,10 +306,11 @@ class _Converter:
 
     def _container(self, name: str, service: model.Service, image: str) -> ContainerSpec:
         no_new_privileges, security_opt = convert_fields.security(service.security_opt)
+        discards = service.pyswarm is not None and service.pyswarm.keep_anonymous_volumes is False
         return ContainerSpec(
             image=image,
             pull_policy=service.pull_policy,
-            labels={**service.labels, **self._labels},
+            labels={**service.labels, **self._labels, **({DISCARD_LABEL: "true"} if discards else {})},
             command=None if service.entrypoint is None else tuple(service.entrypoint),
             args=None if service.command is None else tuple(service.command),
             hostname=service.hostname,

@@ -466,6 +466,8 @@ class Pyswarm(Part, extensions=False):
     """How long a replica waits for the unavailable node that holds its volumes, before it starts on another
     node with empty volumes. Default: forever.
     """
+    keep_anonymous_volumes = maybe(BOOL)
+    """`false` gives each task of a Compose-style stack new anonymous volumes, which suits a cache. Default: `true`."""
     rebalance = Enum("off", "gentle")
     """Whether healthy tasks move to nodes that join or return. Default: the cluster's setting."""
     placement_strategy = Enum("spread", "binpack")

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from compose import deployment as requests
 from compose.plan import plan_stack
 from deployer import credentials, defaults, ownership, target, variables
+from deployer.anonymous_volumes import with_renewal
 from deployer.binds import bundles, nodes, project_files
 from deployer.binds.copying import copied
 from deployer.builds.images import build_images, log_line, with_built_images
@@ -20,6 +21,7 @@ from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, i
 from deployer.loading import Stack
 from deployer.rollout import Rollout
 from pyswarm.api import DeployRequest, DeployResponse, Release
+from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unreachable
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import DeployStart
@@ -52,6 +54,8 @@ class Options:
     wait: bool = True
     timeout: float | None = None
     """Seconds to wait for `pre_deploy` and the rollout. By default, the wait lasts while they make progress."""
+    renew_anon_volumes: bool = False
+    """Replace every task, and give the new ones new anonymous volumes."""
 
 
 async def deploy(
@@ -115,6 +119,7 @@ class Deployment:
         stack = replace(stack, specs=defaults.applied(stack, running))
         specs, files = await project_files.convert(client, stack, running, options.binds, on_event)
         specs = await nodes.place(client, specs, running, on_event, stack.project)
+        specs = with_renewal(specs, running, SystemClock().now() if options.renew_anon_volumes else None)
         if not options.build:
             specs = replace(specs, builds=())
         if options.with_registry_auth:

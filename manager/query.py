@@ -8,7 +8,9 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
+from manager import replica_volumes
 from manager.state import View
+from pyswarm.anonymous_volumes import SERVICE_LABEL, mounts_of
 from pyswarm.api import Filter, StackSize, TaskCounts
 from pyswarm.docker.labels import carries
 from pyswarm.docker.names import did_you_mean, part_of
@@ -38,6 +40,7 @@ from pyswarm.objects import (
     Task,
     TaskState,
     Volume,
+    alive,
     unique_name,
     volume_name,
 )
@@ -257,9 +260,20 @@ def services_with_volume(view: View, volume: Volume) -> list[Service]:
     service is scaled down so far that this replica no longer exists."""
     name, base = volume.spec.name, volume.spec.labels.get(SLOT_OF_LABEL)
     if base is None:
-        return [s for s in view.services() if _mounts(s, name)]
+        return [s for s in view.services() if _mounts(s, name) or _keeps(view, s, volume)]
     services = [s for s in view.services() if s.spec.volumes_per_slot and _mounts(s, base)]
     return [s for s in services if _has_slot(view, s, name)]
+
+
+def _keeps(view: View, service: Service, volume: Volume) -> bool:
+    """Return whether the volume is an anonymous volume of one of the service's replicas, or will be when the service
+    is scaled up from 0."""
+    if volume.spec.labels.get(SERVICE_LABEL) != service.spec.name:
+        return False
+    tasks = [task for task in view.tasks_of_service(service.id) if task.desired_state < TaskState.REMOVE]
+    if owner := replica_volumes.owner(view, volume):
+        return service.replicas == 0 or owner[1] <= service.replicas or any(t.slot == owner[1] for t in tasks)
+    return any(alive(task.status.state) and _task_mounts(task, volume.spec.name) for task in tasks)
 
 
 def _has_slot(view: View, service: Service, name: str) -> bool:
@@ -280,7 +294,7 @@ def _mounts(service: Service, name: str) -> bool:
 
 def _task_mounts(task: Task, name: str) -> bool:
     wanted = task.desired_state < TaskState.REMOVE
-    return wanted and any(volume_name(task, mount) == name for mount in task.spec.container.mounts)
+    return wanted and any(volume_name(task, mount) == name for mount in mounts_of(task))
 
 
 def _dangling(obj: Object, value: str, view: View) -> bool:

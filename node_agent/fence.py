@@ -23,6 +23,7 @@ from pathlib import Path
 
 from node_agent import fence_watchdog
 from node_agent.fence_watchdog import FENCED, LAST_CONTACT, LOCK, Fenced, uptime
+from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.clock import in_step
 from pyswarm.errors import PyswarmError
 from pyswarm.host import durable, supervisor
@@ -141,7 +142,7 @@ def failover_times(tasks: Iterable[Task], volumes: Iterable[Volume]) -> Iterable
     for task in tasks:
         if not task.slot or task.status.state > TaskState.RUNNING:
             continue
-        names = (volume_name(task, mount) for mount in task.spec.container.mounts)
+        names = (volume_name(task, mount) for mount in mounts_of(task))
         if task_limits := [limits[name] for name in names if name in limits]:
             yield task.id, min(task_limits)
 

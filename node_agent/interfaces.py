@@ -369,6 +369,10 @@ class StoragePort(Protocol):
         """Return the (uid, gid, additional gids) and the home directory of the user that the task runs as."""
         ...
 
+    async def keep_if_written(self, task: Task, path: str) -> bool:
+        """Return whether the task has written to its anonymous volume at `path`. If so, the volume outlives it."""
+        ...
+
     async def remove_layer(self, task_id: str) -> None:
         """Delete only the writable layer of a task that has ended. Its anonymous volumes are kept."""
         ...

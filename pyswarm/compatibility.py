@@ -131,3 +131,7 @@ class Feature:
     UI_DOMAIN = _by_version(
         "0.4.0", "the proxy does not serve the web UI; with such a manager, it is refused"
     )
+
+    KEPT_ANONYMOUS_VOLUMES = _by_version(
+        "0.5.0", "its tasks' anonymous volumes go to the trash, and it gets no task that inherits one"
+    )

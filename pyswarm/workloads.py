@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum
 
+from pyswarm.anonymous_volumes import DISCARD_LABEL
 from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.objects import Task
 from pyswarm.one_off import ONE_OFF_LABEL
@@ -53,6 +54,8 @@ FOLLOWS_AVAILABILITY = _rule("Draining or pausing its node affects it", SWARM, S
 
 KEEPS_WRITABLE_LAYER = _rule("Its id and the files outside its volumes survive a restart", RUN)
 
+KEEPS_ANONYMOUS_VOLUMES = _rule("Its anonymous volumes survive a restart and an update", STACK, COMPOSE, RUN)
+
 KEEPS_HOSTNAME = _rule("Its default host name survives a restart, an update and a move", STACK, RUN)
 
 DEPENDS_ON_HEALTH = _rule(
@@ -96,6 +99,18 @@ SECRETS_KEEP_OWNERS = _rule(
 )
 
 HAS_REVISIONS = _rule("Its stack's history records its changes", SWARM, STACK)
+
+
+def keeps_anonymous_volumes(subject: ServiceSpec | Task) -> bool:
+    """Return whether the cluster passes a replica's written anonymous volumes on to its next task.
+
+    Each run of a job starts afresh. `compose up` and `run` name these volumes themselves, as their node is fixed."""
+    if isinstance(subject, Task):
+        container, job = subject.spec.container, subject.job_iteration is not None
+    else:
+        container, job = subject.task.container, subject.mode.kind not in ("replicated", "global")
+    by_cluster = KEEPS_ANONYMOUS_VOLUMES.holds(subject) and workload_of(subject) not in (COMPOSE, RUN)
+    return by_cluster and not job and DISCARD_LABEL not in container.labels
 
 
 def workload_of(subject: ServiceSpec | Task) -> Workload:

@@ -144,7 +144,16 @@ git_options = option_set(
     ),
 )
 _GIT_ONLY = ("ref", "path", "follow", "poll", "git_secret", "privileged")
-_NOT_WITH_GIT = ("build", "no_build", "resolve_image", "project_directory", "strict", "message", "bind")
+_NOT_WITH_GIT = (
+    "build",
+    "no_build",
+    "resolve_image",
+    "project_directory",
+    "strict",
+    "message",
+    "bind",
+    "renew_anon_volumes",
+)
 
 
 def _refuse_options(names: Sequence[str], problem: str) -> None:
@@ -179,6 +188,12 @@ def _refuse_options(names: Sequence[str], problem: str) -> None:
 @click.option(
     "--no-build", is_flag=True, help="Do not build images, even for services that have a `build` section."
 )
+@click.option(
+    "-V",
+    "--renew-anon-volumes",
+    is_flag=True,
+    help="Restart all services with new anonymous volumes. The previous volumes are not deleted.",
+)
 @click.option("--atomic", is_flag=True, help="Undo the deploy if it fails or --timeout expires.")
 @click.option("-m", "--message", default="", help="A description of this deploy, shown by `stack history`.")
 def deploy(arguments: Sequence[str], **options: Any) -> None:
@@ -205,6 +220,7 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
     settings = replace(
         _options(options),
         build=not options["no_build"],
+        renew_anon_volumes=options["renew_anon_volumes"],
         release=_release(loaded, options),
         wait=not options["detach"],
         timeout=options["timeout"],

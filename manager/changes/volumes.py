@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from manager import query
+from manager import query, replica_volumes
 from manager.backup_series import take_over_volume
 from manager.orchestrator.volume_migration import move_group, stranded_service, users, with_new_move
 from manager.orchestrator.volume_replication import (
@@ -169,6 +169,8 @@ def restore_volume(
 def _eligible_nodes(view: View, volume: Volume) -> list[Node]:
     """Return the nodes on which the volume's services may run."""
     mounting = view.services_with_volume(volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name))
+    if owner := replica_volumes.owner(view, volume):
+        mounting = [*mounting, owner[0]]
     services = [each for each in mounting if each.spec.mode.kind.startswith("replicated")]
     wanted = tuple(each for service in services for each in service.spec.task.placement.constraints)
     return [node for node in view.nodes() if not node_reason(wanted, node)]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
+from manager import replica_volumes
 from manager.data_path import addressing, admission
 from manager.dispatcher import registration
 from manager.dispatcher.clones import with_clone_finding
@@ -124,7 +125,11 @@ def report(tx: Transaction, updates: Iterable[TaskStatusUpdate], peer: Peer) -> 
             raise PermissionDenied(f"task {task.id} is not assigned to node {peer.node_id}")
         status = merged(task.status, registration.sanitized(update.status))
         if status != task.status:
-            tx.put(replace(task, status=status))
+            reported = replace(task, status=status)
+            tx.put(reported)
+            # In the same transaction, so that no successor is created or placed without them.
+            for volume in replica_volumes.new_records(tx.view, reported):
+                tx.put(volume)
 
 
 def merged(old: TaskStatus, new: TaskStatus) -> TaskStatus:
@@ -136,4 +141,7 @@ def merged(old: TaskStatus, new: TaskStatus) -> TaskStatus:
         return old
     if TaskState.RUNNING < old.state < TaskState.REMOVE and new.state < TaskState.REMOVE:
         return old
-    return new
+    if old.written_volumes == new.written_volumes:
+        return new
+    written = tuple(dict.fromkeys((*old.written_volumes, *new.written_volumes)))
+    return replace(new, written_volumes=written[: registration.MAX_IMAGE_VOLUMES])

@@ -154,6 +154,9 @@ def sanitized(status: TaskStatus) -> TaskStatus:
     if status.image_volumes:
         paths = (path for path in status.image_volumes if len(path) <= MAX_NAME and path.isprintable())
         status = replace(status, image_volumes=tuple(paths)[:MAX_IMAGE_VOLUMES])
+    if status.written_volumes:
+        paths = (path for path in status.written_volumes if len(path) <= MAX_NAME and path.isprintable())
+        status = replace(status, written_volumes=tuple(paths)[:MAX_IMAGE_VOLUMES])
     if status.image_ports:
         ports = (port for port in status.image_ports if 0 < port < 65536)
         status = replace(status, image_ports=tuple(ports)[:MAX_IMAGE_VOLUMES])

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Literal
 
+from manager import replica_volumes
 from manager.orchestrator import first_start
 from manager.orchestrator.depends import unmet
 from manager.orchestrator.tasks import new_task, node_lost, paused
@@ -349,6 +350,7 @@ def release(context: ServiceContext, slot: Slot) -> None:
     """Start the slot's tasks whose desired state is still READY (prepared but not started), or record what they are
     waiting for."""
     target = TaskState.COMPLETE if is_job(context.service) else TaskState.RUNNING
+    _pass_on_volumes(context, slot)
     for task in slot.live:
         if task.desired_state != TaskState.READY or _may_have_to_wait(slot, task):
             continue
@@ -365,6 +367,26 @@ def release(context: ServiceContext, slot: Slot) -> None:
             context.put(slot, replace(task, desired_state=target, waiting_for="", waiting_reason=None))
         elif not same(task_waiting(task), waiting):
             context.put(slot, with_waiting(task, waiting, context.now))
+
+
+def _pass_on_volumes(context: ServiceContext, slot: Slot) -> None:
+    """Give the slot's waiting tasks the anonymous volumes that were first written after those tasks were created, for
+    example while the old task shut down. A task that a node is already preparing is exchanged for a new one."""
+    for task in slot.live:
+        unassigned = task.status.state < TaskState.ASSIGNED
+        if not (unassigned or task.desired_state == TaskState.READY) or not context.clean(task):
+            continue
+        kept = replica_volumes.of_replica(context.view, context.service, slot.number, slot.node_id)
+        if kept == task.kept_volumes:
+            continue
+        successor = replace(task, kept_volumes=kept, node_id=slot.node_id)
+        if not unassigned:
+            new = _blank(context, slot)
+            successor = replace(
+                successor, id=new.id, meta=new.meta, status=new.status, networks=(), assigned_generic=()
+            )
+            context.set_desired_state(slot, task, TaskState.REMOVE)
+        context.put(slot, successor)
 
 
 def blocked_by(context: ServiceContext, slot: Slot, task: Task) -> list[Task]:

@@ -23,12 +23,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
+from manager import replica_volumes
 from manager.backup_series import after_restore
 from manager.orchestrator.tasks import blank_task
 from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.usage import Usage, volumes_of
 from manager.scheduler.volume_affinity import is_unbound
 from manager.state import Changed, Key, Plan, View
+from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.objects import (
     SLOT_OF_LABEL,
     MovePhase,
@@ -123,6 +125,8 @@ def move_group(view: View, volume: Volume) -> Sequence[Volume]:
 
 def future_tasks(view: View, volume: Volume) -> Iterable[Task]:
     """For each service that mounts the volume, yield the task that the service would create when it runs again."""
+    if (owner := replica_volumes.owner(view, volume)) and owner[1] and not owner[0].pending_delete:
+        yield blank_task(view, owner[0], slot=owner[1], node_id=volume.node_id)
     base = volume.spec.labels.get(SLOT_OF_LABEL)
     slot = volume.spec.name.rpartition(".")[2] if base else "1"
     for service in view.services_with_volume(base or volume.spec.name):
@@ -281,7 +285,7 @@ def move_with_tasks(plan: Plan, view: View, node: Node, tasks: Iterable[Task], n
 
 def local_volumes(view: View, task: Task) -> Sequence[Volume]:
     """Return the task's volumes whose home node (the node that has their data) is the node on which the task runs."""
-    found = ((view.by_name(Volume, volume_name(task, mount)), mount) for mount in task.spec.container.mounts)
+    found = ((view.by_name(Volume, volume_name(task, mount)), mount) for mount in mounts_of(task))
     return [
         v for v, mount in found if v is not None and v.node_id == task.node_id and not is_unbound(v, mount)
     ]

@@ -33,7 +33,7 @@ from pyswarm.objects import Cluster, Node, Reason, Service, Task, TaskState, Vol
 from pyswarm.status.codes import Code
 from pyswarm.status.node_paths import only_node, recorded_nodes
 from pyswarm.status.reasons import no_suitable_node, reason, same, task_error, with_error
-from pyswarm.status.tasks import holds_resources, running, wanted
+from pyswarm.status.tasks import holds_resources, lost, running, wanted
 
 ASSIGNED_MESSAGE = "scheduler assigned task to node"
 CONFIRMED_MESSAGE = "scheduler confirmed task can run on preassigned node"
@@ -238,14 +238,20 @@ class Scheduler:
     ) -> bool:
         """Return whether a task with per-slot volumes may start on another node without their data, because it has
         waited for their home node for the service's `volumes_move_after` time. If that time is not up yet, schedule
-        another check. While a volume is being moved or restored, the task waits without a time limit."""
-        if not task.slot_volumes or not request.volumes:
+        another check. While a volume is being moved or restored, the task waits without a time limit.
+
+        One of several replicas does not wait for anonymous volumes on a node that is down."""
+        if not (task.slot_volumes or task.kept_volumes) or not request.volumes:
             return False
         if any((volume := self._homes.record(name)) and volume.move for name, _ in request.volumes):
             return False
         service = view.get(Service, task.service_id)
-        move_after = service.spec.volumes_move_after if service is not None else None
-        if move_after is None:
+        if service is None:
+            return False
+        if all(name in task.kept_volumes.values() for name, _ in request.volumes):
+            return service.replicas > 1 and all(lost(view.node(home)) for _, home in request.volumes)
+        move_after = service.spec.volumes_move_after
+        if move_after is None or not task.slot_volumes:
             return False
         until = task.meta.created_at + move_after
         if until > now:
@@ -312,7 +318,7 @@ class Scheduler:
 
 
 def _group(task: Task) -> object:
-    if not task.service_id or task.slot_volumes:
+    if not task.service_id or task.slot_volumes or task.kept_volumes:
         return task.id
     return (task.spec_version, task.endpoint)
 

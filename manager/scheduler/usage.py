@@ -15,6 +15,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from manager.state import View
+from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.objects import Task, TaskState, alive, volume_name
 from pyswarm.specs import GenericResource, PortConfig
 from pyswarm.status.tasks import wanted
@@ -44,7 +45,7 @@ def host_ports(ports: Iterable[PortConfig]) -> tuple[HostPort, ...]:
 
 def volumes_of(task: Task) -> tuple[str, ...]:
     """Return the names of the volumes that the task mounts."""
-    return tuple(name for mount in task.spec.container.mounts if (name := volume_name(task, mount)))
+    return tuple(name for mount in mounts_of(task) if (name := volume_name(task, mount)))
 
 
 @dataclass(slots=True)
@@ -113,7 +114,7 @@ def is_waiting(task: Task) -> bool:
 def _record(task: Task) -> _Record | None:
     state = task.status.state
     if is_waiting(task):
-        pinned = task.node_id or task.slot_volumes or not task.service_id
+        pinned = task.node_id or task.slot_volumes or task.kept_volumes or not task.service_id
         return _Waiting(task.service_id, (task.spec_version, task.id if pinned else ""))
     if not task.node_id or state < TaskState.ASSIGNED:
         return None

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from node_agent.interfaces import BindMount, Paths
-from node_agent.storage.task_mounts import clean_path
+from pyswarm.anonymous_volumes import clean_path
 from pyswarm.errors import Invalid
 from pyswarm.objects import Config, Node, Secret, Task
 from pyswarm.specs import FileReference

@@ -6,8 +6,6 @@ mount sets `nocopy` or `subpath`."""
 from __future__ import annotations
 
 import asyncio
-import hashlib
-import posixpath
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -19,6 +17,7 @@ from node_agent.threads import in_thread
 from node_agent.volumes import LocalVolume, VolumeStore, check_name, from_spec
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.uses import VolumeUses
+from pyswarm.anonymous_volumes import clean_path, generated_name
 from pyswarm.bundles import is_project_mount
 from pyswarm.clock import Clock
 from pyswarm.concurrency import SingleFlight
@@ -237,7 +236,7 @@ class TaskMounts:
 
     def _anonymous(self, work: _MountPlan, mount: Mount, target: str) -> LocalVolume:
         return LocalVolume(
-            name=hashlib.sha256(f"{work.owner} {target}".encode()).hexdigest(),
+            name=generated_name(work.owner, target),
             options=dict(mount.volume_driver.options) if mount.volume_driver else {},
             labels=dict(mount.volume_labels),
             created=self._clock.now(),
@@ -329,11 +328,6 @@ def _target(where: str, target: str) -> str:
     if clean == "/":
         raise Invalid(f"{where}: invalid mount target, destination can't be '/'")
     return clean
-
-
-def clean_path(path: str) -> str:
-    """Return the normalized absolute path. normpath by itself would keep two leading slashes."""
-    return "/" + posixpath.normpath("/" + path).strip("/")
 
 
 def refuse_duplicates(found: Sequence[BindMount]) -> None:

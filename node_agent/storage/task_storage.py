@@ -25,6 +25,7 @@ from node_agent.volumes import VolumeStore
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.trash import Trash
 from node_agent.volumes.uses import VolumeUses
+from pyswarm.anonymous_volumes import generated_name
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Config, Node, Secret, Task, Volume
@@ -102,6 +103,12 @@ class Storage:
         Anonymous volumes are removed with the writable layer; named volumes are kept.
         """
         await asyncio.to_thread(self._release, task_id, keep_layer)
+
+    async def keep_if_written(self, task: Task, path: str) -> bool:
+        """Return whether the task has written to its anonymous volume at `path`. If so, the volume outlives it."""
+        with suppress(NotFound):
+            return await asyncio.to_thread(self._volumes.keep_if_written, generated_name(task.id, path))
+        return False
 
     async def remove_layer(self, task_id: str) -> None:
         """Delete only the writable layer of a task that has ended. Its anonymous volumes are kept."""

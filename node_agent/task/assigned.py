@@ -47,7 +47,11 @@ class AssignedTask:
         A terminal status is saved but not yet reported. Saving it now records the exit code before the container is
         removed. `report_end` reports it later, once the container, its network namespace and its ports are gone.
         """
-        continues = state == self.status.state and changes.keys() in ({"paused"}, {"preflight"})
+        continues = state == self.status.state and changes.keys() in (
+            {"paused"},
+            {"preflight"},
+            {"written_volumes"},
+        )
         since = self.status.timestamp if continues else self._clock.now()
         change = replace(self.status, state=state, timestamp=since, **changes)
         self.status = lifecycle.advance(self.status, change)

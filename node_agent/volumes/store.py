@@ -235,6 +235,16 @@ class VolumeStore:
         # If the origin file is missing or `find` fails for another reason, assume that the volume has data.
         return bool(found.stdout or found.returncode)
 
+    def keep_if_written(self, name: str) -> bool:
+        """Turn an anonymous volume that holds data into a named one, which outlives its task. Returns whether it is
+        a named one now. Raises NotFound."""
+        volume = self.describe(name)
+        if not volume.anonymous:
+            return True
+        if written := self.holds_data(name):
+            self._write(replace(volume, anonymous=False, task_id=""))
+        return written
+
     def remove(self, name: str, users: Iterable[str] = ()) -> None:
         """Delete a volume and its content. Raises Conflict if `users` lists any tasks."""
         self.describe(name)

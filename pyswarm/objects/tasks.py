@@ -104,6 +104,8 @@ class TaskStatus(Message):
     `Task.preflight_for`)."""
     previous_exit_code: int = 0
     """The exit code of the container's previous process, if the container was restarted in place."""
+    written_volumes: tuple[str, ...] = ()
+    """The paths of the anonymous volumes that this task has created and written to, and that its replica keeps."""
 
 
 @cache
@@ -184,6 +186,8 @@ class Task(Message):
     unproven: bool = False
     """Whether the service declares no restart policy, and had never worked when this task was created. If the task
     exits with an error before it has worked, it is not restarted."""
+    kept_volumes: StrMap = field(default_factory=dict[str, str])
+    """The names of the anonymous volumes that the task inherits from its replica's earlier tasks, by path."""
 
     @property
     def short_id(self) -> str:

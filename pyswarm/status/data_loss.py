@@ -10,6 +10,8 @@ import posixpath
 import re
 from collections.abc import Callable, Collection, Iterable, Sequence
 
+from pyswarm.anonymous_volumes import SERVICE_LABEL, mounts_of
+from pyswarm.compatibility import Feature, supports
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Service, Task, Volume
@@ -18,6 +20,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.node_paths import bound_device, recorded_nodes
 from pyswarm.status.reasons import node_status
 from pyswarm.status.tasks import wanted
+from pyswarm.workloads import keeps_anonymous_volumes
 
 _ACTION = re.compile(r"\{\{.*?\}\}")
 _SYSTEM_PATHS = ("/dev", "/proc", "/sys", "/run", "/var/run", "/etc", "/tmp", "/var/log", "/var/lib/docker")
@@ -59,7 +62,7 @@ def kept_by_down(volume: Volume, declared: Collection[str] | None, external: Col
 
 
 def anonymous_paths(spec: ServiceSpec, tasks: Iterable[Task]) -> list[str]:
-    """Return the paths at which each task of a service gets an empty anonymous volume. The paths that the image
+    """Return the paths at which the tasks of a service have anonymous volumes. The paths that the image
     declares with `VOLUME` come from the tasks' status."""
     mounts = spec.task.container.mounts
     declared = {posixpath.normpath(path) for task in tasks for path in task.status.image_volumes}
@@ -164,8 +167,11 @@ def drain_notices(
     that it ran."""
     host, hosts = node.description.hostname, {each.id: each.description.hostname for each in nodes}
     notices: list[str] = []
+    mounted = {mount.source for task in tasks if wanted(task) for mount in mounts_of(task)}
     for volume in (each for each in volumes if each.node_id == node.id):
         name, users = volume.spec.name, _users(volume, services)
+        if SERVICE_LABEL in volume.spec.labels and name not in mounted and volume.move is None:
+            users = ""  # an anonymous volume that was renewed, or whose replica is gone
         if volume.move is not None and users:
             notices.append(f"{users} moves to {hosts.get(volume.move.to, '?')}, with its volume {name}")
         elif users:
@@ -179,7 +185,8 @@ def drain_notices(
             )
     for service in services:
         service_tasks = [task for task in tasks if task.service_id == service.id and wanted(task)]
-        if service_tasks and (paths := anonymous_paths(service.spec, service_tasks)):
+        kept = keeps_anonymous_volumes(service.spec) and supports(node, Feature.KEPT_ANONYMOUS_VOLUMES)
+        if service_tasks and not kept and (paths := anonymous_paths(service.spec, service_tasks)):
             notices.append(
                 f"{service.spec.name} leaves its anonymous volume at {', '.join(paths)} in the trash of {host} "
                 "(`pyswarm volume trash`)"
@@ -211,5 +218,10 @@ def _per_node_project_paths(spec: ServiceSpec, volumes: Iterable[Volume]) -> lis
 def _users(volume: Volume, services: Iterable[Service]) -> str:
     """Return the names of the services that mount the volume, joined by commas."""
     source = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)
-    mounting = (s for s in services if any(m.source == source for m in s.spec.task.container.mounts))
+    owner = volume.spec.labels.get(SERVICE_LABEL)
+    mounting = (
+        s
+        for s in services
+        if s.spec.name == owner or any(m.source == source for m in s.spec.task.container.mounts)
+    )
     return ", ".join(sorted(service.spec.name for service in mounting))

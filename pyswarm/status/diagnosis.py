@@ -10,6 +10,7 @@ import time
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api import Domain
 from pyswarm.docker import human
 from pyswarm.objects import (
@@ -496,7 +497,11 @@ def _freeze_cost(found: Volume, cluster: Cluster) -> Iterable[str]:
 
 
 def _volumes_of(found: Service, tasks: Sequence[Task], cluster: Cluster) -> list[Volume]:
-    names = {volume_name(task, mount) for mount in found.spec.task.container.mounts for task in tasks}
+    names = {
+        volume_name(task, mount)
+        for task in tasks
+        for mount in (*found.spec.task.container.mounts, *mounts_of(task))
+    }
     return [each for each in cluster.volumes if each.spec.name in names]
 
 

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
+from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.docker.gotemplate.executor import Allowance, Template
 from pyswarm.docker.labels import PROJECT_LABEL
@@ -65,14 +66,15 @@ def _expander(task: Task, node: Node, functions: Functions | None = None) -> Exp
 
 def expand_container(task: Task, node: Node) -> ContainerSpec:
     """Return the task's container spec with the templates in `hostname`, `env` and `mounts` expanded as in Swarm.
-    Per-slot volumes get the names for this task's slot, such as `data.2`. Raises Invalid, naming the field.
+    Per-slot volumes get the names for this task's slot, such as `data.2`, and kept anonymous volumes get theirs.
+    Raises Invalid, naming the field.
 
     Double braces are often meant for the program in the container, so they are left as plain text in two cases:
     anywhere in a standalone container, and in an environment variable from a Compose file that does not refer to
     `.Service`, `.Node` or `.Task`."""
     spec = task.spec.container
-    if task.slot_volumes:
-        mounts = [replace(m, source=volume_name(task, m) or m.source) for m in spec.mounts]
+    if task.slot_volumes or task.kept_volumes:
+        mounts = [replace(m, source=volume_name(task, m) or m.source) for m in mounts_of(task)]
         spec = replace(spec, mounts=tuple(mounts))
     if not EXPANDS_TEMPLATES.holds(task) or not any("{{" in text for text in _templates(spec)):
         return spec

@@ -260,6 +260,19 @@ async def test_anonymous_volumes_are_removed_with_their_task(lab: Lab, storage: 
     assert storage.trash.entries() == [], "an empty volume and a copy of the image are not worth keeping"
 
 
+async def test_only_a_written_anonymous_volume_is_kept_for_the_next_task(
+    storage: Storage, lower: Path
+) -> None:
+    _, made = await prepare(storage, lower, task(), replace(IMAGE, volumes=("/data",)))
+    assert not await storage.keep_if_written(task(), "/data")
+    await asyncio.sleep(0.05)  # file timestamps advance in ticks
+    upload = Path(made["/data"].source) / "upload"
+    upload.write_text("photo")
+    assert await storage.keep_if_written(task(), "/data")
+    await storage.forget("t1")
+    assert upload.read_text() == "photo"
+
+
 async def test_removing_a_layer_keeps_anonymous_volumes(storage: Storage, lower: Path) -> None:
     _, made = await prepare(storage, lower, task(), replace(IMAGE, volumes=("/data",)))
     await storage.remove_layer("t1")

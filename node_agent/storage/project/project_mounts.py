@@ -17,9 +17,10 @@ from node_agent.interfaces import Launch, Paths
 from node_agent.storage import confined, mounts
 from node_agent.storage.project import tree
 from node_agent.storage.project.volume import ProjectVolume
-from node_agent.storage.task_mounts import bind_subpath, clean_path
+from node_agent.storage.task_mounts import bind_subpath
 from node_agent.threads import in_thread
 from node_agent.volumes.store import VolumeStore, remove_tree
+from pyswarm.anonymous_volumes import clean_path
 from pyswarm.bundles import is_project_mount
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task

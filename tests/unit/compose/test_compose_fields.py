@@ -79,6 +79,7 @@ EXAMPLES: dict[str, Any] = {
     "x-pyswarm.domains.*.https_redirect": False,
     "x-pyswarm.domains.*.redirect": "example.com",
     "x-pyswarm.domains.*.rate_limit": "100/5m",
+    "x-pyswarm.keep_anonymous_volumes": False,
     "x-pyswarm.schedule.cron": "0 3 * * *",
     "x-pyswarm.schedule.schedule": "0 3 * * *",
     "x-pyswarm.schedule.time_zone": "Europe/Oslo",

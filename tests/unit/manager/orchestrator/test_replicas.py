@@ -1,11 +1,20 @@
 """A replica of a Compose-style stack keeps its host name and its anonymous volumes from one task to the next."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
-from pyswarm.objects import TaskState
-from pyswarm.specs import STACK_LABEL
+from compose.convert import StackSpecs
+from deployer.anonymous_volumes import with_renewal
+from manager import query
+from manager.changes.data_warnings import data_warnings
+from manager.dispatcher.records import report
+from pyswarm.anonymous_volumes import DISCARD_LABEL, generated_name
+from pyswarm.objects import Node, Service, TaskState, TaskStatusUpdate, Volume
+from pyswarm.specs import STACK_LABEL, with_container
+from pyswarm.status.data_loss import drain_notices
+from pyswarm.validation.templating import expand_container
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden import stage as stages
 
@@ -66,3 +75,104 @@ def test_a_task_of_an_earlier_release_passes_on_its_host_name(stage):
 def test_a_swarm_task_is_named_after_its_id(stage):
     play(stage, "create swarm image=a:1")
     assert running(stage)[0].default_hostname == running(stage)[0].short_id
+
+
+def write(stage, task, **changes):
+    """Report, as the task's agent, that it has written to its image's volume. Returns the volume's name."""
+    status = replace(task.status, image_volumes=("/data",), written_volumes=("/data",), **changes)
+    update = TaskStatusUpdate(task_id=task.id, status=status)
+    stage._change(lambda tx: report(tx, [update], SimpleNamespace(node_id=task.node_id)))
+    return generated_name(task.id, "/data")
+
+
+def mounted(task):
+    return [(mount.source, mount.target) for mount in expand_container(task, Node(id="n")).mounts]
+
+
+def update(stage, monkeypatch, change):
+    monkeypatch.setattr(stages, "changed", lambda spec, options: change(spec))
+    play(stage, "update db")
+
+
+@pytest.mark.parametrize("lines", CHANGES)
+def test_a_single_replica_follows_its_written_volume(stage, lines):
+    play(stage, "create db image=a:1")
+    name = write(stage, running(stage)[0])
+    play(stage, *lines)
+    task, volume = running(stage)[0], stage.view.by_name(Volume, name)
+    assert mounted(task) == [(name, "/data")]
+    assert task.node_id == volume.node_id == ("n2" if "drain" in lines[0] else "n1")
+    assert query.services_with_volume(stage.view, volume)
+
+
+@pytest.mark.parametrize("line", ["update db image=a:2", "availability n1 drain"])
+def test_a_volume_that_is_first_written_during_shutdown_is_passed_on(stage, monkeypatch, line):
+    play(stage, "create db image=a:1")
+    (old,) = running(stage)
+    next_state = stage._next_state
+    monkeypatch.setattr(stage, "_next_state", lambda task: None if task.id == old.id else next_state(task))
+    stage.do(line)
+    stage.tick(5)
+    assert any(task.status.state == TaskState.READY for task in stage.view.tasks())
+    name = write(stage, old, state=TaskState.SHUTDOWN)
+    stage.tick(60)
+    (new,) = running(stage)
+    assert mounted(new) == [(name, "/data")]
+    assert new.node_id == stage.view.by_name(Volume, name).node_id
+
+
+@pytest.mark.parametrize(("replicas", "written", "left"), [(1, False, 1), (1, True, 0), (2, True, 2)])
+def test_only_a_single_replica_with_data_waits_for_a_dead_node(stage, replicas, written, left):
+    play(stage, f"create db image=a:1 replicas={replicas}")
+    for task in running(stage) if written else ():
+        write(stage, task)
+    play(stage, "down n1")
+    assert len(running(stage)) == left
+
+
+def test_renewal_starts_afresh_once_and_deletes_nothing(stage, monkeypatch):
+    def deployed(renew_at):
+        def change(spec):
+            from_file = StackSpecs(stack="shop", services=(with_container(spec, labels={}),))
+            return with_renewal(from_file, [spec], renew_at).services[0]
+
+        return change
+
+    play(stage, "create db image=a:1")
+    old = write(stage, running(stage)[0])
+    update(stage, monkeypatch, deployed(1000.0))
+    (task,) = running(stage)
+    assert mounted(task) == []
+    assert not query.services_with_volume(stage.view, stage.view.by_name(Volume, old))
+    new = write(stage, task)
+    update(stage, monkeypatch, deployed(None))
+    assert running(stage)[0].id == task.id
+    play(stage, "fail db.1")
+    assert mounted(running(stage)[0]) == [(new, "/data")]
+    update(stage, monkeypatch, deployed(500.0))
+    assert mounted(running(stage)[0]) == []
+
+
+def test_the_deploy_names_the_key_with_which_a_cache_opts_out(stage, monkeypatch):
+    def notices():
+        view = stage.view
+        node = view.get(Node, running(stage)[0].node_id)
+        return " ".join(drain_notices(node, [node], (), list(view.services()), running(stage)))
+
+    play(stage, "create db image=a:1")
+    write(stage, running(stage)[0])
+    (warning,) = data_warnings(stage.view, [stage.view.by_name(Service, "db")])
+    assert "keep_anonymous_volumes: false" in warning
+    assert "trash" not in warning + notices()
+    update(stage, monkeypatch, lambda spec: with_container(spec, labels={DISCARD_LABEL: "true"}))
+    assert mounted(running(stage)[0]) == []
+    assert stage.view.by_name(Volume, write(stage, running(stage)[0])) is None
+    assert "trash" in notices()
+
+
+def test_a_drain_moves_no_kept_volume_to_a_node_that_would_not_mount_it(stage):
+    play(stage, "create db image=a:1")
+    name = write(stage, running(stage)[0])
+    stage._node("n2", lambda n: replace(n, description=replace(n.description, engine_version="0.4.0")))
+    play(stage, "availability n1 drain")
+    assert [(task.node_id, mounted(task)) for task in running(stage)] == [("n3", [(name, "/data")])]

@@ -1,0 +1,89 @@
+"""Records the anonymous volumes that replicas have written to, and finds them again for the replicas' next tasks. See
+`pyswarm.anonymous_volumes`."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+
+from manager.state import View
+from pyswarm.anonymous_volumes import (
+    PATH_LABEL,
+    RENEWED_LABEL,
+    REPLICA_LABEL,
+    SERVICE_LABEL,
+    clean_path,
+    generated_name,
+    is_anonymous,
+    mounts_of,
+)
+from pyswarm.objects import Service, Task, Volume
+from pyswarm.specs import STACK_LABEL, Driver, VolumeSpec
+from pyswarm.status.tasks import ended_at, live, slot_key
+from pyswarm.workloads import keeps_anonymous_volumes
+
+
+def new_records(view: View, task: Task) -> Iterator[Volume]:
+    """Yield a record for each volume that the task has reported as written, unless it has one."""
+    for path in task.status.written_volumes:
+        name = generated_name(task.id, path)
+        if not keeps_anonymous_volumes(task) or view.by_name(Volume, name) is not None:
+            continue
+        labels = {
+            STACK_LABEL: task.service_labels.get(STACK_LABEL, ""),
+            SERVICE_LABEL: task.service_name,
+            REPLICA_LABEL: str(task.slot or task.node_id),
+            PATH_LABEL: path,
+        }
+        if renewed := task.spec.container.labels.get(RENEWED_LABEL):
+            labels[RENEWED_LABEL] = renewed
+        spec = VolumeSpec(name=name, labels=labels, driver=Driver(name="local"))
+        yield Volume(id=view.new_id(), spec=spec, node_id=task.node_id)
+
+
+def of_service(view: View, service: Service) -> list[Volume]:
+    """Return the volumes that the service's replicas may inherit under its current spec."""
+    spec, container = service.spec, service.spec.task.container
+    if not keeps_anonymous_volumes(spec):
+        return []
+    covered = {clean_path(mount.target) for mount in container.mounts if not is_anonymous(mount)}
+    return [
+        volume
+        for volume in view.volumes()
+        if (labels := volume.spec.labels).get(SERVICE_LABEL) == spec.name
+        and labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
+        and labels.get(RENEWED_LABEL, "") >= container.labels.get(RENEWED_LABEL, "")
+        and labels.get(PATH_LABEL, "/") not in {"/", *covered}
+    ]
+
+
+def of_replica(view: View, service: Service, slot: int, node_id: str) -> dict[str, str]:
+    """Return the names of the volumes that a replica's next task mounts, by path.
+
+    Tasks that overlapped may each have written a volume for the same path. The one that was used last wins."""
+    replica = str(slot or node_id)
+    volumes = [each for each in of_service(view, service) if each.spec.labels.get(REPLICA_LABEL) == replica]
+    if not volumes:
+        return {}
+    last_use: dict[str, float] = {}
+    for task in view.tasks_in_slot(slot_key(Task(id="", service_id=service.id, slot=slot, node_id=node_id))):
+        for mount in mounts_of(task) if task.status.started_at else ():
+            until = math.inf if live(task) else ended_at(task)
+            last_use[mount.source] = max(until, last_use.get(mount.source, 0.0))
+
+    def rank(volume: Volume) -> tuple[str, float, float, str]:
+        renewed = volume.spec.labels.get(RENEWED_LABEL, "")
+        return renewed, last_use.get(volume.spec.name, 0.0), volume.meta.created_at, volume.id
+
+    return {volume.spec.labels[PATH_LABEL]: volume.spec.name for volume in sorted(volumes, key=rank)}
+
+
+def owner(view: View, volume: Volume) -> tuple[Service, int] | None:
+    """Return the service and the slot number (0 in a global service) whose next task would mount a kept volume."""
+    labels = volume.spec.labels
+    service = view.by_name(Service, labels[SERVICE_LABEL]) if SERVICE_LABEL in labels else None
+    if service is None:
+        return None
+    replica = labels.get(REPLICA_LABEL, "")
+    slot, node_id = (int(replica), "") if replica.isdecimal() else (0, replica)
+    return (service, slot) if volume.spec.name in of_replica(view, service, slot, node_id).values() else None

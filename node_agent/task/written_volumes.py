@@ -1,0 +1,45 @@
+"""Notices when a task writes to an anonymous volume that its replica keeps. See `pyswarm.anonymous_volumes`."""
+
+from __future__ import annotations
+
+import asyncio
+
+from node_agent.interfaces import StoragePort
+from node_agent.task import cleanup
+from node_agent.task.assigned import AssignedTask
+from pyswarm.anonymous_volumes import unwritten_paths
+from pyswarm.workloads import keeps_anonymous_volumes
+
+MIN_PAUSE = 2.0
+"""Seconds between two checks of small volumes."""
+PAUSE_FACTOR = 100
+"""A check walks the volumes' files, so the pause after it is this many times as long."""
+MAX_PAUSE = 60.0
+
+
+async def watch(assigned: AssignedTask, storage: StoragePort) -> None:
+    """Check a running task's anonymous volumes until all of them are kept."""
+    loop, pause = asyncio.get_running_loop(), MIN_PAUSE
+    while _candidates(assigned):
+        await asyncio.sleep(pause)
+        began = loop.time()
+        await check(assigned, storage)
+        pause = min(max(MIN_PAUSE, PAUSE_FACTOR * (loop.time() - began)), MAX_PAUSE)
+
+
+async def check(assigned: AssignedTask, storage: StoragePort) -> None:
+    """Keep the anonymous volumes that the task has written to, and add them to its status."""
+
+    async def keep(path: str) -> None:
+        if await storage.keep_if_written(assigned.task, path):
+            written = (*assigned.status.written_volumes, path)
+            assigned.set_status(assigned.status.state, written_volumes=written)
+
+    for path in _candidates(assigned):
+        await cleanup.attempt(f"check its volume at {path}", assigned.id, keep(path))
+
+
+def _candidates(assigned: AssignedTask) -> list[str]:
+    if assigned.reported or not assigned.status.started_at or not keeps_anonymous_volumes(assigned.task):
+        return []
+    return unwritten_paths(assigned.with_status())
