@@ -11,7 +11,7 @@ from dataclasses import replace
 from compose import model
 from compose.convert import StackSpecs
 from deployer.loading import Stack
-from pyswarm.docker.labels import PROJECT_LABEL
+from pyswarm.docker.labels import CONTAINER_NAME_LABEL, PROJECT_LABEL
 from pyswarm.specs import IMAGE_LABEL, ServiceSpec, with_container
 from pyswarm.status.restarts import IMPLICIT_LABEL
 from pyswarm.workloads import DEFAULTS_LABEL, STACK, workload_of
@@ -26,7 +26,9 @@ def applied(stack: Stack, running: Sequence[ServiceSpec]) -> StackSpecs:
         return stack.specs
     declared = {f"{stack.name}_{name}": service for name, service in stack.project.services.items()}
     services = (
-        _with_compose_defaults(_with_compose_names(spec, stack.name), declared[spec.name])
+        _with_compose_defaults(
+            _with_compose_names(spec, stack.name, declared[spec.name].container_name), declared[spec.name]
+        )
         for spec in stack.specs.services
     )
     deployed = {spec.name: spec for spec in running}
@@ -64,11 +66,13 @@ def _with_compose_defaults(spec: ServiceSpec, service: model.Service) -> Service
     return replace(spec, task=replace(spec.task, restart=replace(spec.task.restart, condition="on-failure")))
 
 
-def _with_compose_names(spec: ServiceSpec, project: str) -> ServiceSpec:
+def _with_compose_names(spec: ServiceSpec, project: str, container_name: str) -> ServiceSpec:
     """Add Compose's container labels, and the name of its first container (`shop-web-1`) as a network alias.
 
     There is no `config-hash` label, because Docker Compose manages the containers that have one. Nothing depends on the
     number of replicas, so that scaling restarts no task."""
+    if container_name and spec.mode.kind == "replicated":  # a changed label would run a job again
+        spec = replace(spec, labels={**spec.labels, CONTAINER_NAME_LABEL: container_name})
     name = spec.name.removeprefix(f"{project}_")
     labels = {
         PROJECT_LABEL: project,

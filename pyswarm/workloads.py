@@ -97,6 +97,7 @@ REPORTS_CRASHES = _rule("A notification reports that it keeps crashing or has no
 SECRETS_KEEP_OWNERS = _rule(
     "A secret keeps its file's owner and mode, if you gave the file to another user", STACK
 )
+HAS_COMPOSE_NAMES = _rule("`container_name` and `PROJECT-SERVICE-N` name it on the Docker socket", STACK)
 
 HAS_REVISIONS = _rule("Its stack's history records its changes", SWARM, STACK)
 

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
+from dataclasses import replace
 from itertools import islice
 from typing import Any
 
 from aiohttp import web
 
-from engine_api.containers import view
+from engine_api.containers import replicas, view
 from engine_api.containers.logs_stats import images_of
 from engine_api.containers.view import Container, containers
 from engine_api.http.lists import Entries, Sorted, stream_list
@@ -42,7 +43,11 @@ async def ls(call: Call) -> web.StreamResponse:
         async for part in _batches(client, services, first):
             # Fetching images takes longer than everything else.
             images = await images_of(client, part) if choice.needs_images else {}
-            found = [each for each in part if choice.matches(each, networks, images)][: choice.page_limit]
+            tasks = (each.task for each in part if each.task is not None)
+            aliases = replicas.compose_names(services, tasks if choice.needs_names else ())
+            found = [
+                each for each in part if choice.matches(each, networks, images, aliases.get(each.id, ()))
+            ][: choice.page_limit]
             images = images or await images_of(client, found)
             for container in found:
                 written = await _written(client, container, sizes) if sized else None
@@ -96,15 +101,20 @@ class _Selection:
         kept), or None to keep all. It is the request's `limit` parameter, or None if a `before` or `since` filter is
         set."""
         self.needs_images = any(key in IMAGE_FILTERS for key, _ in self._pairs)
+        self.needs_names = any(key in ("name", *container_filters.PLACES) for key, _ in self._pairs)
 
     def matches(
-        self, container: Container, networks: Mapping[str, Network], images: Mapping[str, Json]
+        self,
+        container: Container,
+        networks: Mapping[str, Network],
+        images: Mapping[str, Json],
+        aliases: Sequence[str],
     ) -> bool:
         state = container.state
         if (container.auto_remove and state == "exited") or self._node not in ("", container.node):
             return False
         if self._pairs:
-            traits = view.filter_attributes(container, networks, images)
+            traits = replace(view.filter_attributes(container, networks, images), aliases=aliases)
             self._between.see(traits, _sort_key(container))
             if not container_filters.passes(traits, self._pairs):
                 return False

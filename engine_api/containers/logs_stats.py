@@ -13,7 +13,7 @@ from weakref import WeakKeyDictionary
 
 from aiohttp import web
 
-from engine_api.containers import view
+from engine_api.containers import replicas, view
 from engine_api.containers.followers import following
 from engine_api.containers.view import Container
 from engine_api.containers.watch import wait_for_exit
@@ -35,6 +35,7 @@ from pyswarm.status.container_state import LIVE
 from pyswarm.status.tasks import last_made
 from pyswarm.workloads import RUN, workload_of
 
+SHORT_ID_LENGTH = 12
 PAUSE = 1.0
 """Seconds between two samples of a container's stats."""
 
@@ -43,7 +44,21 @@ PAUSE = 1.0
 
 
 async def find(client: Client, ref: str) -> Container:
-    """Find a container by id, name or id prefix. Raises NotFound, or Conflict if several match."""
+    """Find a container by id, name, Compose name or id prefix. Raises NotFound, or Conflict if several match."""
+    name = ref.removeprefix("/")
+    try:
+        container = await _by_id_or_name(client, ref)
+    except (NotFound, Conflict):
+        if (task := await replicas.named(client, name)) is None:
+            raise
+        return Container(task=task)
+    # A name such as `db` can be the start of an id by chance.
+    by_chance = len(name) < SHORT_ID_LENGTH and container.id.startswith(name) and container.name != name
+    task = await replicas.named(client, name) if by_chance else None
+    return container if task is None else Container(task=task)
+
+
+async def _by_id_or_name(client: Client, ref: str) -> Container:
     name = ref.removeprefix("/")
     with suppress(NotFound):
         service, run = await client.with_last_run(name)

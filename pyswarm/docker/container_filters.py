@@ -36,6 +36,8 @@ class Traits:
     id: str
     name: str
     state: State
+    aliases: Collection[str] = ()
+    """The container's other names."""
     image: str = ""
     """The image as in the spec, with its digest."""
     image_id: str = ""
@@ -98,8 +100,8 @@ def _ancestor(found: Traits, value: str) -> bool:
 
 
 def _name(found: Traits, value: str) -> bool:
-    """Match a regular expression against the name, with or without its leading slash."""
-    return part_of(value, found.name) or part_of(value, f"/{found.name}")
+    """Match a regular expression against each name, with or without its leading slash."""
+    return any(part_of(value, name) or part_of(value, f"/{name}") for name in (found.name, *found.aliases))
 
 
 def _network(found: Traits, value: str) -> bool:
@@ -179,7 +181,7 @@ class Between:
 
     def see(self, found: Traits, place: Place) -> None:
         for _, ref in self.named:
-            if found.id.startswith(ref) or ref.removeprefix("/") == found.name:
+            if found.id.startswith(ref) or ref.removeprefix("/") in (found.name, *found.aliases):
                 self._positions[ref] = min(place, self._positions.get(ref, place))
 
     def bounds(self) -> tuple[Place, Place]:

@@ -16,6 +16,8 @@ KEPT_OF = "pyswarm.kept-of"
 """Label for a volume that was created to preserve a node's old data when a copy from another node replaced that data.
 Its value is the name of the original volume.
 """
+CONTAINER_NAME_LABEL = "pyswarm.container-name"
+"""Service label that holds Compose's `container_name`. As a container label, setting it would restart tasks."""
 PROJECT_LABEL = "com.docker.compose.project"
 """Docker Compose's project label, set on each container."""
 

@@ -1,0 +1,64 @@
+"""The replicas of a Compose-style stack, as tools on the Docker socket address them."""
+
+from dataclasses import replace
+
+from pyswarm.docker.labels import CONTAINER_NAME_LABEL
+from pyswarm.objects import Meta, TaskState, TaskStatus
+from pyswarm.specs import STACK_LABEL
+from pyswarm.workloads import DEFAULTS_LABEL
+from tests.unit.rest_client import rest_over
+from tests.unit.rounds import node, service, tasks_of
+
+
+def stack_service(name, container_name="", compose=True):
+    labels = {STACK_LABEL: name.partition("_")[0]}
+    labels |= {DEFAULTS_LABEL: "compose"} if compose else {}
+    labels |= {CONTAINER_NAME_LABEL: container_name} if container_name else {}
+    plain = service(name)
+    return replace(plain, id=f"s-{name}", spec=replace(plain.spec, labels=labels))
+
+
+def run(owner, id, state=TaskState.RUNNING, *, slot=1, at=1.0):
+    desired = max(TaskState.RUNNING, min(state, TaskState.SHUTDOWN))
+    (task,) = tasks_of(owner, 1, first=slot, node_id="n1", ids=[id], desired=desired)
+    status = TaskStatus(state=state, container_id=id, started_at=at if state >= TaskState.RUNNING else 0.0)
+    return replace(task, meta=Meta(created_at=at), status=status, service_labels=owner.spec.labels)
+
+
+async def test_compose_names_address_the_current_container(tmp_path):
+    db, web, swarm = (
+        stack_service("shop_db", "db"),
+        stack_service("shop_web"),
+        stack_service("old_web", compose=False),
+    )
+    tasks = (
+        run(db, "crashed", TaskState.FAILED),
+        run(db, "current", at=2.0),
+        run(db, "prepared", TaskState.READY, at=3.0),
+        run(web, "db0by0chance0"),
+        run(web, "second", slot=2),
+        run(swarm, "swarm"),
+    )
+    async with rest_over(tmp_path, node("n1"), db, web, swarm, *tasks) as rest:
+        rest.manager.played.answers["image.inspect"] = {}
+        for name, id in {"db": "current", "shop-db-1": "current", "shop-web-2": "second"}.items():
+            assert (await rest("GET", f"/containers/{name}/json"))["Id"] == id
+            listed = await rest("GET", "/containers/json", name=[f"^/{name}$"])
+            assert [each["Id"] for each in listed] == [id]
+        assert (await rest("GET", "/containers/db0/json"))["Id"] == "db0by0chance0"
+        for name in ("shop-web-3", "old-web-1"):
+            await rest("GET", f"/containers/{name}/json", status=404)
+
+
+async def test_a_compose_name_yields_to_other_names_and_is_never_guessed(tmp_path):
+    one, other, web = (
+        stack_service("a_db", "db"),
+        stack_service("b_db", "db"),
+        stack_service("a_web", "a_db.1"),
+    )
+    objects = (node("n1"), one, other, web, run(one, "t1"), run(other, "t2"), run(web, "t3"))
+    async with rest_over(tmp_path, *objects) as rest:
+        rest.manager.played.answers["image.inspect"] = {}
+        assert (await rest("GET", "/containers/a_db.1/json"))["Id"] == "t1"
+        refused = await rest("GET", "/containers/db/json", status=409)
+        assert "a_db.1.t1, b_db.1.t2" in refused["message"]
