@@ -371,6 +371,16 @@ class Client:
         request = UpdateRequest(kind="service", id=service.id, promote=True)
         return await self._update_unless_changed(service, request, "spec")
 
+    async def hold_replica(self, task: Task) -> Service:
+        """Stop the replica that a task belongs to, until it is released, deployed or updated."""
+        request = UpdateRequest(kind="service", id=task.service_id, hold_task=task.id)
+        return cast("Service", unbox(await self._stub.unary(methods.UPDATE, request)))
+
+    async def release_replica(self, task: Task) -> Service:
+        """Start the replica that a task belongs to, if `hold_replica` has stopped it."""
+        request = UpdateRequest(kind="service", id=task.service_id, release_task=task.id)
+        return cast("Service", unbox(await self._stub.unary(methods.UPDATE, request)))
+
     async def set_external_addrs(
         self, node: Node, addrs: Sequence[str], spec: NodeSpec | None = None
     ) -> Node:

@@ -135,3 +135,4 @@ class Feature:
     KEPT_ANONYMOUS_VOLUMES = _by_version(
         "0.5.0", "its tasks' anonymous volumes go to the trash, and it gets no task that inherits one"
     )
+    HELD_REPLICAS = Refused("0.5.0", "`docker stop` of a Compose-style replica is refused", Invalid)

@@ -99,6 +99,8 @@ SECRETS_KEEP_OWNERS = _rule(
 )
 HAS_COMPOSE_NAMES = _rule("`container_name` and `PROJECT-SERVICE-N` name it on the Docker socket", STACK)
 
+STAYS_STOPPED = _rule("After `docker stop`, it stays stopped until `docker start`", STACK, RUN)
+
 HAS_REVISIONS = _rule("Its stack's history records its changes", SWARM, STACK)
 
 

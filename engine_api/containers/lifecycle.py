@@ -2,7 +2,8 @@
 service that runs on this manager's node.
 
 A container of a regular Swarm service can be stopped or restarted as in Docker, and its service then decides whether to
-replace it. Any other change to such a container is refused, with an error that names the equivalent service command."""
+replace it. Any other change to such a container is refused, with an error that names the equivalent service command.
+A replica of a Compose-style stack can also be stopped and started (see `holds`)."""
 
 from __future__ import annotations
 
@@ -13,7 +14,7 @@ from signal import SIGKILL
 
 from aiohttp import web
 
-from engine_api.containers import extra_fields, host_config, naming, validation
+from engine_api.containers import extra_fields, holds, host_config, naming, validation
 from engine_api.containers.attach import KEY as ATTACHED
 from engine_api.containers.followers import served
 from engine_api.containers.logs_stats import find, live, refreshed
@@ -46,7 +47,7 @@ from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.docker.pruning import chosen
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
-from pyswarm.objects import Service, TaskStatus
+from pyswarm.objects import Service, Task, TaskStatus
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import remove_anonymous
 from pyswarm.specs import ServiceSpec
@@ -72,9 +73,17 @@ async def start(call: Call) -> web.Response:
         raise Conflict("cannot start a paused container, try unpause instead")
     if container.running:
         return done(304)
+    if (task := _replica_task(container)) is not None:
+        return done(204 if await holds.start(call.client, task) else 304)
     service = standalone_service(container, "the service starts its containers automatically")
     await start_container(call, container, service)
     return done(204)
+
+
+def _replica_task(container: Container) -> Task | None:
+    """Return the container's task if it belongs to a service that keeps a stopped replica stopped."""
+    task = container.task if container.service is None else None
+    return task if task is not None and holds.can_hold(task) else None
 
 
 async def start_container(call: Call, container: Container, service: Service) -> None:
@@ -152,7 +161,10 @@ async def _wait_for_removal(client: Client, container: Container, service: Servi
 
 async def stop(call: Call) -> web.Response:
     container = await find(call.client, call.part("id"))
-    stopped = await stop_container(call.client, container, _grace(call), _stop_signal(call))
+    if (task := _replica_task(container)) is not None:
+        stopped = await holds.stop(call.client, task, _grace(call), _stop_signal(call))
+    else:
+        stopped = await stop_container(call.client, container, _grace(call), _stop_signal(call))
     return done(204 if stopped else 304)
 
 
@@ -247,6 +259,12 @@ async def kill(call: Call) -> web.Response:
 async def restart(call: Call) -> web.Response:
     """Restart a container in place, keeping its writable layer. A stopped container is started."""
     container = await find(call.client, call.part("id"))
+    if not container.running and (stopped := _replica_task(container)) is not None:
+        if not await holds.start(call.client, stopped):
+            raise Conflict(
+                f"container {container.name} has been replaced: restart the service's current container"
+            )
+        return done(204)
     if not container.running:
         await start_container(
             call, container, standalone_service(container, "the service starts its containers automatically")

@@ -15,7 +15,7 @@ from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.objects import Service, Task, TaskState, TaskStatus, terminal
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
-from pyswarm.status.tasks import last_made
+from pyswarm.status.tasks import last_made, slot_key
 
 STATUS_TIMEOUT = 10.0
 """Maximum number of seconds to wait for the managers to learn of a change on a node."""
@@ -97,13 +97,15 @@ async def removal(client: Client, service: Service) -> None:
                 return
 
 
-async def started(client: Client, service: Service, previous: Task | None) -> Task:
+async def started(client: Client, service: Service, previous: Task | None, *, slot: str = "") -> Task:
     """Wait until a task of the service that is newer than the task `previous` has started its process, and return that
-    task. Raises NotStarted with the reason if the task cannot start."""
+    task. Raises NotStarted with the reason if the task cannot start. `slot` is the key of the only slot to watch."""
     async with aclosing(changes(client, "task", "service", service.id)) as events:
         async for event in events:
             task = event.object.task
             if task is None or not follows(task, previous) or event.action == "remove":
+                continue
+            if slot and slot_key(task) != slot:
                 continue
             status = task.status
             if status.started_at:

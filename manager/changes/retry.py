@@ -1,7 +1,8 @@
 """Retries a service's failed tasks when the service is deployed again with an unchanged spec. Does no I/O.
 
 For example, someone reruns a CI pipeline after a database migration has failed. They expect another attempt, because
-the cause may be gone by now. Only failed slots (replicas) get a new task. Running and completed tasks are left alone.
+the cause may be gone by now. Only slots (replicas) that have failed, or that a Docker client has stopped, get a new
+task. Running and completed tasks are left alone.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ def retry_failed(tx: Transaction, service: Service) -> bool:
 
 
 def _has_failed(context: ServiceContext, slot: Slot) -> bool:
-    """Return whether the slot (replica) needs a retry, because its last task with the current spec has failed.
+    """Return whether the slot (replica) needs a retry: its last task with the current spec has failed or is held.
 
     No retry is needed if the slot already has a replacement task, unless that task cannot start yet (see `_held_back`).
     """
@@ -57,7 +58,7 @@ def _has_failed(context: ServiceContext, slot: Slot) -> bool:
     if current := [task for task in slot.live if context.clean(task)]:
         return all(task.backoff and _held_back(task, context.now) for task in current)
     newest = slot.newest
-    return newest is not None and context.clean(newest) and newest.status.state in WENT_WRONG
+    return newest is not None and context.clean(newest) and (slot.held or newest.status.state in WENT_WRONG)
 
 
 def _held_back(retry: Task, now: float) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from manager import query
-from manager.changes import handover, leftovers
+from manager.changes import handover, holds, leftovers
 from manager.changes.data_warnings import data_warnings
 from manager.changes.desired import (
     RemovalPending,
@@ -302,7 +302,8 @@ def _deploy_service(tx: Transaction, spec: ServiceSpec) -> DeployAction:
         found = replace(found, retiring=False)
         tx.put(found)
     spec = replace(spec, task=replace(spec.task, force_update=found.spec.task.force_update))
-    if changed_service(tx, found, spec) is not found:
+    if (changed := changed_service(tx, found, spec)) is not found:
+        holds.release_all(tx, changed)
         return replace(done, id=found.id, action="update")
     retry = retry_failed(tx, found)
     return replace(done, id=found.id, action="update" if retry else "unchanged", retry=retry)

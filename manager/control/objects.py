@@ -12,7 +12,7 @@ from manager import query
 from manager.auth.redaction import box, redacted
 from manager.backup_series import request_state_backup
 from manager.bundles.references import claim_bundles
-from manager.changes import desired, nodes, removal, volumes
+from manager.changes import desired, holds, nodes, removal, volumes
 from manager.changes.factory import ObjectFactory
 from manager.changes.ui_certificate import with_ui_key
 from manager.changes.ui_domain import with_ui_link
@@ -221,6 +221,12 @@ class ObjectService:
     def _update_service(self, tx: Transaction, service: Service, request: UpdateRequest) -> Service:
         if request.rollback:
             return desired.rollback_service(tx, service)
+        if request.hold_task:
+            holds.hold(tx, service, request.hold_task)
+            return service
+        if request.release_task:
+            holds.release(tx, service, request.release_task)
+            return service
         if request.promote:
             return desired.promote_service(tx, service)
         if request.spec.service is None:

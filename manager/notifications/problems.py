@@ -149,7 +149,8 @@ def _service_problems(view: View, service: Service, cluster: Cluster) -> Iterato
         or unplaced
         or (not one_off and any(task.status.state in WENT_WRONG for task in tasks))
     )
-    if not suspect or service.pending_delete or service.spec.stopped:
+    held = bool(tasks) and all(task.held for task in tasks)
+    if not suspect or service.pending_delete or service.spec.stopped or held:
         return
     progress = health.progress_of(service, tasks, cluster.now, cluster.known)
     answer = diagnosis.judged(service, tasks, progress, cluster)

@@ -73,6 +73,11 @@ class Slot:
         return [t for t in self.tasks if live(t)]
 
     @property
+    def held(self) -> bool:
+        """Whether a Docker client has stopped the slot, and it has had no new task since."""
+        return self.newest is not None and self.newest.held
+
+    @property
     def runs(self) -> bool:
         """Whether the slot has a live task that is running."""
         return any(map(running, self.live))

@@ -40,7 +40,12 @@ def keep_survivors(tx: Transaction, node_id: str, running: Collection[str]) -> N
 
 
 def _can_be_kept(view: View, service: Service, task: Task, now: float) -> bool:
-    if not task.evicted or task.desired_state != TaskState.SHUTDOWN or not alive(task.status.state):
+    if (
+        not task.evicted
+        or task.held
+        or task.desired_state != TaskState.SHUTDOWN
+        or not alive(task.status.state)
+    ):
         return False
     if service.pending_delete or service.spec.stopped:
         return False

@@ -176,6 +176,10 @@ class UpdateRequest(Message):
     """For the cluster, and for volumes with `back_up`: succeed the backup series that the data was restored from."""
     new_repository: bool = False
     """For the cluster, and for volumes with `back_up`: let the next backup create a repository that has vanished."""
+    hold_task: str = ""
+    """For services: stop the slot (replica) of the task with this id, and keep it stopped. `spec` is ignored."""
+    release_task: str = ""
+    """For services: undo `hold_task`, which gives the slot a new task. `spec` is ignored."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

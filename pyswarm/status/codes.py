@@ -99,6 +99,7 @@ class Code(StrEnum):
 
     # Why a service or job has failed.
     NOT_RESTARTED = auto()
+    HELD = auto()
     LAST_RUN_FAILED = auto()
     RUN_TIMED_OUT = auto()
     RUN_BLOCKED = auto()

@@ -48,7 +48,7 @@ def _done(service: Service, tasks: Iterable[Task]) -> int:
     if service.spec.task.restart.condition == "any":
         return 0
     slots = by_slot(task for task in tasks if task.desired_state < TaskState.REMOVE)
-    return sum(_complete(last_made(slot)) for slot in slots)
+    return sum(_complete(task) and not task.held for task in map(last_made, slots) if task is not None)
 
 
 def counts_of(services: Iterable[Service], tasks: Iterable[Task]) -> dict[str, ServiceCounts]:

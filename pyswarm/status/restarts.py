@@ -71,7 +71,7 @@ def should_restart(task: Task, service: Service) -> bool:
     The service's restart policy, including its time `window`, is evaluated as of the time at which the task ended. The
     result therefore does not change as time passes."""
     policy = service.spec.task.restart
-    if policy.condition == "none":
+    if policy.condition == "none" or task.held:
         return False
     if task.status.state == TaskState.COMPLETE and (policy.condition == "on-failure" or is_job(service)):
         return False

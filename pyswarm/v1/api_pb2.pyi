@@ -136,7 +136,7 @@ class CreateRequest(_message.Message):
     def __init__(self, spec: _Optional[_Union[SpecBox, _Mapping]] = ..., idempotency_key: _Optional[str] = ..., resolve_image: _Optional[str] = ...) -> None: ...
 
 class UpdateRequest(_message.Message):
-    __slots__ = ("kind", "id", "version", "spec", "rollback", "node", "move", "back_up", "snapshot", "only", "force", "resolve_image", "previous_login", "promote", "external_addrs", "take_over", "new_repository")
+    __slots__ = ("kind", "id", "version", "spec", "rollback", "node", "move", "back_up", "snapshot", "only", "force", "resolve_image", "previous_login", "promote", "external_addrs", "take_over", "new_repository", "hold_task", "release_task")
     KIND_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -154,6 +154,8 @@ class UpdateRequest(_message.Message):
     EXTERNAL_ADDRS_FIELD_NUMBER: _ClassVar[int]
     TAKE_OVER_FIELD_NUMBER: _ClassVar[int]
     NEW_REPOSITORY_FIELD_NUMBER: _ClassVar[int]
+    HOLD_TASK_FIELD_NUMBER: _ClassVar[int]
+    RELEASE_TASK_FIELD_NUMBER: _ClassVar[int]
     kind: str
     id: str
     version: int
@@ -171,7 +173,9 @@ class UpdateRequest(_message.Message):
     external_addrs: _objects_pb2.StringList
     take_over: bool
     new_repository: bool
-    def __init__(self, kind: _Optional[str] = ..., id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[SpecBox, _Mapping]] = ..., rollback: _Optional[bool] = ..., node: _Optional[str] = ..., move: _Optional[bool] = ..., back_up: _Optional[bool] = ..., snapshot: _Optional[str] = ..., only: _Optional[bool] = ..., force: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., previous_login: _Optional[bool] = ..., promote: _Optional[bool] = ..., external_addrs: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., take_over: _Optional[bool] = ..., new_repository: _Optional[bool] = ...) -> None: ...
+    hold_task: str
+    release_task: str
+    def __init__(self, kind: _Optional[str] = ..., id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[SpecBox, _Mapping]] = ..., rollback: _Optional[bool] = ..., node: _Optional[str] = ..., move: _Optional[bool] = ..., back_up: _Optional[bool] = ..., snapshot: _Optional[str] = ..., only: _Optional[bool] = ..., force: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., previous_login: _Optional[bool] = ..., promote: _Optional[bool] = ..., external_addrs: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., take_over: _Optional[bool] = ..., new_repository: _Optional[bool] = ..., hold_task: _Optional[str] = ..., release_task: _Optional[str] = ...) -> None: ...
 
 class RemoveRequest(_message.Message):
     __slots__ = ("kind", "ref", "force")

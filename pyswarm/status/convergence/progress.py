@@ -195,6 +195,7 @@ class _Snapshot:
         completed = (
             newest.status.state == TaskState.COMPLETE
             and not newest.route_ports
+            and not newest.held
             and not followed(newest, self.service)
         )
         return newest if completed and self._matcher.clean(newest) else None
@@ -291,7 +292,7 @@ def _with_verdict(snapshot: _Snapshot, base: Progress, rolling_back: bool) -> Pr
     )
     if dead is not None and base.running < base.desired:
         cause = end_reason(dead) if dead.status.state in SELF_ENDED else reason(Code.EVICTED)
-        failure = reason(Code.NOT_RESTARTED, cause, task=_name(dead))
+        failure = reason(Code.NOT_RESTARTED, reason(Code.HELD) if dead.held else cause, task=_name(dead))
         return replace(base, verdict="failed", why=failure.text, failure=failure, failing_task=dead.id)
     for task in snapshot.tasks:
         if (failure := startup.missing_check(task)) and snapshot.up_to_date(task):

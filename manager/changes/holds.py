@@ -1,0 +1,59 @@
+"""Holds a replica stopped, and starts it again, as `docker stop` and `docker start` do. Does no I/O.
+
+The hold is recorded on all tasks of the slot (`Task.held`), and lasts until the slot gets a new task."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from manager.orchestrator.slots import ServiceContext, Slot, fill, group
+from manager.planner import Transaction
+from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.objects import Service, Task
+from pyswarm.status.tasks import is_job, slot_key, updating
+from pyswarm.workloads import STAYS_STOPPED
+
+
+def hold(tx: Transaction, service: Service, task_id: str) -> None:
+    """Stop the replica that a task belongs to, and keep it from being replaced. Raises Conflict if an update is about
+    to replace it, which would end the hold."""
+    context, slot = _slot_of(tx, service, task_id)
+    if updating(service) and not all(map(context.clean, slot.live)):
+        raise Conflict(
+            f"service {service.spec.name} is being updated, so its container would not stay stopped: "
+            "try again when the update has finished"
+        )
+    context.shut_down(slot)
+    for task in slot.tasks:
+        tx.put(replace(task, held=True))
+
+
+def release(tx: Transaction, service: Service, task_id: str) -> None:
+    """Give the replica that a task belongs to a new task, if it is held."""
+    context, slot = _slot_of(tx, service, task_id)
+    if not slot.held:
+        return
+    if service.spec.stopped:
+        raise Conflict(f"service {service.spec.name} is stopped: start the service instead")
+    fill(context, slot)
+    for task in context.puts.values():
+        tx.put(task)
+
+
+def release_all(tx: Transaction, service: Service) -> None:
+    """Release the held replicas of a changed service, except those that its update is going to replace."""
+    if service.spec.stopped or not STAYS_STOPPED.holds(service.spec):
+        return
+    context = ServiceContext(tx.view, service, tx.now)
+    for slot in group(tx.view.tasks_of_service(service.id)).values():
+        if slot.held and context.clean(slot.tasks[-1]):
+            release(tx, service, slot.tasks[-1].id)
+
+
+def _slot_of(tx: Transaction, service: Service, task_id: str) -> tuple[ServiceContext, Slot]:
+    if not STAYS_STOPPED.holds(service.spec) or is_job(service) or service.spec.standalone:
+        raise Invalid(f"service {service.spec.name} cannot keep a single replica stopped: scale it instead")
+    task = tx.view.get(Task, task_id)
+    if task is None or task.service_id != service.id:
+        raise NotFound(f"service {service.spec.name} has no task {task_id}")
+    return ServiceContext(tx.view, service, tx.now), group(tx.view.tasks_of_slot(task))[slot_key(task)]
