@@ -101,6 +101,8 @@ HAS_COMPOSE_NAMES = _rule("`container_name` and `PROJECT-SERVICE-N` name it on t
 
 STAYS_STOPPED = _rule("After `docker stop`, it stays stopped until `docker start`", STACK, RUN)
 
+STOPS_AFTER_DEPENDENTS = _rule("`stack rm` stops it after the services that depend on it", STACK)
+
 HAS_REVISIONS = _rule("Its stack's history records its changes", SWARM, STACK)
 
 

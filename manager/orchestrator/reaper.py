@@ -12,9 +12,11 @@ The reconciler has two kinds of work key (`manager.state.Key`):
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
+from manager.orchestrator import stop_order
 from manager.orchestrator.tasks import node_lost
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, alive
@@ -33,7 +35,7 @@ class TaskReaper:
         if isinstance(obj, Task):
             return _keys_of_task(change, view, obj)
         if isinstance(obj, Service):
-            return (("service", obj.id),) if change.after is None or obj.pending_delete else ()
+            return _keys_of_removed(view, obj) if change.after is None or obj.pending_delete else ()
         if isinstance(obj, Node):
             return _removed_on(view, obj) if lost(obj) else ()
         if isinstance(obj, Cluster):
@@ -56,7 +58,7 @@ class TaskReaper:
         gone: dict[str, None] = {}
         for kind, id in keys:
             if kind == "service":
-                _remove_service(view, id, plan, gone)
+                _remove_service(view, id, plan, gone, now)
                 _expire(view, id, plan, now)
         for kind, id in keys:
             if kind == "slot":
@@ -70,10 +72,16 @@ def reapable(task: Task) -> bool:
     return not alive(task.status.state) or task.status.state < TaskState.ASSIGNED
 
 
+def _keys_of_removed(view: View, service: Service) -> list[Key]:
+    return [("service", removed.id) for removed in (service, *stop_order.removed_dependencies(view, service))]
+
+
 def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
     service = view.get(Service, task.service_id)
     keys: list[Key] = []
-    if service is None or service.pending_delete or _removed_on_exit(service):
+    if service is not None and service.pending_delete:
+        keys += _keys_of_removed(view, service)
+    elif service is None or _removed_on_exit(service):
         keys.append(("service", task.service_id))
     elif change.after is not None and (
         change.before is None or not wanted(task) or not alive(task.status.state)
@@ -101,11 +109,15 @@ def _limit_changed(change: Changed) -> bool:
     )
 
 
-def _remove_service(view: View, service_id: str, plan: Plan, gone: dict[str, None]) -> None:
+def _remove_service(view: View, service_id: str, plan: Plan, gone: dict[str, None], now: float) -> None:
     """Advance the removal of a service. Its stopped tasks are deleted, and its other tasks are told to stop. The
     service's own record is deleted last."""
     service = view.get(Service, service_id)
     if service is not None and not service.pending_delete:
+        return
+    if service is not None and (until := stop_order.waits_until(view, service)) > now:
+        if until < math.inf:
+            plan.wake_at(("service", service_id), until)
         return
     left = False
     for task in view.tasks_of_service(service_id):
