@@ -219,7 +219,7 @@ def test_a_revision_without_files_is_exported_from_its_specs(swarm, project, tmp
         secrets={"key": {"file": "key.txt"}, "outside": {"external": True}},
         configs={"site": {"file": "site.conf"}},
     )
-    swarm("stack", "deploy", "-d", "shop")
+    swarm("stack", "deploy", "-d", "-c", "compose.yml", "shop")
     swarm("service", "update", "-d", "--env-add", "B=2", "shop_web")
     stderr = swarm("stack", "export", "-o", str(tmp_path / "out"), "shop").stderr
     assert [line for line in stderr.splitlines() if line.startswith("warning")] == [
