@@ -41,17 +41,16 @@ def new_records(view: View, task: Task) -> Iterator[Volume]:
         yield Volume(id=view.new_id(), spec=spec, node_id=task.node_id)
 
 
-def of_service(view: View, service: Service) -> list[Volume]:
-    """Return the volumes that the service's replicas may inherit under its current spec."""
+def of_service(view: View, service: Service, replica: str = "") -> list[Volume]:
+    """Return the volumes that the service's replicas, or one of them, may inherit under its current spec."""
     spec, container = service.spec, service.spec.task.container
     if not keeps_anonymous_volumes(spec):
         return []
     covered = {clean_path(mount.target) for mount in container.mounts if not is_anonymous(mount)}
     return [
         volume
-        for volume in view.volumes()
-        if (labels := volume.spec.labels).get(SERVICE_LABEL) == spec.name
-        and labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
+        for volume in view.anonymous_volumes(spec.name, replica)
+        if (labels := volume.spec.labels).get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
         and labels.get(RENEWED_LABEL, "") >= container.labels.get(RENEWED_LABEL, "")
         and labels.get(PATH_LABEL, "/") not in {"/", *covered}
     ]
@@ -62,7 +61,7 @@ def of_replica(view: View, service: Service, slot: int, node_id: str) -> dict[st
 
     Tasks that overlapped may each have written a volume for the same path. The one that was used last wins."""
     replica = str(slot or node_id)
-    volumes = [each for each in of_service(view, service) if each.spec.labels.get(REPLICA_LABEL) == replica]
+    volumes = of_service(view, service, replica) if replica else []
     if not volumes:
         return {}
     last_use: dict[str, float] = {}
