@@ -122,7 +122,9 @@ async def _details(
 
 def _links(tasks: Sequence[Task], volume: str) -> int:
     """Count the containers that mount the volume."""
-    return sum(any(m.source == volume for m in each.spec.container.mounts) for each in tasks)
+    from pyswarm.anonymous_volumes import mounts_of
+
+    return sum(any(m.source == volume for m in mounts_of(each)) for each in tasks)
 
 
 def _row(title: str, found: Sequence[Mapping[str, Any]]) -> Any:

@@ -13,6 +13,7 @@ from typing import Any
 
 from engine_api.containers import extra_fields, host_config
 from engine_api.structs.fields import Json
+from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api.node_commands import ContainerReference
 from pyswarm.clock import rfc3339
 from pyswarm.docker import human
@@ -59,6 +60,11 @@ class Container:
     @property
     def spec(self) -> TaskSpec:
         return record.spec if isinstance(record := self._record, Task) else record.spec.task
+
+    @property
+    def mounts(self) -> Sequence[Mount]:
+        """Return the spec's mounts, with the names of the anonymous volumes that the replica keeps."""
+        return mounts_of(record) if isinstance(record := self._record, Task) else self.spec.container.mounts
 
     @property
     def created(self) -> float:
@@ -177,7 +183,7 @@ def filter_attributes(
         health=container_state.health(container.status),
         labels={**((image.get("Config") or {}).get("Labels") or {}), **labels(container)},
         networks={endpoint["NetworkID"] or name: name for name, endpoint in attached.items()},
-        mounts=[text for mount in container.spec.container.mounts for text in (mount.source, mount.target)],
+        mounts=[text for mount in container.mounts for text in (mount.source, mount.target)],
         published=[(each["PublicPort"], each["Type"]) for each in at if "PublicPort" in each],
         exposed=[(each["PrivatePort"], each["Type"]) for each in at],
         is_task=container.service is None,

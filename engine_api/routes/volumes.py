@@ -146,7 +146,7 @@ def _in_use_error(name: str, users: Sequence[Container], fallback: str = "") -> 
 async def _containers_using(client: Client, name: str) -> list[Container]:
     """Return the containers that mount the volume."""
     found = containers(await client.services(), await client.tasks())
-    return [each for each in found if any(mount.source == name for mount in each.spec.container.mounts)]
+    return [each for each in found if any(mount.source == name for mount in each.mounts)]
 
 
 async def prune(call: Call) -> web.Response:
