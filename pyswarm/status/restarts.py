@@ -115,8 +115,9 @@ def is_given_up(task: Task) -> bool:
 
 
 def _exited_with_error(task: Task) -> bool:
+    """A container that was lost in a reboot has no exit code."""
     status = task.status
-    return status.state == TaskState.FAILED and status.exit_code not in (0, *_KILLED)
+    return status.state == TaskState.FAILED and status.exit_code not in (None, 0, *_KILLED)
 
 
 def _has_worked(task: Task) -> bool:
