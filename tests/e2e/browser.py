@@ -65,14 +65,19 @@ def visit(page: Page, path: str) -> None:
     page.goto(urljoin(page.url, path))
 
 
+def accessibility_violations(page: Page) -> list[tuple[str, str, str]]:
+    """Return the rule, the element and the explanation of each violation in the current view."""
+    # A dialog that is still fading in has less contrast than it ends with.
+    page.evaluate("Promise.allSettled(document.getAnimations().map((animation) => animation.finished))")
+    found = Axe().run(page).response["violations"]
+    return [(rule["id"], node["html"], node["failureSummary"]) for rule in found for node in rule["nodes"]]
+
+
 def check(page: Page, name: str) -> None:
     """Assert that the page is accessible. With `SCREENSHOTS=DIR`, also save a picture of it."""
-    found = Axe().run(page).response["violations"]
+    violations = accessibility_violations(page)
     if directory := os.environ.get("SCREENSHOTS"):
         page.screenshot(path=f"{directory}/{name}.png", full_page=True)
-    violations = [
-        (rule["id"], node["html"], node["failureSummary"]) for rule in found for node in rule["nodes"]
-    ]
     assert not violations, violations
 
 

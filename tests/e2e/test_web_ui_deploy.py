@@ -7,10 +7,9 @@ import json
 import re
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 
-from tests.e2e.browser import TIMEOUT_MS, open_web_ui
+from tests.e2e.browser import TIMEOUT_MS, accessibility_violations, open_web_ui
 from tests.e2e.cluster import Cluster, until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
@@ -45,13 +44,6 @@ def visit(page: Page, path: str) -> None:
     page.goto(re.sub(r"^(\w+://[^/]+).*", r"\1", page.url) + path)
 
 
-def check(page: Page) -> None:
-    """Check that the current view has no accessibility violations."""
-    found = Axe().run(page).response["violations"]
-    wrong = [(each["id"], node["html"]) for each in found for node in each["nodes"]]
-    assert not wrong, wrong
-
-
 def deploy(page: Page, cluster: Cluster) -> None:
     """Deploy: an error is shown at its line, the plan is shown before any change, and progress is shown until the stack
     runs."""
@@ -65,7 +57,7 @@ def deploy(page: Page, cluster: Cluster) -> None:
     page.get_by_role("button", name="Preview changes").click()
     expect(page.locator(".plan")).to_contain_text("create service talks_talk")
     assert "talks" not in cluster.cli("service", "ls")
-    check(page)
+    assert not accessibility_violations(page)
     page.get_by_role("button", name="Deploy talks").click()
     expect(page.get_by_role("heading", name="talks is running")).to_be_visible(timeout=60_000)
 
@@ -76,7 +68,7 @@ def logs(page: Page, cluster: Cluster) -> None:
     lines = page.get_by_role("listbox", name="Lines")
     expect(lines.get_by_role("option").last).to_contain_text("tick")
     expect(page.get_by_text("Live", exact=True)).to_be_visible()
-    check(page)
+    assert not accessibility_violations(page)
     page.get_by_label("Search the logs").fill("beans")
     expect(lines.get_by_role("option")).to_have_count(1)
     expect(lines.locator(".ink-1")).to_have_text("no beans")
@@ -114,6 +106,6 @@ def events(page: Page, cluster: Cluster) -> None:
     """Events: past events are listed, and new ones appear live."""
     visit(page, "/events?of=talks")
     expect(page.get_by_text("was created: busybox:latest")).to_be_visible()
-    check(page)
+    assert not accessibility_violations(page)
     cluster.cli("service", "scale", "-d", "talks_talk=2")
     expect(page.get_by_text("replicas 1 → 2")).to_be_visible()

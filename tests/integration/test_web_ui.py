@@ -9,13 +9,12 @@ import os
 import re
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 
 from cli.output.log_levels import level_of
 from pyswarm.api import MachineStats
 from pyswarm.objects import Service
-from tests.e2e.browser import HEIGHT, WIDTH, open_web_ui
+from tests.e2e.browser import HEIGHT, WIDTH, accessibility_violations, open_web_ui
 from tests.integration.sample_cluster import CLUSTER, GIB, NODES
 from tests.unit.cli_manager import CliManager
 
@@ -47,12 +46,6 @@ def visit(page: Page, path: str) -> None:
     """Open the view by its URL, as from a shared link."""
     page.goto(re.sub(r"^(\w+://[^/]+).*", r"\1", page.url) + path)
     expect(page.locator("main section").first).to_be_attached()
-
-
-def accessibility_violations(page: Page) -> list[tuple[str, str, str]]:
-    """Return the accessibility violations in the current view."""
-    found = Axe().run(page).response["violations"]
-    return [(each["id"], node["html"], node["failureSummary"]) for each in found for node in each["nodes"]]
 
 
 def test_problems_come_first(manager, page):

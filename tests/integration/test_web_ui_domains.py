@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import os
 
-from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect
 
-from tests.e2e.browser import open_web_ui
+from tests.e2e.browser import accessibility_violations, open_web_ui
 from tests.unit.certificate_leader import NODE
 from tests.unit.cli_manager import CliManager
 from tests.unit.sample_domains import OBJECTS, REPORT
@@ -32,7 +31,7 @@ def test_domains_show_their_certificates_traffic_and_problems(tmp_path_factory) 
                 expect(shop).to_contain_text(text)
             if picture := os.environ.get("SCREENSHOT"):
                 page.screenshot(path=picture)
-            assert not Axe().run(page).response["violations"]
+            assert not accessibility_violations(page)
             shop.get_by_role("button", name="Renew certificate").click()
             page.get_by_role("dialog").get_by_role("button", name="Renew").click()
             expect(shop).to_contain_text("waiting for its certificate")
