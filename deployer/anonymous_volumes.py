@@ -2,26 +2,28 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 from dataclasses import replace
 
 from compose.convert import StackSpecs
-from pyswarm.anonymous_volumes import RENEWED_LABEL
+from pyswarm.anonymous_volumes import RENEWED_LABEL, renewal_count
+from pyswarm.objects import Volume
 from pyswarm.specs import ServiceSpec, with_container
 
 
-def with_renewal(specs: StackSpecs, running: Sequence[ServiceSpec], renew_at: float | None) -> StackSpecs:
-    """Mark each service with the time of its last renewal: `renew_at`, or else that of the deployed service."""
-    previous = {spec.name: spec.task.container.labels.get(RENEWED_LABEL, "") for spec in running}
+def with_renewal(
+    specs: StackSpecs, running: Sequence[ServiceSpec], replaced: Sequence[Volume] | None
+) -> StackSpecs:
+    """Give each service the renewal count of the deployed one. To renew, pass the stack's volumes as `replaced`.
 
-    def marked(spec: ServiceSpec) -> ServiceSpec:
-        mark = previous.get(spec.name, "")
-        if renew_at is not None:
-            # The mark must grow even if the last renewal came from a client whose clock is ahead.
-            mark = max(time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(renew_at)), f"{mark}+")
-        return (
-            with_container(spec, labels={**spec.task.container.labels, RENEWED_LABEL: mark}) if mark else spec
-        )
+    The new count exceeds theirs too, because `stack rm` and a rollback set a service's count back."""
+    previous = {spec.name: renewal_count(spec.task.container.labels) for spec in running}
 
-    return replace(specs, services=tuple(map(marked, specs.services)))
+    def counted(spec: ServiceSpec) -> ServiceSpec:
+        count = previous.get(spec.name, 0)
+        if replaced is not None:
+            count = 1 + max([count, *(renewal_count(volume.spec.labels) for volume in replaced)])
+        labels = {**spec.task.container.labels, RENEWED_LABEL: str(count)}
+        return with_container(spec, labels=labels) if count else spec
+
+    return replace(specs, services=tuple(map(counted, specs.services)))

@@ -21,7 +21,6 @@ from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, i
 from deployer.loading import Stack
 from deployer.rollout import Rollout
 from pyswarm.api import DeployRequest, DeployResponse, Release
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unreachable
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import DeployStart
@@ -113,13 +112,16 @@ class Deployment:
         await target.check_cluster(client, stack.project)
         for notice in stack.notices:
             on_event(notice)
-        services = await client.services([("label", f"{STACK_LABEL}={stack.name}")])
+        in_stack = [("label", f"{STACK_LABEL}={stack.name}")]
+        services = await client.services(in_stack)
         running = [s.spec for s in services if workload_of(s.spec) is not ONE_OFF and not s.pending_delete]
         await ownership.check(client, stack, running, on_event)
         stack = replace(stack, specs=defaults.applied(stack, running))
         specs, files = await project_files.convert(client, stack, running, options.binds, on_event)
         specs = await nodes.place(client, specs, running, on_event, stack.project)
-        specs = with_renewal(specs, running, SystemClock().now() if options.renew_anon_volumes else None)
+        specs = with_renewal(
+            specs, running, await client.volumes(in_stack) if options.renew_anon_volumes else None
+        )
         if not options.build:
             specs = replace(specs, builds=())
         if options.with_registry_auth:

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from manager import replica_volumes
 from manager.state import View
-from pyswarm.anonymous_volumes import SERVICE_LABEL, mounts_of
+from pyswarm.anonymous_volumes import OWNER_SERVICE_LABEL, mounts_of
 from pyswarm.api import Filter, StackSize, TaskCounts
 from pyswarm.docker.labels import carries
 from pyswarm.docker.names import did_you_mean, part_of
@@ -268,7 +268,7 @@ def services_with_volume(view: View, volume: Volume) -> list[Service]:
 def _keeps(view: View, service: Service, volume: Volume) -> bool:
     """Return whether the volume is an anonymous volume of one of the service's replicas, or will be when the service
     is scaled up from 0."""
-    if volume.spec.labels.get(SERVICE_LABEL) != service.spec.name:
+    if volume.spec.labels.get(OWNER_SERVICE_LABEL) != service.spec.name:
         return False
     tasks = [task for task in view.tasks_of_service(service.id) if task.desired_state < TaskState.REMOVE]
     if owner := replica_volumes.owner(view, volume):

@@ -8,14 +8,15 @@ from collections.abc import Iterator
 
 from manager.state import View
 from pyswarm.anonymous_volumes import (
+    OWNER_REPLICA_LABEL,
+    OWNER_SERVICE_LABEL,
     PATH_LABEL,
     RENEWED_LABEL,
-    REPLICA_LABEL,
-    SERVICE_LABEL,
     clean_path,
     generated_name,
     is_anonymous,
     mounts_of,
+    renewal_count,
 )
 from pyswarm.objects import Service, Task, Volume
 from pyswarm.specs import STACK_LABEL, Driver, VolumeSpec
@@ -31,8 +32,8 @@ def new_records(view: View, task: Task) -> Iterator[Volume]:
             continue
         labels = {
             STACK_LABEL: task.service_labels.get(STACK_LABEL, ""),
-            SERVICE_LABEL: task.service_name,
-            REPLICA_LABEL: str(task.slot or task.node_id),
+            OWNER_SERVICE_LABEL: task.service_name,
+            OWNER_REPLICA_LABEL: str(task.slot or task.node_id),
             PATH_LABEL: path,
         }
         if renewed := task.spec.container.labels.get(RENEWED_LABEL):
@@ -49,9 +50,9 @@ def of_service(view: View, service: Service, replica: str = "") -> list[Volume]:
     covered = {clean_path(mount.target) for mount in container.mounts if not is_anonymous(mount)}
     return [
         volume
-        for volume in view.anonymous_volumes(spec.name, replica)
+        for volume in view.inherited_volumes(spec.name, replica)
         if (labels := volume.spec.labels).get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
-        and labels.get(RENEWED_LABEL, "") >= container.labels.get(RENEWED_LABEL, "")
+        and renewal_count(labels) >= renewal_count(container.labels)
         and labels.get(PATH_LABEL, "/") not in {"/", *covered}
     ]
 
@@ -70,19 +71,19 @@ def of_replica(view: View, service: Service, slot: int, node_id: str) -> dict[st
             until = math.inf if live(task) else ended_at(task)
             last_use[mount.source] = max(until, last_use.get(mount.source, 0.0))
 
-    def rank(volume: Volume) -> tuple[str, float, float, str]:
-        renewed = volume.spec.labels.get(RENEWED_LABEL, "")
+    def rank(volume: Volume) -> tuple[int, float, float, str]:
+        renewed = renewal_count(volume.spec.labels)
         return renewed, last_use.get(volume.spec.name, 0.0), volume.meta.created_at, volume.id
 
     return {volume.spec.labels[PATH_LABEL]: volume.spec.name for volume in sorted(volumes, key=rank)}
 
 
 def owner(view: View, volume: Volume) -> tuple[Service, int] | None:
-    """Return the service and the slot number (0 in a global service) whose next task would mount a kept volume."""
+    """Return the service and the slot number (0 in a global service) whose next task would mount the volume."""
     labels = volume.spec.labels
-    service = view.by_name(Service, labels[SERVICE_LABEL]) if SERVICE_LABEL in labels else None
+    service = view.by_name(Service, labels[OWNER_SERVICE_LABEL]) if OWNER_SERVICE_LABEL in labels else None
     if service is None:
         return None
-    replica = labels.get(REPLICA_LABEL, "")
+    replica = labels.get(OWNER_REPLICA_LABEL, "")
     slot, node_id = (int(replica), "") if replica.isdecimal() else (0, replica)
     return (service, slot) if volume.spec.name in of_replica(view, service, slot, node_id).values() else None

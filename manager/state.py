@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Generic, Protocol, TypeVar, cast, overload
 
-from pyswarm.anonymous_volumes import REPLICA_LABEL, SERVICE_LABEL
+from pyswarm.anonymous_volumes import owner_key, owner_keys
 from pyswarm.clock import IdSource
 from pyswarm.objects import (
     KINDS,
@@ -105,14 +105,6 @@ def named_volumes(spec: TaskSpec) -> Iterable[str]:
     return [m.source for m in spec.container.mounts if m.type in ("volume", "cluster") and m.source]
 
 
-def _owner_keys(volume: Volume) -> Iterable[str]:
-    """Return the keys of a kept anonymous volume: `SERVICE/` and `SERVICE/REPLICA`."""
-    labels = volume.spec.labels
-    if SERVICE_LABEL not in labels:
-        return ()
-    return {f"{labels[SERVICE_LABEL]}/", f"{labels[SERVICE_LABEL]}/{labels.get(REPLICA_LABEL, '')}"}
-
-
 class Tables:
     """Objects by kind and id, with indexes. Mutable; owned by one `State`."""
 
@@ -137,7 +129,7 @@ class Tables:
         self.services_by_config = self._index(Service, lambda s: _ids(s.spec.task.container.configs))
         self.services_by_volume = self._index(Service, lambda s: named_volumes(s.spec.task))
         self.services_by_dependency = self._index(Service, lambda s: [d.service for d in s.spec.depends_on])
-        self.volumes_by_owner = self._index(Volume, _owner_keys)
+        self.volumes_by_owner = self._index(Volume, lambda volume: owner_keys(volume.spec.labels))
         self.revisions_by_stack = self._index(StackRevision, lambda revision: (revision.stack,))
         self.revisions_by_file = self._index(StackRevision, lambda revision: revision.files)
 
@@ -296,9 +288,9 @@ class View:
         """Return the services that mount the volume `name`, or per-slot volumes derived from it."""
         return self._tables.services_by_volume.get(name)
 
-    def anonymous_volumes(self, service_name: str, replica: str = "") -> list[Volume]:
-        """Return the anonymous volumes that were kept for a service, or for one of its replicas."""
-        return self._tables.volumes_by_owner.get(f"{service_name}/{replica}")
+    def inherited_volumes(self, service_name: str, replica: str = "") -> list[Volume]:
+        """Return the inherited volumes of a service, or of one of its replicas."""
+        return self._tables.volumes_by_owner.get(owner_key(service_name, replica))
 
     def revisions(self, stack: str) -> list[StackRevision]:
         """Return the stack's history, oldest first."""

@@ -1,14 +1,14 @@
 """Names the anonymous volumes that a replica keeps from one task to the next. Does no I/O.
 
 An anonymous volume starts as its task's own, and is deleted with it. Once a task of a Compose-style stack has written
-to it, the agent keeps it and reports that (`TaskStatus.written_volumes`). The managers then record it as an ordinary
-volume, and the replica's later tasks mount it by name (`Task.kept_volumes`)."""
+to it, it becomes an inherited volume: the agent reports it (`TaskStatus.written_volumes`), the managers record it as an
+ordinary volume, and the replica's later tasks mount it by name (`Task.inherited_volumes`)."""
 
 from __future__ import annotations
 
 import hashlib
 import posixpath
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -17,14 +17,14 @@ from pyswarm.specs import Mount
 if TYPE_CHECKING:
     from pyswarm.objects.tasks import Task
 
-SERVICE_LABEL = "pyswarm.anonymous-volume.service"
-"""On a kept volume and its mounts: the name of its service."""
-REPLICA_LABEL = "pyswarm.anonymous-volume.replica"
-"""On a kept volume: its slot number, or its node's id for a global service."""
+OWNER_SERVICE_LABEL = "pyswarm.anonymous-volume.service"
+"""On an inherited volume and its mounts: the name of its service."""
+OWNER_REPLICA_LABEL = "pyswarm.anonymous-volume.replica"
+"""On an inherited volume: its slot number, or its node's id for a global service."""
 PATH_LABEL = "pyswarm.anonymous-volume.path"
-"""On a kept volume: where it is mounted."""
+"""On an inherited volume: where it is mounted."""
 RENEWED_LABEL = "pyswarm.anonymous-volume.renewed"
-"""On a container and the volumes that it wrote: the time of the last `--renew-anon-volumes`, which sorts as text."""
+"""On a container and the volumes that it wrote: a counter that each `--renew-anon-volumes` raises."""
 DISCARD_LABEL = "pyswarm.anonymous-volume.discard"
 """On a container: its service has `keep_anonymous_volumes: false`."""
 
@@ -39,38 +39,63 @@ def generated_name(owner: str, path: str) -> str:
     return hashlib.sha256(f"{owner} {path}".encode()).hexdigest()
 
 
+def renewal_count(labels: Mapping[str, str]) -> int:
+    """Return the value of `RENEWED_LABEL` in a container's or a volume's labels, or 0 if it is missing or invalid."""
+    text = labels.get(RENEWED_LABEL, "")
+    return int(text) if text.isdecimal() and len(text) < 10 else 0
+
+
+def owner_key(service_name: str, replica: str = "") -> str:
+    """Return the index key of a service's inherited volumes, or of those of one replica."""
+    return f"{service_name}/{replica}"
+
+
+def owner_keys(labels: Mapping[str, str]) -> set[str]:
+    """Return the index keys of a volume with these labels. Only an inherited volume has any."""
+    if (service_name := labels.get(OWNER_SERVICE_LABEL)) is None:
+        return set()
+    return {owner_key(service_name), owner_key(service_name, labels.get(OWNER_REPLICA_LABEL, ""))}
+
+
+def uncovered_paths(image_volumes: Iterable[str], mounts: Iterable[Mount]) -> list[str]:
+    """Return the normalized paths of the image's volumes that no mount covers, sorted."""
+    return sorted(set(map(clean_path, image_volumes)) - {clean_path(mount.target) for mount in mounts})
+
+
+def writable_paths(image_volumes: Iterable[str], mounts: Sequence[Mount]) -> list[str]:
+    """Return the normalized paths of a container's writable anonymous volumes, including its image's, sorted."""
+    unnamed = {clean_path(mount.target) for mount in mounts if is_anonymous(mount) and not mount.read_only}
+    return sorted(unnamed.union(uncovered_paths(image_volumes, mounts)))
+
+
 def is_anonymous(mount: Mount) -> bool:
     return mount.type == "volume" and not mount.source
 
 
-def is_kept(mount: Mount) -> bool:
-    """Return whether `mounts_of` has given this mount the name of a kept volume."""
-    return SERVICE_LABEL in mount.volume_labels
+def is_inherited(mount: Mount) -> bool:
+    """Return whether `mounts_of` has given this mount the name of an inherited volume."""
+    return OWNER_SERVICE_LABEL in mount.volume_labels
 
 
 def mounts_of(task: Task) -> Sequence[Mount]:
-    """Return the task's mounts with the names of its kept volumes, including those that only its image declares."""
+    """Return the task's mounts with the names of its inherited volumes, including its image's."""
     mounts = task.spec.container.mounts
-    if not task.kept_volumes and not task.status.written_volumes:
+    if not task.inherited_volumes and not task.status.written_volumes:
         return mounts
     names = {path: generated_name(task.id, path) for path in task.status.written_volumes}
-    names.update(task.kept_volumes)
+    names.update(task.inherited_volumes)
 
     def with_name(mount: Mount) -> Mount:
         if not is_anonymous(mount) or not (name := names.get(clean_path(mount.target))):
             return mount
         return replace(
-            mount, source=name, volume_labels={**mount.volume_labels, SERVICE_LABEL: task.service_name}
+            mount, source=name, volume_labels={**mount.volume_labels, OWNER_SERVICE_LABEL: task.service_name}
         )
 
-    declared = sorted(names.keys() - {clean_path(mount.target) for mount in mounts})
+    declared = uncovered_paths(names, mounts)
     return [with_name(mount) for mount in (*mounts, *(Mount(target=path) for path in declared))]
 
 
 def unwritten_paths(task: Task) -> list[str]:
-    """Return the paths of the task's anonymous volumes that are not kept yet."""
-    mounts = {clean_path(mount.target): mount for mount in mounts_of(task)}
-    declared = set(map(clean_path, task.status.image_volumes)) - mounts.keys()
-    return sorted(
-        declared | {path for path, mount in mounts.items() if is_anonymous(mount) and not mount.read_only}
-    )
+    """Return the paths of the task's anonymous volumes that are not inherited volumes yet."""
+    return writable_paths(task.status.image_volumes, mounts_of(task))

@@ -132,7 +132,7 @@ class Feature:
         "0.4.0", "the proxy does not serve the web UI; with such a manager, it is refused"
     )
 
-    KEPT_ANONYMOUS_VOLUMES = _by_version(
+    INHERITED_VOLUMES = _by_version(
         "0.5.0", "its tasks' anonymous volumes go to the trash, and it gets no task that inherits one"
     )
     HELD_REPLICAS = Refused("0.5.0", "`docker stop` of a Compose-style replica is refused", Invalid)

@@ -54,4 +54,4 @@ def _nodes_keep_volumes(view: View, service: Service) -> bool:
     """Return whether every node that the service may use can keep anonymous volumes."""
     constraints = service.spec.task.placement.constraints
     nodes = (node for node in view.nodes() if node_matches(constraints, node))
-    return all(supports(node, Feature.KEPT_ANONYMOUS_VOLUMES) for node in nodes)
+    return all(supports(node, Feature.INHERITED_VOLUMES) for node in nodes)

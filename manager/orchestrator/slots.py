@@ -381,10 +381,10 @@ def _pass_on_volumes(context: ServiceContext, slot: Slot) -> None:
         unassigned = task.status.state < TaskState.ASSIGNED
         if not (unassigned or task.desired_state == TaskState.READY) or not context.clean(task):
             continue
-        kept = replica_volumes.of_replica(context.view, context.service, slot.number, slot.node_id)
-        if kept == task.kept_volumes:
+        inherited = replica_volumes.of_replica(context.view, context.service, slot.number, slot.node_id)
+        if inherited == task.inherited_volumes:
             continue
-        successor = replace(task, kept_volumes=kept, node_id=slot.node_id)
+        successor = replace(task, inherited_volumes=inherited, node_id=slot.node_id)
         if not unassigned:
             new = _blank(context, slot)
             successor = replace(

@@ -80,7 +80,7 @@ def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task
         endpoint=replace(service.spec.endpoint, ports=ports),
         desired_state=TaskState.READY,
         slot_volumes=service.spec.volumes_per_slot,
-        kept_volumes=replica_volumes.of_replica(view, service, slot, node_id),
+        inherited_volumes=replica_volumes.of_replica(view, service, slot, node_id),
         layer=service.id if workload_of(service.spec) is RUN else "",
         route_ports=route_ports.of_spec(service.routed_spec),
         tls_ports=route_ports.tls_of_spec(service.routed_spec),

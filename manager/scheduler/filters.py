@@ -73,7 +73,7 @@ class Static:
     """Whether the task mounts a bundle or a project volume."""
     encryption: EncryptionMode | None = None
     """The cluster's encryption mode, if the task is on an overlay network in a cluster with several nodes."""
-    kept_volumes: bool = False
+    inherited_volumes: bool = False
     """Whether the task has anonymous volumes that its replica keeps."""
 
 
@@ -149,7 +149,7 @@ def _static(task: Task, view: View) -> Static:
         FOLLOWS_AVAILABILITY.holds(task),
         any(map(is_project_mount, container.mounts)),
         view.encryption.send if shared else None,
-        kept_volumes=bool(task.kept_volumes or task.status.written_volumes),
+        inherited_volumes=bool(task.inherited_volumes or task.status.written_volumes),
     )
 
 
@@ -303,10 +303,10 @@ def socket(static: Static, node: Node) -> Reason | None:
     return None
 
 
-def kept_volumes(static: Static, node: Node) -> Reason | None:
+def inherited_volumes(static: Static, node: Node) -> Reason | None:
     """Keep a task off nodes that would give it empty volumes in place of those that it inherits."""
-    if static.kept_volumes and not supports(node, Feature.KEPT_ANONYMOUS_VOLUMES):
-        return _refusal(Code.KEPT_VOLUMES_UNSUPPORTED)
+    if static.inherited_volumes and not supports(node, Feature.INHERITED_VOLUMES):
+        return _refusal(Code.INHERITED_VOLUMES_UNSUPPORTED)
     return None
 
 
@@ -337,7 +337,7 @@ STATIC: tuple[Callable[[Static, Node], Reason | None], ...] = (
     devices,
     socket,
     project_files,
-    kept_volumes,
+    inherited_volumes,
 )
 
 

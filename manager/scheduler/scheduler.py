@@ -241,14 +241,14 @@ class Scheduler:
         another check. While a volume is being moved or restored, the task waits without a time limit.
 
         One of several replicas does not wait for anonymous volumes on a node that is down."""
-        if not (task.slot_volumes or task.kept_volumes) or not request.volumes:
+        if not (task.slot_volumes or task.inherited_volumes) or not request.volumes:
             return False
         if any((volume := self._homes.record(name)) and volume.move for name, _ in request.volumes):
             return False
         service = view.get(Service, task.service_id)
         if service is None:
             return False
-        if all(name in task.kept_volumes.values() for name, _ in request.volumes):
+        if all(name in task.inherited_volumes.values() for name, _ in request.volumes):
             return service.replicas > 1 and all(lost(view.node(home)) for _, home in request.volumes)
         move_after = service.spec.volumes_move_after
         if move_after is None or not task.slot_volumes:
@@ -318,7 +318,7 @@ class Scheduler:
 
 
 def _group(task: Task) -> object:
-    if not task.service_id or task.slot_volumes or task.kept_volumes:
+    if not task.service_id or task.slot_volumes or task.inherited_volumes:
         return task.id
     return (task.spec_version, task.endpoint)
 

@@ -23,7 +23,7 @@ from dataclasses import replace
 
 from manager import replica_volumes
 from manager.state import View
-from pyswarm.anonymous_volumes import is_kept, mounts_of
+from pyswarm.anonymous_volumes import is_inherited, mounts_of
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Service, Task, Volume, volume_name
 from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec
@@ -81,7 +81,7 @@ class Homes:
         record = known or Volume(id=self._view.new_id(), spec=self._spec(task, name, mount))
         if task.slot_volumes or record.node_id:  # its home is elsewhere: `volumes_move_after` has expired
             return replace(record, node_id=task.node_id, anywhere=False)
-        if known is not None and is_kept(mount):
+        if known is not None and is_inherited(mount):
             return replace(known, node_id=task.node_id, anywhere=False)
         if not writers(self._view, name):
             return None
@@ -198,10 +198,10 @@ def exclusive_volume(view: View, service: Service) -> str:
     """Return the name of a volume that only one of the service's tasks may use at a time, or "" if there is none.
 
     A volume qualifies if the service has a single replica and writes to it, or if each replica has its own volume
-    (`volumes_per_slot`, or a kept anonymous volume). A volume that several replicas already share does not qualify."""
+    (`volumes_per_slot`, or an inherited volume). A volume that several replicas already share does not qualify."""
     spec = service.spec
-    if kept := replica_volumes.of_service(view, service):
-        return min(volume.spec.name for volume in kept)
+    if inherited := replica_volumes.of_service(view, service):
+        return min(volume.spec.name for volume in inherited)
     if spec.mode.kind != "replicated" or (service.replicas > 1 and not spec.volumes_per_slot):
         return ""
     for mount in spec.task.container.mounts:

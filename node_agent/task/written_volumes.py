@@ -18,7 +18,7 @@ MAX_PAUSE = 60.0
 
 
 async def watch(assigned: AssignedTask, storage: StoragePort) -> None:
-    """Check a running task's anonymous volumes until all of them are kept."""
+    """Check a running task's anonymous volumes until it has written to all of them."""
     loop, pause = asyncio.get_running_loop(), MIN_PAUSE
     while _candidates(assigned):
         await asyncio.sleep(pause)

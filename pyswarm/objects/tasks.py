@@ -186,7 +186,7 @@ class Task(Message):
     unproven: bool = False
     """Whether the service declares no restart policy, and had never worked when this task was created. If the task
     exits with an error before it has worked, it is not restarted."""
-    kept_volumes: StrMap = field(default_factory=dict[str, str])
+    inherited_volumes: StrMap = field(default_factory=dict[str, str])
     """The names of the anonymous volumes that the task inherits from its replica's earlier tasks, by path."""
     held: bool = False
     """Whether a Docker client has stopped the task's slot (replica). Its restart policy then no longer applies."""

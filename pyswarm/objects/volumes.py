@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
-from pyswarm.anonymous_volumes import is_kept
+from pyswarm.anonymous_volumes import is_inherited
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.objects.tasks import Task
 from pyswarm.specs import Mount, VolumeSpec
@@ -149,4 +149,4 @@ def volume_name(task: Task, mount: Mount) -> str:
     volumes, and "" for a mount without a named volume."""
     if mount.type not in ("volume", "cluster") or not mount.source:
         return ""
-    return f"{mount.source}.{task.slot}" if task.slot_volumes and not is_kept(mount) else mount.source
+    return f"{mount.source}.{task.slot}" if task.slot_volumes and not is_inherited(mount) else mount.source

@@ -31,7 +31,7 @@ class Code(StrEnum):
     MISSING_DEVICE = auto()
     MISSING_DOCKER_SOCKET = auto()
     PROJECT_FILES_UNSUPPORTED = auto()
-    KEPT_VOLUMES_UNSUPPORTED = auto()
+    INHERITED_VOLUMES_UNSUPPORTED = auto()
     VOLUME_ELSEWHERE = auto()
     VOLUME_BUSY = auto()
     PREVIOUS_TASK_STOPPING = auto()

@@ -6,11 +6,10 @@ delete.
 
 from __future__ import annotations
 
-import posixpath
 import re
 from collections.abc import Callable, Collection, Iterable, Sequence
 
-from pyswarm.anonymous_volumes import SERVICE_LABEL, mounts_of
+from pyswarm.anonymous_volumes import OWNER_SERVICE_LABEL, mounts_of, writable_paths
 from pyswarm.compatibility import Feature, supports
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict
@@ -64,11 +63,8 @@ def kept_by_down(volume: Volume, declared: Collection[str] | None, external: Col
 def anonymous_paths(spec: ServiceSpec, tasks: Iterable[Task]) -> list[str]:
     """Return the paths at which the tasks of a service have anonymous volumes. The paths that the image
     declares with `VOLUME` come from the tasks' status."""
-    mounts = spec.task.container.mounts
-    declared = {posixpath.normpath(path) for task in tasks for path in task.status.image_volumes}
-    uncovered = declared - {posixpath.normpath(each.target) for each in mounts}
-    unnamed = (each for each in mounts if each.type == "volume" and not (each.source or each.read_only))
-    return sorted(uncovered | {each.target for each in unnamed})
+    declared = (path for task in tasks for path in task.status.image_volumes)
+    return writable_paths(declared, spec.task.container.mounts)
 
 
 def bound_paths(spec: ServiceSpec) -> list[str]:
@@ -170,7 +166,7 @@ def drain_notices(
     mounted = {mount.source for task in tasks if wanted(task) for mount in mounts_of(task)}
     for volume in (each for each in volumes if each.node_id == node.id):
         name, users = volume.spec.name, _users(volume, services)
-        if SERVICE_LABEL in volume.spec.labels and name not in mounted and volume.move is None:
+        if OWNER_SERVICE_LABEL in volume.spec.labels and name not in mounted and volume.move is None:
             users = ""  # an anonymous volume that was renewed, or whose replica is gone
         if volume.move is not None and users:
             notices.append(f"{users} moves to {hosts.get(volume.move.to, '?')}, with its volume {name}")
@@ -185,7 +181,7 @@ def drain_notices(
             )
     for service in services:
         service_tasks = [task for task in tasks if task.service_id == service.id and wanted(task)]
-        kept = keeps_anonymous_volumes(service.spec) and supports(node, Feature.KEPT_ANONYMOUS_VOLUMES)
+        kept = keeps_anonymous_volumes(service.spec) and supports(node, Feature.INHERITED_VOLUMES)
         if service_tasks and not kept and (paths := anonymous_paths(service.spec, service_tasks)):
             notices.append(
                 f"{service.spec.name} leaves its anonymous volume at {', '.join(paths)} in the trash of {host} "
@@ -218,7 +214,7 @@ def _per_node_project_paths(spec: ServiceSpec, volumes: Iterable[Volume]) -> lis
 def _users(volume: Volume, services: Iterable[Service]) -> str:
     """Return the names of the services that mount the volume, joined by commas."""
     source = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)
-    owner = volume.spec.labels.get(SERVICE_LABEL)
+    owner = volume.spec.labels.get(OWNER_SERVICE_LABEL)
     mounting = (
         s
         for s in services

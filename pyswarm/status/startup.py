@@ -5,8 +5,7 @@ a data directory, skips the import and serves what is there."""
 
 from __future__ import annotations
 
-import posixpath
-
+from pyswarm.anonymous_volumes import uncovered_paths
 from pyswarm.objects import Reason, Task, TaskState
 from pyswarm.specs import Mount
 from pyswarm.status.codes import Code
@@ -26,10 +25,7 @@ def has_unlimited_start(task: Task) -> bool:
     if not FINISHES_START_WITH_DATA.holds(task):
         return False
     mounts = task.spec.container.mounts
-    covered = {posixpath.normpath(mount.target) for mount in mounts}
-    return any(map(_stores_data, mounts)) or any(
-        posixpath.normpath(path) not in covered for path in task.status.image_volumes
-    )
+    return any(map(_stores_data, mounts)) or bool(uncovered_paths(task.status.image_volumes, mounts))
 
 
 def _stores_data(mount: Mount) -> bool:

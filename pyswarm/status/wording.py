@@ -90,8 +90,8 @@ TEXT: dict[str, Template] = {
     Code.MISSING_DEVICE: "without {device}",
     Code.MISSING_DOCKER_SOCKET: "without Docker's socket (managers have it, and workers labelled {label}=true)",
     Code.PROJECT_FILES_UNSUPPORTED: f"too old to mount a project's files (upgrade to {Feature.PROJECT_FILES.release})",
-    Code.KEPT_VOLUMES_UNSUPPORTED: (
-        f"too old to keep anonymous volumes (upgrade to {Feature.KEPT_ANONYMOUS_VOLUMES.release})"
+    Code.INHERITED_VOLUMES_UNSUPPORTED: (
+        f"too old to keep anonymous volumes (upgrade to {Feature.INHERITED_VOLUMES.release})"
     ),
     Code.VOLUME_ELSEWHERE: "not holding the volume {volume}",
     Code.VOLUME_BUSY: "still using the volume {volume} for a removed task",

@@ -66,14 +66,14 @@ def _expander(task: Task, node: Node, functions: Functions | None = None) -> Exp
 
 def expand_container(task: Task, node: Node) -> ContainerSpec:
     """Return the task's container spec with the templates in `hostname`, `env` and `mounts` expanded as in Swarm.
-    Per-slot volumes get the names for this task's slot, such as `data.2`, and kept anonymous volumes get theirs.
+    Per-slot volumes get the names for this task's slot, such as `data.2`, and inherited volumes get theirs.
     Raises Invalid, naming the field.
 
     Double braces are often meant for the program in the container, so they are left as plain text in two cases:
     anywhere in a standalone container, and in an environment variable from a Compose file that does not refer to
     `.Service`, `.Node` or `.Task`."""
     spec = task.spec.container
-    if task.slot_volumes or task.kept_volumes:
+    if task.slot_volumes or task.inherited_volumes:
         mounts = [replace(m, source=volume_name(task, m) or m.source) for m in mounts_of(task)]
         spec = replace(spec, mounts=tuple(mounts))
     if not EXPANDS_TEMPLATES.holds(task) or not any("{{" in text for text in _templates(spec)):

@@ -66,7 +66,7 @@ async def test_a_compose_name_yields_to_other_names_and_is_never_guessed(tmp_pat
 
 async def test_the_volume_filter_finds_the_user_of_a_kept_anonymous_volume(tmp_path):
     db = stack_service("shop_db")
-    tasks = replace(run(db, "first"), kept_volumes={"/data": "rows"}), run(db, "second", slot=2)
+    tasks = replace(run(db, "first"), inherited_volumes={"/data": "rows"}), run(db, "second", slot=2)
     async with rest_over(tmp_path, node("n1"), db, *tasks) as rest:
         rest.manager.played.answers["image.inspect"] = {}
         assert [each["Id"] for each in await rest("GET", "/containers/json", volume=["rows"])] == ["first"]

@@ -131,25 +131,27 @@ def test_only_a_single_replica_with_data_waits_for_a_dead_node(stage, replicas, 
 
 
 def test_renewal_starts_afresh_once_and_deletes_nothing(stage, monkeypatch):
-    def deployed(renew_at):
+    def deployed(renew):
         def change(spec):
             from_file = StackSpecs(stack="shop", services=(with_container(spec, labels={}),))
-            return with_renewal(from_file, [spec], renew_at).services[0]
+            return with_renewal(from_file, [spec], list(stage.view.volumes()) if renew else None).services[0]
 
         return change
 
     play(stage, "create db image=a:1")
     old = write(stage, running(stage)[0])
-    update(stage, monkeypatch, deployed(1000.0))
+    update(stage, monkeypatch, deployed(renew=True))
     (task,) = running(stage)
     assert mounted(task) == []
     assert not query.services_with_volume(stage.view, stage.view.by_name(Volume, old))
     new = write(stage, task)
-    update(stage, monkeypatch, deployed(None))
+    update(stage, monkeypatch, deployed(renew=False))
     assert running(stage)[0].id == task.id
     play(stage, "fail db.1")
     assert mounted(running(stage)[0]) == [(new, "/data")]
-    update(stage, monkeypatch, deployed(500.0))
+    update(stage, monkeypatch, lambda spec: with_container(spec, labels={}))  # as a rollback does
+    assert mounted(running(stage)[0]) == [(new, "/data")]
+    update(stage, monkeypatch, deployed(renew=True))
     assert mounted(running(stage)[0]) == []
 
 
@@ -170,7 +172,7 @@ def test_the_deploy_names_the_key_with_which_a_cache_opts_out(stage, monkeypatch
     assert "trash" in notices()
 
 
-def test_a_drain_moves_no_kept_volume_to_a_node_that_would_not_mount_it(stage):
+def test_a_drain_moves_no_inherited_volume_to_a_node_that_would_not_mount_it(stage):
     play(stage, "create db image=a:1")
     name = write(stage, running(stage)[0])
     stage._node("n2", lambda n: replace(n, description=replace(n.description, engine_version="0.4.0")))
