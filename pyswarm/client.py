@@ -84,6 +84,7 @@ from pyswarm.api import (
     methods,
 )
 from pyswarm.compatibility import Feature
+from pyswarm.container_ids import task_reference
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
 from pyswarm.objects import (
     Channel,
@@ -308,6 +309,7 @@ class Client:
 
     async def get(self, cls: type[ObjectT], ref: str) -> ObjectT:
         """Get an object by id, name or unique id prefix. Raises NotFound (`no such service: x`)."""
+        ref = task_reference(ref) if cls is Task else ref
         answer = await self._stub.unary(methods.GET, GetRequest(kind=_KIND[cls], ref=ref))
         return cast("ObjectT", unbox(answer))
 

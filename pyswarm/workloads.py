@@ -99,6 +99,8 @@ SECRETS_KEEP_OWNERS = _rule(
 )
 HAS_COMPOSE_NAMES = _rule("`container_name` and `PROJECT-SERVICE-N` name it on the Docker socket", STACK)
 
+HAS_DOCKER_ID = _rule("It has a 64-digit container id, and finds it in its mount table", STACK)
+
 STAYS_STOPPED = _rule("After `docker stop`, it stays stopped until `docker start`", STACK, RUN)
 
 STOPS_AFTER_DEPENDENTS = _rule("`stack rm` stops it after the services that depend on it", STACK)

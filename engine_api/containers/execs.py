@@ -244,7 +244,7 @@ def _exec_json(instance: Exec) -> dict[str, Any]:
         "OpenStderr": "stderr" in instance.streams,
         "OpenStdout": "stdout" in instance.streams,
         "CanRemove": False,
-        "ContainerID": instance.container.id,
+        "ContainerID": instance.container.docker_id,
         "DetachKeys": instance.keys,
         "Pid": 0,
     }

@@ -23,7 +23,7 @@ async def inspect(call: Call) -> web.Response:
     networks = {each.id: each for each in known}
     shown = view.inspect(container, networks, image)
     if container.service is None and container.task is not None:
-        # The container has its task's id, and `docker inspect TASK` asks for a container first.
+        # A task's id also names its container, and `docker inspect TASK` asks for a container first.
         shown = {**structs.task(container.task, networks), **shown}
     shown = dict(view.with_volume_sources(shown, call.backend.config.state_dir))
     shown["ExecIDs"] = call.request.app[execs.KEY].active_ids(container.id) or None

@@ -16,6 +16,7 @@ from engine_api.structs.fields import Json
 from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api.node_commands import ContainerReference
 from pyswarm.clock import rfc3339
+from pyswarm.container_ids import container_id
 from pyswarm.docker import human
 from pyswarm.docker.container_filters import Traits, meshed
 from pyswarm.docker.labels import of_container
@@ -51,7 +52,13 @@ class Container:
 
     @property
     def id(self) -> str:
+        """Return the id of the container's record, by which the managers and the nodes know it."""
         return self._record.id
+
+    @property
+    def docker_id(self) -> str:
+        """Return the id that Docker clients see. It starts with `id`."""
+        return container_id(record) if isinstance(record := self._record, Task) else record.id
 
     @property
     def name(self) -> str:
@@ -174,7 +181,7 @@ def filter_attributes(
     at = ports(container, image.get("Config") or {})
     attached = endpoints(container, networks)
     return Traits(
-        id=container.id,
+        id=container.docker_id,
         name=container.name,
         state=container.state,
         image=container.spec.container.image,
@@ -199,7 +206,7 @@ def summary(
     entrypoint, command = host_config.command_line(spec, image.get("Config") or {})
     attached = endpoints(container, networks)
     return {
-        "Id": container.id,
+        "Id": container.docker_id,
         "Names": [f"/{container.name}"],
         "Image": _image_without_digest(container),
         "ImageID": image_id(container, image),
@@ -386,7 +393,7 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
     published = _requested_ports(container)
     config = host_config.config(spec, image_config, _image_without_digest(container))
     shown = {
-        "Id": container.id,
+        "Id": container.docker_id,
         "Created": rfc3339(container.created),
         "Path": argv[0],
         "Args": argv[1:],
@@ -519,7 +526,7 @@ def stats(
     and `before` the previous one. Clients compute the CPU percentage by dividing the increase in the container's CPU
     time between the two by the increase in the system's."""
     return {
-        "id": container.id,
+        "id": container.docker_id,
         "name": f"/{container.name}",
         "read": rfc3339(use.timestamp),
         "preread": rfc3339(before.timestamp) if before is not None else NO_TIME,

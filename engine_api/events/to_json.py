@@ -229,11 +229,11 @@ def _volumes(container: Container, action: str, time: float) -> list[Message]:
 
 def membership(network: Network, container: Container) -> Mapping[str, str]:
     """Return the attributes of a network connect or disconnect event."""
-    return {"container": container.id, "name": network.spec.name, "type": network.spec.driver.name}
+    return {"container": container.docker_id, "name": network.spec.name, "type": network.spec.driver.name}
 
 
 def _mount_attributes(mount: Mount, container: Container, action: str) -> Mapping[str, str]:
-    attributes = {"container": container.id, "driver": "local"}
+    attributes = {"container": container.docker_id, "driver": "local"}
     if action == "unmount":
         return attributes
     return {
@@ -280,8 +280,8 @@ def container_message(
         **signal,
         **(extra or {}),
     }
-    event = message("container", action, container.id, attributes, time, "local")
-    return {"status": action, "id": container.id, "from": image, **event}
+    event = message("container", action, container.docker_id, attributes, time, "local")
+    return {"status": action, "id": container.docker_id, "from": image, **event}
 
 
 def message(

@@ -97,7 +97,7 @@ def _members(network: Network, all_containers: Iterable[Container]) -> dict[str,
     for container in all_containers:
         endpoint = endpoints(container, {network.id: network}).get(network.spec.name)
         if endpoint is not None and container.running:
-            members[container.id] = {
+            members[container.docker_id] = {
                 "Name": container.name,
                 "EndpointID": endpoint["EndpointID"],
                 "MacAddress": endpoint["MacAddress"],

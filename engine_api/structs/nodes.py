@@ -18,6 +18,7 @@ from engine_api.structs.fields import (
 )
 from engine_api.structs.services import port_json
 from engine_api.structs.tasks import amounts_json, generic_json, platform_json, task_spec
+from pyswarm.container_ids import container_id
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.objects import (
     Network,
@@ -38,7 +39,7 @@ def _task_status(task: Task) -> Struct:
         container = go_struct(
             "*swarm.ContainerStatus",
             {
-                "ContainerID": status.container_id,
+                "ContainerID": container_id(task) if status.container_id == task.id else status.container_id,
                 "PID": status.pid,
                 "ExitCode": container_state.exit_code(status),
             },

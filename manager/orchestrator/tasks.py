@@ -8,11 +8,12 @@ from dataclasses import replace
 
 from manager import replica_volumes
 from manager.state import View
+from pyswarm.container_ids import hexadecimal
 from pyswarm.objects import Meta, Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import TaskSpec
 from pyswarm.status import route_ports
 from pyswarm.status.tasks import PAUSED_UPDATE, lost
-from pyswarm.workloads import KEEPS_HOSTNAME, RUN, workload_of
+from pyswarm.workloads import HAS_DOCKER_ID, KEEPS_HOSTNAME, RUN, workload_of
 
 
 def paused(service: Service) -> bool:
@@ -41,7 +42,7 @@ def new_task(
     `slots.release` lets it start. `earlier` are the slot's tasks, oldest first."""
     return replace(
         blank_task(view, service, slot=slot, node_id=node_id),
-        id=view.new_id(),
+        id=hexadecimal(view.new_id()) if HAS_DOCKER_ID.holds(service.spec) else view.new_id(),
         meta=Meta(created_at=now, updated_at=now),
         status=TaskStatus(state=TaskState.NEW, timestamp=now, message="created"),
         job_iteration=iteration,

@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 import os
+import shutil
 import socket
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from node_agent.interfaces import BindMount, Paths
 from node_agent.network.plan import etc_hosts
 from node_agent.network.plan.interfaces import TaskPlan
 from node_agent.network.plan.resolv_conf import ResolvConf, host_resolv_file, parse_resolv, resolv_file
+from pyswarm.container_ids import container_id
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec
 
 _NAMES = ("hosts", "hostname", "resolv.conf")
+_DOCKER_LAYOUT = Path("docker/containers")
+"""Docker keeps these files in `docker/containers/ID`. Programs find their container's id by searching
+/proc/self/mountinfo for that path."""
 
 
 class ContainerFiles:
@@ -42,6 +48,9 @@ class ContainerFiles:
             resolv = host_resolv_file(spec, host) if bare else resolv_file(spec, host)
         directory = self._paths.task_run(task.id)
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        if (docker_id := container_id(task)) != task.id:
+            directory = directory / _DOCKER_LAYOUT / docker_id
+            directory.mkdir(parents=True, exist_ok=True)
         for file_name, text in zip(_NAMES, (hosts, name + "\n", resolv), strict=True):
             write(directory / file_name, text)
         return [
@@ -56,6 +65,8 @@ class ContainerFiles:
     def remove(self, task_id: str) -> None:
         for name in _NAMES:
             (self._paths.task_run(task_id) / name).unlink(missing_ok=True)
+        with suppress(FileNotFoundError):
+            shutil.rmtree(self._paths.task_run(task_id) / _DOCKER_LAYOUT.parent)
 
     def _host_resolv(self) -> ResolvConf:
         """Return the host's resolv.conf, rereading it if it has changed."""

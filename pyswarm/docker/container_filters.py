@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TypeVar
 
+from pyswarm.container_ids import container_id
 from pyswarm.docker.filters import by_key, met
 from pyswarm.docker.human import image
 from pyswarm.docker.labels import carries, of_container
@@ -59,7 +60,7 @@ def traits(task: Task, networks: Mapping[str, str]) -> Traits:
     """Return the attributes of a task's container that filters match against. `networks` maps network ids to names."""
     status, spec = task.status, task.spec.container
     return Traits(
-        id=task.layer or task.id,
+        id=task.layer or container_id(task),
         name=task.service_name if workload_of(task) is RUN else task.name,
         state=state(task),
         image=spec.image,

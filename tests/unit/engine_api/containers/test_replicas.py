@@ -1,13 +1,17 @@
 """The replicas of a Compose-style stack, as tools on the Docker socket address them."""
 
+import re
 from dataclasses import replace
 
+from manager.orchestrator.services import ServiceOrchestrator
+from node_agent.interfaces import Paths
+from node_agent.network.container_files import ContainerFiles
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL
 from pyswarm.objects import Meta, TaskState, TaskStatus
-from pyswarm.specs import STACK_LABEL
+from pyswarm.specs import STACK_LABEL, with_container
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.unit.rest_client import rest_over
-from tests.unit.rounds import node, service, tasks_of
+from tests.unit.rounds import Rounds, node, service, tasks_of
 
 
 def stack_service(name, container_name="", compose=True):
@@ -70,3 +74,28 @@ async def test_the_volume_filter_finds_the_user_of_a_kept_anonymous_volume(tmp_p
     async with rest_over(tmp_path, node("n1"), db, *tasks) as rest:
         rest.manager.played.answers["image.inspect"] = {}
         assert [each["Id"] for each in await rest("GET", "/containers/json", volume=["rows"])] == ["first"]
+
+
+async def test_a_container_finds_the_id_that_the_socket_shows_in_its_mounts(tmp_path):
+    proxy = stack_service("shop_proxy")
+    proxy = replace(proxy, spec=with_container(proxy.spec, network_mode="host"))
+    rounds = Rounds(ServiceOrchestrator())
+    rounds.put(node("n1"), proxy)
+    rounds.advance(1)
+    task, earlier = run(proxy, rounds.tasks(proxy)[0].id), run(proxy, "z" * 25, slot=2)
+    task = replace(task, spec=proxy.spec.task)
+    paths = Paths(state=tmp_path / "state", run=tmp_path / "run")
+    files = ContainerFiles(paths, tmp_path / "resolv.conf")
+    sources = " ".join(mount.source for mount in files.write(task, None, ""))
+    (own,) = re.findall("/docker/containers/([0-9a-f]{64})/hostname", sources)
+    files.remove(task.id)
+    assert not list(paths.task_run(task.id).iterdir())
+
+    async with rest_over(tmp_path, node("n1"), proxy, task, earlier) as rest:
+        rest.manager.played.answers["image.inspect"] = {}
+        assert {each["Id"] for each in await rest("GET", "/containers/json")} == {own, earlier.id}
+        assert (await rest("GET", f"/tasks/{task.id}"))["Status"]["ContainerStatus"]["ContainerID"] == own
+        for reference in (own, own[:40], task.id, task.id[:12]):
+            assert (await rest("GET", f"/containers/{reference}/json"))["Id"] == own
+            assert [each["Id"] for each in await rest("GET", "/containers/json", id=[reference])] == [own]
+        await rest("GET", f"/containers/{task.id.ljust(64, '0')}/json", status=404)

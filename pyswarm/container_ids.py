@@ -1,0 +1,38 @@
+"""Gives a task's container an id in Docker's form: 64 hexadecimal digits. Does no I/O.
+
+Tools such as docker-gen search their mount table for such an id, and compare it with the ids on the Docker socket. The
+id starts with the task's id, so a task's id and its prefixes also name the container."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+
+from pyswarm.clock import ID_LENGTH
+from pyswarm.objects import Task
+from pyswarm.workloads import HAS_DOCKER_ID
+
+_HEX_TASK_ID = re.compile(f"[0-9a-f]{{{ID_LENGTH}}}")
+_TO_HEX = str.maketrans("ghijklmnopqrstuvwxyz", "0123456789abcdef0123")
+
+
+def hexadecimal(new_id: str) -> str:
+    """Turn a new id into a task id that can start a container id. About 96 of its random bits remain."""
+    return new_id.translate(_TO_HEX)
+
+
+def container_id(task: Task) -> str:
+    """Return the id of a task's container. A task of 0.4.0 has no hexadecimal id, so its container keeps the task's."""
+    return _extended(task.id) if HAS_DOCKER_ID.holds(task) else task.id
+
+
+def task_reference(reference: str) -> str:
+    """Return the task's id if `reference` is a container's id or a long prefix of it, and otherwise `reference`."""
+    task_id = reference[:ID_LENGTH]
+    return task_id if _extended(task_id).startswith(reference) else reference
+
+
+def _extended(task_id: str) -> str:
+    if not _HEX_TASK_ID.fullmatch(task_id):
+        return task_id
+    return task_id + hashlib.sha256(task_id.encode()).hexdigest()[ID_LENGTH:]
