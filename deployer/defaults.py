@@ -13,7 +13,7 @@ from compose.convert import StackSpecs
 from deployer.loading import Stack
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL, PROJECT_LABEL
 from pyswarm.specs import IMAGE_LABEL, ServiceSpec, with_container
-from pyswarm.status.restarts import IMPLICIT_LABEL
+from pyswarm.status.restarts import IMPLICIT_LABEL, STEP
 from pyswarm.workloads import DEFAULTS_LABEL, STACK, workload_of
 
 _MAX_DNS_LABEL = 63
@@ -32,16 +32,26 @@ def applied(stack: Stack, running: Sequence[ServiceSpec]) -> StackSpecs:
         for spec in stack.specs.services
     )
     deployed = {spec.name: spec for spec in running}
-    marked = (_with_implicit_restart(spec, declared[spec.name], deployed.get(spec.name)) for spec in services)
+    steps = {
+        f"{stack.name}_{name}"
+        for service in declared.values()
+        for name, dependency in service.depends_on.items()
+        if dependency.condition == "service_completed_successfully"
+    }
+    marked = (
+        _with_implicit_restart(spec, declared[spec.name], deployed.get(spec.name), is_step=spec.name in steps)
+        for spec in services
+    )
     return replace(stack.specs, services=tuple(marked))
 
 
 def _with_implicit_restart(
-    spec: ServiceSpec, service: model.Service, deployed: ServiceSpec | None
+    spec: ServiceSpec, service: model.Service, deployed: ServiceSpec | None, *, is_step: bool
 ) -> ServiceSpec:
     """Mark a service that declares no restart policy. A service that was deployed without the mark gets it with its
     next change of image, command or environment, so that an unchanged deploy stays unchanged."""
-    if service.restart or service.deploy is not None or spec.mode.kind != "replicated":
+    follows_deploy = service.deploy is not None and (not is_step or service.deploy.restart_policy is not None)
+    if service.restart or follows_deploy or spec.mode.kind != "replicated":
         return spec
     if (
         deployed is not None
@@ -49,7 +59,7 @@ def _with_implicit_restart(
         and _program(deployed) == _program(spec)
     ):
         return spec
-    return replace(spec, labels={**spec.labels, IMPLICIT_LABEL: "true"})
+    return replace(spec, labels={**spec.labels, IMPLICIT_LABEL: STEP if is_step else "true"})
 
 
 def _program(spec: ServiceSpec) -> tuple[object, ...]:

@@ -184,8 +184,8 @@ class Task(Message):
     replica_hostname: str = ""
     """The default host name that the tasks of this slot (replica) share; "" if each task has its own."""
     unproven: bool = False
-    """Whether the service declares no restart policy, and had never worked when this task was created. If the task
-    exits with an error before it has worked, it is not restarted."""
+    """Whether the service declares no restart policy, and is a step or had never worked when this task was created.
+    `restarts.is_given_up` then decides whether it is restarted after an error."""
     inherited_volumes: StrMap = field(default_factory=dict[str, str])
     """The names of the anonymous volumes that the task inherits from its replica's earlier tasks, by path."""
     held: bool = False

@@ -8,7 +8,8 @@ The backoff resets once a task has run for at least a minute, and for at least t
 started. It also resets when the task is lost in a reboot. A successful exit is never a crash.
 
 A Compose file without `restart` does not say whether a service is a server or a step, such as a seed, that must not be
-repeated. Such a service is restarted after its own error only once it has worked."""
+repeated. Such a service is restarted after its own error only once it has worked. A service whose completion
+another service awaits is known to be a step, and is never restarted after its own error."""
 
 from __future__ import annotations
 
@@ -34,6 +35,8 @@ CRASHES = 5
 higher than `REJECTIONS`, because the task may crash only until another service has become ready."""
 IMPLICIT_LABEL = "pyswarm.implicit-restart"
 """Marks a service whose `on-failure` policy is a default, and not from its Compose file."""
+STEP = "step"
+"""The value of `IMPLICIT_LABEL` for a service that is awaited with `service_completed_successfully`."""
 _KILLED = (137, 143)
 """The exit codes after SIGKILL and SIGTERM, which come from outside the program."""
 
@@ -93,25 +96,25 @@ def _is_implicit(spec: ServiceSpec) -> bool:
 
 def is_unproven(service: Service, tasks: Iterable[Task]) -> bool:
     """Return `Task.unproven` for the next task of a service that has these tasks."""
-    return _is_implicit(service.spec) and not any(
+    if not _is_implicit(service.spec):
+        return False
+    return service.spec.labels[IMPLICIT_LABEL] == STEP or not any(
         _has_worked(task) or (task.spec_version == service.spec_version and not task.unproven)
         for task in tasks
     )
 
 
 def is_given_up(task: Task) -> bool:
-    """Return whether the task exited with an error although its service has never worked, and stays stopped.
+    """Return whether the task exited with an error and stays stopped, because its service is a step or has never worked.
 
     A service with a port or a domain is a server, which may only have started before a service that it needs. It gets
     `CRASHES` attempts."""
+    if not task.unproven or not _exited_with_error(task):
+        return False
+    if task.service_labels.get(IMPLICIT_LABEL) == STEP:
+        return True
     is_server = bool(task.endpoint.ports or task.route_ports)
-    attempts = task.backoff + 1
-    return (
-        task.unproven
-        and _exited_with_error(task)
-        and not _has_worked(task)
-        and attempts >= (CRASHES if is_server else 1)
-    )
+    return not _has_worked(task) and task.backoff + 1 >= (CRASHES if is_server else 1)
 
 
 def _exited_with_error(task: Task) -> bool:
@@ -122,11 +125,11 @@ def _exited_with_error(task: Task) -> bool:
 
 def _has_worked(task: Task) -> bool:
     """Return whether the task was healthy, served its domain or ran for `STABLE` seconds. So has a task that still
-    runs, or that ran until it was stopped, killed or lost."""
+    runs, or that ran until it was stopped, killed or lost. A task that completed is a step, and proves nothing."""
     ran, status = ran_for(task), task.status
-    if ran is None:
+    if ran is None or status.state == TaskState.COMPLETE:
         return False
-    if status.state != TaskState.COMPLETE and not _exited_with_error(task):
+    if not _exited_with_error(task):
         return True
     return ran >= STABLE or status.health == "healthy" or bool(task.route_ports or status.offline_restarts)
 

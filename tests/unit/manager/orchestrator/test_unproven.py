@@ -32,8 +32,8 @@ class Project(Stage):
 
 @pytest.fixture
 def spec_of(tmp_path):
-    def build(keys="", running=(), **form):
-        (file := tmp_path / "compose.yml").write_text(f"services: {{seed: {{image: app, {keys}}}}}")
+    def build(keys="", running=(), others="", **form):
+        (file := tmp_path / "compose.yml").write_text(f"services: {{seed: {{image: app, {keys}}}, {others}}}")
         return defaults.applied(load(file, **form or {"project_name": "app"}), running).services[0]
 
     return build
@@ -62,6 +62,7 @@ FOUR_CRASHES = "exit 1; tick 5s; exit 1; tick 10s; exit 1; tick 20s; exit 1"
         ("", "exit 1; force app_seed; tick 10s; exit 1", False),
         ("", "complete app_seed.1; update app_seed image=next; tick 10s; exit 1", False),
         ("", "exit 1; update app_seed restart.condition=any", True),
+        ("", "tick 2m; complete app_seed.1; update app_seed image=next; tick 10s; exit 1", False),
         ("", "exit 137", True),
         ("", "exit 1 health=healthy", True),
         ("", "tick 2m; exit 1", True),
@@ -77,6 +78,24 @@ FOUR_CRASHES = "exit 1; tick 5s; exit 1; tick 10s; exit 1; tick 20s; exit 1"
 )
 def test_an_error_is_final_until_the_service_has_worked(spec_of, keys, commands, runs):
     assert runs_after(spec_of(keys), commands) is runs
+
+
+@pytest.mark.parametrize(
+    ("keys", "commands", "runs"),
+    [
+        ("", "tick 20m; exit 1", False),
+        ("", "exit 1 health=healthy", False),
+        ("", "down n1; tick 20s; exit 1", False),
+        (PORT, "exit 1", False),
+        ("deploy: {resources: {limits: {pids: 50}}}", "tick 20m; exit 1", False),
+        ("", "tick 20m; exit 137", True),
+        ("restart: on-failure", "exit 1", True),
+        ("deploy: {restart_policy: {condition: on-failure}}", "exit 1", True),
+    ],
+)
+def test_an_awaited_step_is_not_repeated_however_late_it_fails(spec_of, keys, commands, runs):
+    web = "web: {image: app, depends_on: {seed: {condition: service_completed_successfully}}}"
+    assert runs_after(spec_of(keys, others=web), commands) is runs
 
 
 def test_a_swarm_stack_keeps_restarting(spec_of):
