@@ -25,7 +25,7 @@ def hold(tx: Transaction, service: Service, task_id: str) -> None:
         )
     context.shut_down(slot)
     for task in slot.tasks:
-        tx.put(replace(task, held=True))
+        tx.put(replace(task, held=True, held_by=tx.by))
 
 
 def release(tx: Transaction, service: Service, task_id: str) -> None:

@@ -40,6 +40,7 @@ from pyswarm.status.tasks import (
     ended_at,
     fits_nowhere,
     is_job,
+    last_made,
     ran_for,
     running,
 )
@@ -51,6 +52,8 @@ CRASH_LOOP_THRESHOLD = 3
 """The number of consecutive failures of one replica that count as a crash loop."""
 CRASH_WINDOW = 3600.0
 """A replica that runs for a while between its crashes is reported if that many fall within these seconds."""
+LONG_HOLD = 3600.0
+"""A replica that `docker stop` has kept stopped for these seconds is reported. Backup tools cause shorter stops."""
 TEMPORARY_CONTEXT = 2 * 86_400.0
 """A context that is valid for fewer seconds is meant to expire, which is not reported."""
 _CHECKS: Mapping[str, Topic] = {
@@ -93,6 +96,7 @@ def find(
         *_domain_problems(view, reports, cluster),
         *_update_problems(view),
         *_missed_runs(view, cluster),
+        *_long_holds(view, cluster),
         *_expiring_contexts(view, now),
     )
     return {problem.key: problem for problem in found}
@@ -186,6 +190,19 @@ def _missed_runs(view: View, cluster: Cluster) -> Iterator[Problem]:
                 service.spec.labels.get(STACK_LABEL, ""),
             )
             yield Problem(f"service/{service.id}/missed", _notice("service", title, answer, stack))
+
+
+def _long_holds(view: View, cluster: Cluster) -> Iterator[Problem]:
+    for service in view.services():
+        tasks = view.tasks_of_service(service.id)
+        if service.pending_delete or service.spec.stopped or not any(task.held for task in tasks):
+            continue
+        newest = filter(None, map(last_made, by_slot(tasks)))
+        if any(task.held and cluster.now - ended_at(task) >= LONG_HOLD for task in newest):
+            answer = diagnosis.service(service, replace(cluster, tasks=tasks))
+            title = f"Service {service.spec.name} has a stopped replica"
+            notice = _notice("service", title, answer, service.spec.labels.get(STACK_LABEL, ""))
+            yield Problem(f"service/{service.id}/held", None if answer.well else notice)
 
 
 def _expiring_contexts(view: View, now: float) -> Iterator[Problem]:

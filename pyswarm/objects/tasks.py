@@ -190,6 +190,8 @@ class Task(Message):
     """The names of the anonymous volumes that the task inherits from its replica's earlier tasks, by path."""
     held: bool = False
     """Whether a Docker client has stopped the task's slot (replica). Its restart policy then no longer applies."""
+    held_by: str = ""
+    """The name of the user who stopped the slot, if it is known."""
 
     @property
     def short_id(self) -> str:

@@ -105,7 +105,7 @@ def is_unproven(service: Service, tasks: Iterable[Task]) -> bool:
 
 
 def is_given_up(task: Task) -> bool:
-    """Return whether the task exited with an error and stays stopped, because its service is a step or has never worked.
+    """Return whether the task exited with an error and stays stopped: its service is a step, or has never worked.
 
     A service with a port or a domain is a server, which may only have started before a service that it needs. It gets
     `CRASHES` attempts."""

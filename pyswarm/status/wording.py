@@ -160,7 +160,9 @@ TEXT: dict[str, Template] = {
     Code.STOPPED: lambda fields: fields["message"] or f"exit code {fields['exit_code']}",
     Code.EVICTED: "the task was removed from its node, and its restart policy allows no replacement",
     # Services and jobs.
-    Code.HELD: "stopped through the Docker socket, until it is started again",
+    Code.HELD: lambda fields: (
+        f"stopped by {fields['user'] or 'a client'} through the Docker socket, until it is started again"
+    ),
     Code.NOT_RESTARTED: "{task}: {cause}",
     Code.LAST_RUN_FAILED: "the last run failed: {cause}",
     Code.RUN_TIMED_OUT: "it was stopped at its timeout of {seconds} s",
@@ -375,7 +377,9 @@ ADVICE: Mapping[str, Template] = {
     Code.NODE_DOWN: _START_NODES,
     Code.NODE_DISCONNECTED: _START_NODES,
     Code.NODE_NOT_READY: _START_NODES,
-    Code.HELD: "If no backup or other tool needs it stopped, start it with `docker start`, or deploy the stack again.",
+    Code.HELD: (
+        "If no backup or other tool needs it stopped, run `docker start {container}`, or deploy the stack again."
+    ),
     Code.DEPENDENCY_NOT_DEPLOYED: "Deploy {service}, or remove it from `depends_on`.",
     Code.PORT_IN_USE: "Stop the program that uses the port, or publish another port.",
     Code.PROXY_NOT_INSTALLED: "Install HAProxy on the node with `pyswarm doctor --fix`.",

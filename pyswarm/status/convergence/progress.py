@@ -292,7 +292,9 @@ def _with_verdict(snapshot: _Snapshot, base: Progress, rolling_back: bool) -> Pr
     )
     if dead is not None and base.running < base.desired:
         cause = end_reason(dead) if dead.status.state in SELF_ENDED else reason(Code.EVICTED)
-        failure = reason(Code.NOT_RESTARTED, reason(Code.HELD) if dead.held else cause, task=_name(dead))
+        if dead.held:
+            cause = reason(Code.HELD, user=dead.held_by, container=dead.name)
+        failure = reason(Code.NOT_RESTARTED, cause, task=_name(dead))
         return replace(base, verdict="failed", why=failure.text, failure=failure, failing_task=dead.id)
     for task in snapshot.tasks:
         if (failure := startup.missing_check(task)) and snapshot.up_to_date(task):

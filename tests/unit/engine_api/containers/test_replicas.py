@@ -1,13 +1,16 @@
 """The replicas of a Compose-style stack, as tools on the Docker socket address them."""
 
+import asyncio
 import re
 from dataclasses import replace
 
 from manager.orchestrator.services import ServiceOrchestrator
 from node_agent.interfaces import Paths
 from node_agent.network.container_files import ContainerFiles
+from pyswarm.api.node_commands import StopLike
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL
-from pyswarm.objects import Meta, TaskState, TaskStatus
+from pyswarm.errors import Unavailable
+from pyswarm.objects import Meta, Task, TaskState, TaskStatus
 from pyswarm.specs import STACK_LABEL, with_container
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.unit.rest_client import rest_over
@@ -99,3 +102,43 @@ async def test_a_container_finds_the_id_that_the_socket_shows_in_its_mounts(tmp_
             assert (await rest("GET", f"/containers/{reference}/json"))["Id"] == own
             assert [each["Id"] for each in await rest("GET", "/containers/json", id=[reference])] == [own]
         await rest("GET", f"/containers/{task.id.ljust(64, '0')}/json", status=404)
+
+
+async def test_a_replica_stays_stopped_between_stop_and_start(tmp_path):
+    db = stack_service("shop_db", "db")
+    first = run(db, "first")
+    async with rest_over(tmp_path, node("n1"), db, first) as rest:
+        manager = rest.manager
+
+        async def as_agent(request, is_assigned, **status):
+            """Send a request, and report a status for the task that it waits for."""
+            pending = asyncio.create_task(rest("POST", f"/containers/db/{request}", status=204))
+            task = await asyncio.to_thread(
+                manager.wait_for, lambda view: next(filter(is_assigned, view.tasks()), None)
+            )
+            assert not pending.done()
+            manager.report(task, replace(task.status, container_id=task.id, **status))
+            await pending
+            return task
+
+        manager.played.answers[StopLike.verb] = Unavailable("the node is down")
+        await rest("POST", "/containers/db/stop", status=503)
+        assert not manager.objects(lambda view: view.get(Task, "first")).held
+
+        manager.played.answers |= {StopLike.verb: {}, "image.inspect": {}}
+        held = await as_agent("stop", lambda task: task.held, state=TaskState.SHUTDOWN, exit_code=0)
+        assert held.desired_state == TaskState.SHUTDOWN
+        await rest("POST", "/containers/db/stop", status=304)
+        assert await rest("GET", "/containers/json") == []
+
+        second = await as_agent("start", lambda task: not task.held, state=TaskState.RUNNING, started_at=2.0)
+        assert (await rest("GET", "/containers/db/json"))["Name"] == f"/{second.name}"
+        for request in ("start", "stop"):  # the stopped container's id does not reach its successor
+            await rest("POST", f"/containers/first/{request}", status=304)
+
+
+async def test_start_refuses_a_replica_that_ended_by_itself(tmp_path):
+    db = stack_service("shop_db", "db")
+    async with rest_over(tmp_path, node("n1"), db, run(db, "first", TaskState.FAILED)) as rest:
+        refused = await rest("POST", "/containers/db/start", status=409)
+        assert "starts its containers automatically" in refused["message"]

@@ -6,6 +6,7 @@ import pytest
 
 from manager.changes import desired, holds
 from manager.changes.retry import retry_failed
+from manager.notifications import problems
 from manager.orchestrator.reaper import TaskReaper
 from manager.orchestrator.services import ServiceOrchestrator
 from manager.planner import Transaction
@@ -30,6 +31,7 @@ class Stack(Rounds):
 
     def request(self, change):
         tx = Transaction(self.state, self.now)
+        tx.by = "ada"
         change(tx, self.get(self.db))
         for changed in tx.changes:
             self.note(changed)
@@ -64,10 +66,27 @@ def test_a_held_replica_stays_stopped_until_it_is_released(release):
     answer = diagnosis.service(
         stack.db, diagnosis.Cluster(known=known, tasks=stack.tasks(stack.db), now=stack.now)
     )
-    assert "db.1: stopped through the Docker socket" in answer.summary
-    assert "docker start" in answer.todo[0]
+    assert "db.1: stopped by ada through the Docker socket" in answer.summary
+    assert f"`docker start {stack.first.name}`" in answer.todo[0]
     stack.request(release)
     assert stack.live_slots() == [1, 2]
+
+
+def test_only_a_long_hold_causes_a_notification():
+    stack = Stack()
+    stack.hold()
+    stack.set_state(stack.first, state=TaskState.SHUTDOWN)
+
+    def notices_after(seconds):
+        found = problems.find(stack.view, {}, stack.now + seconds).values()
+        return [problem.notice for problem in found if problem.notice]
+
+    assert not notices_after(600)
+    (notice,) = notices_after(problems.LONG_HOLD + 1)
+    assert notice.title == "Service db has a stopped replica"
+    assert "stopped by ada" in notice.body and f"docker start {stack.first.name}" in notice.body
+    stack.request(holds.release_all)
+    assert not notices_after(problems.LONG_HOLD + 1)
 
 
 def test_a_hold_cancels_a_pending_restart():
