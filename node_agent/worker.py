@@ -37,6 +37,7 @@ from node_agent.task.supervisor import Supervisor
 from node_agent.threads import in_thread
 from pyswarm.clock import Clock
 from pyswarm.concurrency import until_first
+from pyswarm.container_ids import task_reference
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import (
     Assignments,
@@ -557,7 +558,7 @@ class Worker:
                 if kind == "service"
                 else (task.id, task.name, task.layer, task.service_name if workload_of(task) is RUN else "")
             )
-            if name in names and supervisor.running:
+            if (name in names or task_reference(name) == task.id) and supervisor.running:
                 return supervisor
         raise Invalid(
             f"{mode}: cannot share that namespace, because its container is not running on this node: place both "
