@@ -21,7 +21,7 @@ from manager.dispatcher.task_dependencies import (
     is_dispatched,
     preflight_successors,
 )
-from manager.routing.members import ingress_network, serves_ingress
+from manager.routing.members import ingress_network, name_ownership, serves_ingress
 from manager.routing.proxy_nodes import runs_proxy
 from manager.state import Changed, View
 from pyswarm.objects import (
@@ -329,7 +329,11 @@ class Tracker:
         self._services.setdefault(change.obj.id, {})
         if before is not None and after is not None:
             same_networks = before.spec.task.networks == after.spec.task.networks
-            if before.endpoint == after.endpoint and same_networks:
+            if (
+                before.endpoint == after.endpoint
+                and same_networks
+                and name_ownership(before) == name_ownership(after)
+            ):
                 return
         for service in (before, after):
             if service is not None:

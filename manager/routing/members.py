@@ -7,6 +7,7 @@ every VIP before it gets its stop signal. A starting task may be a fallback for 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from manager.state import View
 from pyswarm.docker.gotemplate import Template
@@ -29,7 +30,7 @@ from pyswarm.status import startup
 from pyswarm.status.tasks import holds_resources, running, wanted
 from pyswarm.validation.constraints import node_matches
 from pyswarm.validation.templating import task_context
-from pyswarm.workloads import DEPENDS_ON_HEALTH, REACHABLE_WHILE_STARTING
+from pyswarm.workloads import DEPENDS_ON_HEALTH, OWNS_SERVICE_NAME, REACHABLE_WHILE_STARTING
 
 
 def healthy(task: Task) -> bool:
@@ -133,6 +134,23 @@ def _vips_on(service: Service, network_id: str) -> tuple[str, str]:
     return _by_family(vip.addr for vip in vips if vip.network_id == network_id)
 
 
+class NameOwnership(NamedTuple):
+    """The part of a service's `ServiceEntry` that depends on neither its endpoint nor its networks."""
+
+    owns_name: bool = False
+    single_replica: bool = False
+    hostname: str = ""
+
+
+def name_ownership(service: Service) -> NameOwnership:
+    spec = service.spec
+    if not OWNS_SERVICE_NAME.holds(spec):
+        return NameOwnership()
+    hostname = spec.task.container.hostname
+    single = spec.mode.kind == "replicated" and spec.mode.replicas <= 1
+    return NameOwnership(owns_name=True, single_replica=single, hostname="" if "{{" in hostname else hostname)
+
+
 def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
     endpoint = service.endpoint
     if endpoint is None:
@@ -142,9 +160,15 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
     if mode == "vip" and not vip:
         return None
     names: dict[str, None] = {} if network.spec.ingress else {service.spec.name: None}
+    static: list[str] = []
     for attachment in service.spec.task.networks:
         if attachment.target == network.id:
             names.update(dict.fromkeys(attachment.aliases))
+            static += map(_without_prefix, attachment.addresses)
+    owns_name, single, hostname = name_ownership(service) if names else NameOwnership()
+    stable = (
+        {":" in address: address for address in (vip, vip6, *static) if address} if single and vip else {}
+    )
     return ServiceEntry(
         service_id=service.id,
         name=service.spec.name,
@@ -153,6 +177,9 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
         vip6=vip6,
         names=tuple(names),
         stack=service.spec.labels.get(STACK_LABEL, ""),
+        resolves_to_self=owns_name,
+        replica_addresses=tuple(stable.values()),
+        replica_hostname=hostname if stable else "",
     )
 
 

@@ -64,13 +64,16 @@ class StaleConnections:
         """Maps a UDP destination, as (address, port or 0 for any port), to the backends that are still valid for it."""
         self._removed_backends: set[tuple[str, int]] = set()
         """The backends that were removed from a published UDP port, as (address, published port)."""
+        self._sources: set[str] = set()
+        """The task addresses that are no longer translated to a VIP. Packets to the VIP would count as replies to
+        their UDP flows, and never reach the replica's next task."""
         self._ports: set[int] = set()
         """The host's UDP ports whose destination has changed."""
         self._gone: set[str] = set()
         """The addresses of tasks that are gone."""
 
     def __bool__(self) -> bool:
-        return bool(self._targets or self._ports or self._gone)
+        return bool(self._targets or self._sources or self._ports or self._gone)
 
     def note(self, old: Plans, new: Plans) -> None:
         """Record which connections become stale when the network plans change from `old` to `new`.
@@ -86,6 +89,7 @@ class StaleConnections:
             port for port in before.keys() | after.keys() if before.get(port) != after.get(port)
         )
         for was, now in changed_networks(old, new):
+            self._sources.update(address for address, _ in was.sources.items() - now.sources.items())
             self._gone |= was.reachable
             self._gone -= now.reachable
 
@@ -98,12 +102,13 @@ class StaleConnections:
         """
         targets, self._targets = self._targets, {}
         removed, self._removed_backends = self._removed_backends, set()
+        sources, self._sources = self._sources, set()
         ports, self._ports = self._ports, set()
         gone, self._gone = sorted(self._gone), set()
-        for family in sorted({family_of(key[0]) for key in targets}):
+        for family in sorted({*(family_of(key[0]) for key in targets), *map(family_of, sources)}):
             found = fabric.table.connections(_UDP, family)
             outbound = [c for c in found if (c.source, c.source_port) in removed]
-            fabric.table.delete([c for c in found if _is_stale(targets, c)] + outbound)
+            fabric.table.delete([c for c in found if _is_stale(targets, c) or c.source in sources] + outbound)
             if outbound:
                 _delete_on_host(host.table, family, outbound)
         if ports:

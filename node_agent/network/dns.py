@@ -187,14 +187,16 @@ def answer(query: Query, zones: Sequence[Zone], rotation: int, limit: int, stack
     none of the zones, so that the query must be forwarded.
 
     `stack` is the stack that the task belongs to. The addresses in the answer are rotated by `rotation` positions, to
-    spread the load of clients that always use the first address. `limit` is the maximum size of the response.
+    spread the load of clients that always use the first address; only a zone's `first` addresses stay in front. `limit`
+    is the maximum size of the response.
     """
     addresses = lookup(zones, query.name, stack)
     if addresses is not None:
         wanted = [a for a in addresses if query.type in ((AAAA, ANY) if ":" in a else (A, ANY))]
         if len(wanted) > 1:
             start = rotation % len(wanted)
-            wanted = wanted[start:] + wanted[:start]
+            first = {address for zone in zones for address in zone.first}
+            wanted = sorted(wanted[start:] + wanted[:start], key=lambda address: address not in first)
         return response(query, NOERROR, [address_record(a) for a in wanted], limit=limit)
     if query.type in (PTR, ANY) and (address := reverse_address(query.name)):
         name = reverse_lookup(zones, address)

@@ -44,6 +44,7 @@ def fabric_base(node: Node) -> str:
     - Only connections to a published port may come in through the transit.
     - If an external client's address lies in the subnet of the task that it connects to, it is masqueraded as the
       bridge's address, because the task's replies would not reach the client otherwise.
+    - This node's tasks see a single replica's connections come from the address that its name resolves to.
     - A network's gateway address leads to the host, as with Docker's bridges.
     - Only a current backend keeps a published UDP port as the source port of an outbound flow. The peer's packets to
       that port count as replies to such a flow, so they bypass load balancing.
@@ -55,6 +56,7 @@ def fabric_base(node: Node) -> str:
     return f"""
 table ip {FABRIC_TABLE} {{
   map vips {{ type ifname . ipv4_addr : verdict; }}
+  map sources {{ type ifname . ipv4_addr : ipv4_addr; }}
   map frontends {{ type ipv4_addr . inet_proto . inet_service : verdict; }}
   map proxied {{ type ipv4_addr . inet_service : ipv4_addr . inet_service; }}
   map peers {{ type ifname . ether_addr : mark; }}
@@ -109,6 +111,7 @@ table ip {FABRIC_TABLE} {{
     ct status dnat oifname . ip saddr . ip daddr @own masquerade
     {from_proxy} oifname . ip daddr . ip daddr != @own snat to {node.proxy_source}
     ct mark != 0 oifname . ip saddr @subnets masquerade
+    oifname . ip daddr . ip daddr @own snat to oifname . ip saddr map @sources
     oifname "{TRANSIT}" udp sport @udp_ports ip saddr != @udp_backends masquerade random
     oifname "{TRANSIT}" ip saddr != {node.fabric_address} masquerade
   }}
@@ -125,6 +128,7 @@ def fabric6_base() -> str:
     return f"""
 table ip6 {FABRIC_TABLE} {{
   map vips {{ type ifname . ipv6_addr : verdict; }}
+  map sources {{ type ifname . ipv6_addr : ipv6_addr; }}
   map frontends {{ type ipv6_addr . inet_proto . inet_service : verdict; }}
   set own {{ type ifname . ipv6_addr . ipv6_addr; }}
   set lost {{ type ifname . ipv6_addr; }}
@@ -160,6 +164,7 @@ table ip6 {FABRIC_TABLE} {{
   chain hide {{
     type nat hook postrouting priority 100; policy accept;
     ct status dnat oifname . ip6 saddr . ip6 daddr @own masquerade
+    oifname . ip6 daddr . ip6 daddr @own snat to oifname . ip6 saddr map @sources
     oifname "{TRANSIT}" udp sport @udp_ports ip6 saddr != @udp_backends masquerade random
     oifname "{TRANSIT}" masquerade
   }}

@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import errno
+import select
 import socket
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -73,6 +75,66 @@ async def test_two_machines_share_a_network(lab: Lab) -> None:
         net.remove("web1")
         await one.call("apply", tables(net), (), by_id(tasks["client"], tasks["web1"]))
         assert one.in_task("client", lambda: {tcp(vip) for _ in range(10)}) == {f"web2 {client}"}
+
+
+@pytest.mark.parametrize("family", [socket.AF_INET, socket.AF_INET6])
+async def test_a_single_replica_connects_from_its_vip_through_an_update(lab: Lab, family) -> None:
+    one, two = lab.machines
+    net = Net("n1", 4097, "10.0.1.0/24", ipv6=True, subnet6="fd00:1::/64")
+    net.service("front", 2)
+    net.service("server", 3)
+    net.services = [
+        replace(s, resolves_to_self=True, replica_addresses=(s.vip, s.vip6)) for s in net.services
+    ]
+    front, server = (s.vip if family == socket.AF_INET else s.vip6 for s in net.services)
+    places = {"server": one, "old": one, "new": two}
+    for number, (name, machine) in enumerate(places.items(), 10):
+        net.member(name, "server" if name == "server" else "front", machine, number, healthy=name != "new")
+        net.member6(name, number)
+    tasks = {name: task(name, net) for name in places}
+
+    async def apply() -> None:
+        for machine in (one, two):
+            await machine.call(
+                "apply", tables(net), (), {n: t for n, t in tasks.items() if places[n] is machine}
+            )
+
+    def bound(name: str, kind: socket.SocketKind) -> socket.socket:
+        item = stack.enter_context(places[name].in_task(name, lambda: socket.socket(family, kind)))
+        item.settimeout(10)
+        item.bind((own[name], 7000))
+        return item
+
+    await apply()
+    own = {}
+    for name, machine in places.items():
+        await machine.call("attach", tasks[name])
+        member = next(m for m in net.members if m.task_id == name)
+        own[name] = member.address if family == socket.AF_INET else member.address6
+    with contextlib.ExitStack() as stack:
+        listener = bound("server", socket.SOCK_STREAM)
+        listener.listen()
+        for name in ("old", "new"):  # at the same time, and from the same port
+            client = bound(name, socket.SOCK_STREAM)
+            client.connect((server, 7000))
+            accepted, caller = listener.accept()
+            stack.enter_context(accepted).sendall(name.encode())
+            assert (caller[0], client.recv(10)) == (front, name.encode())
+
+        gossip = {name: bound(name, socket.SOCK_DGRAM) for name in places}
+        gossip["old"].sendto(b"hello", (server, 7000))
+        assert gossip["server"].recvfrom(10)[1][:2] == (front, 7000)
+        net.remove("old")
+        net.set_health("new", True)
+        await apply()
+
+        def reaches_new_task() -> bool:
+            gossip["server"].sendto(b"hello", (front, 7000))
+            return bool(select.select([gossip["new"]], [], [], 0.1)[0])
+
+        until(reaches_new_task)
+        assert gossip["new"].recvfrom(10)[1][0] == server
+    assert await one.call("repair") == []
 
 
 async def test_connections_between_machines_do_not_fill_their_conntrack_tables(lab: Lab) -> None:

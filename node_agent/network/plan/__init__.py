@@ -11,6 +11,8 @@ rules for VIPs and published ports are written once per node: attaching a task n
   of the service. Bridged replies pass through connection tracking (br_netfilter, enabled only in the fabric) and
   are translated back, so tasks see the client's real address. Without a healthy task, the fabric refuses the
   connection.
+- The connections of a Compose-style service with one replica get its VIP as their source (SNAT). The server's node
+  translates them, because the server's replies to a VIP never leave that node's bridge.
 - For a published port, the host forwards the connection (DNAT) to the fabric's end of the transit, and the fabric
   forwards it to a task. The client's address is preserved, even if the task is on another node. In that case the
   packets are sent to the other node's bridge (`node_mac`). The other node records which node the connection

@@ -83,6 +83,8 @@ class NetworkPlan:
     """The IPv6 rules, which are in a separate table."""
     targets: Mapping[str, tuple[str, ...]] = field(default_factory=dict[str, tuple[str, ...]])
     """Maps each VIP to its valid backends. Connections to other backends are stale."""
+    sources: Mapping[str, str] = field(default_factory=dict[str, str])
+    """Maps a single replica's task address to the address from which this node's tasks see it connect."""
     reachable: frozenset[str] = frozenset()
     """The addresses of the network's tasks, except those on nodes that are down."""
     encrypted: bool = False
@@ -170,11 +172,12 @@ def plan_network(
     index = (1 << 26) + network.vni if network.vni else (1 << 29) + int(short_hash(network.id)[:6], 16)
     members = by_address(table.members)
     targets = _vip_targets(table, members, unreachable)
+    sources = _sources(table, members)
     closed = network.spec.internal or network.spec.ingress
     egress = {} if closed else {f'"{name}"': ""}
     gateways = () if closed else [p.gateway for p in network.pools if p.gateway and is_v4(p.gateway)]
     refused = [*gone, *(member.address for member in members if member.lost)]
-    services = _services(targets, members, refused, node, name, v4=True)
+    services = _services(targets, sources, members, refused, node, name, v4=True)
     peers = _peers(table, node, ingress) if network.spec.ingress else frozenset[Peer]()
     plan = NetworkPlan(
         network_id=network.id,
@@ -190,10 +193,13 @@ def plan_network(
         forwards=_forwards(table, node, members),
         peers=peers,
         targets=targets,
+        sources=sources,
         reachable=frozenset(member.address for member in members if not member.lost),
         encrypted=network.spec.encrypted,
         tunnel_ends={end.node_addr: end.key for end in table.tunnel_ends},
-        rules6=_services(targets, members, refused, node, name, v4=False).with_elements(egress=egress)
+        rules6=_services(targets, sources, members, refused, node, name, v4=False).with_elements(
+            egress=egress
+        )
         if network.spec.enable_ipv6
         else Ruleset(),
         rules=services.with_elements(
@@ -293,8 +299,22 @@ def _vip_targets(
     }
 
 
+def _sources(table: NetworkTable, members: Sequence[Member]) -> dict[str, str]:
+    """Map the address of each task of a single replica to the replica's stable address, if the two differ.
+
+    Health does not matter, because a task connects to others while it starts and stops."""
+    stable = {
+        (entry.service_id, is_v4(address)): address
+        for entry in table.services
+        for address in entry.replica_addresses
+    }
+    sources = {m.address: stable.get((m.service_id, is_v4(m.address))) for m in members if not m.lost}
+    return {address: source for address, source in sources.items() if source and source != address}
+
+
 def _services(
     targets: Mapping[str, tuple[str, ...]],
+    sources: Mapping[str, str],
     members: Sequence[Member],
     refused: Sequence[str],
     node: Node,
@@ -306,7 +326,7 @@ def _services(
 
     The rules forward each virtual IP (VIP) to its `targets`. One set has the addresses of this node's tasks. Another
     has the `refused` addresses, to which connections are rejected. A VIP without a healthy task gets no rule, so
-    connections to it are rejected too.
+    connections to it are rejected too. A map has the translated `sources`.
     """
     chains: dict[str, tuple[str, ...]] = {}
     vips: dict[str, str] = {}
@@ -319,7 +339,10 @@ def _services(
     own = {f'"{bridge}" . {address} . {address}': "" for address in local if is_v4(address) is v4}
     lost = {f'"{bridge}" . {address}': "" for address in refused if is_v4(address) is v4}
     same = {f'"{bridge}" . "{bridge}"': ""}
-    return Ruleset(chains=chains, elements={"vips": vips, "own": own, "lost": lost, "same": same})
+    snat = {f'"{bridge}" . {address}': source for address, source in sources.items() if is_v4(address) is v4}
+    return Ruleset(
+        chains=chains, elements={"vips": vips, "sources": snat, "own": own, "lost": lost, "same": same}
+    )
 
 
 def _targets(ingress: Sequence[IngressPort]) -> list[tuple[str, str, str]]:

@@ -2,7 +2,7 @@
 
 A service's name resolves to its VIP in the `vip` endpoint mode, and to the addresses of all its healthy tasks in the
 `dnsrr` endpoint mode (DNS round robin). A service's network aliases resolve like its name. While a service has no
-healthy task, its fallback members take their place.
+healthy task, its fallback members take their place. A service's own tasks may get other answers: see `OwnNames`.
 """
 
 from __future__ import annotations
@@ -13,10 +13,30 @@ from dataclasses import dataclass, field, replace
 
 from node_agent.network.plan.addresses import by_address
 from node_agent.network.plan.overlay import serving, vips_of
-from pyswarm.objects import Member, NetworkTable, ServiceEntry, Task
+from pyswarm.objects import NetworkTable, ServiceEntry, Task
 
 Names = Mapping[str, tuple[str, ...]]
 """Maps a lower-case DNS name to its addresses; () for a name that exists but has no healthy task."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OwnNames:
+    """A task for which its service's names resolve to the task itself, so that it can listen on them."""
+
+    entry: ServiceEntry
+    addresses: tuple[str, ...]
+    peers: Sequence[str]
+    """The addresses of the service's replicas, which may find each other through its names."""
+    alone: bool
+    """Whether the task gets only its own addresses."""
+
+    def answer(self, usual: Sequence[str]) -> tuple[str, ...]:
+        """Return the task's answer for a name that others resolve to `usual`. Services that share the name stay."""
+        if self.alone:
+            return self.addresses
+        replaced = (*vips_of(self.entry), *self.entry.replica_addresses)
+        others = (address for address in usual if address not in replaced)
+        return tuple(dict.fromkeys((*self.addresses, *self.peers, *others)))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,8 +53,10 @@ class Zone:
     """For each stack, the names of its own services on this network. For that stack's tasks, they take
     precedence over the same names in other stacks.
     """
-    starting: Mapping[str, Names] = field(default_factory=dict[str, Names])
-    """For each task that is not healthy yet, its service's names with the task's own addresses."""
+    own_names: Mapping[str, OwnNames] = field(default_factory=dict[str, OwnNames])
+    """By task id."""
+    first: tuple[str, ...] = ()
+    """The addresses that stay at the front of a rotated answer, because a server binds to the first address."""
 
 
 def zone(table: NetworkTable) -> Zone:
@@ -52,6 +74,7 @@ def zone(table: NetworkTable) -> Zone:
 
     members = [each for each in by_address(table.members) if each.healthy or each.starting]
     served = {(each.stack, name.lower()) for each in members if each.healthy for name in each.names}
+    hostnames = {(entry.service_id, entry.replica_hostname.lower()) for entry in table.services}
     for member in serving(members):
         backends.setdefault(member.service_id, []).append(member.address)
     for member in members:
@@ -59,6 +82,8 @@ def zone(table: NetworkTable) -> Zone:
         # after they have found each other by name. If a starting task shares a name with a healthy one, such
         # as the replica's name `db.1`, the name stays with the healthy task.
         for name in map(str.lower, member.names):
+            if (member.service_id, name) in hostnames:
+                continue
             if member.healthy or (member.stack, name) not in served:
                 add(member.stack, name, [member.address])
         if member.names:
@@ -67,7 +92,11 @@ def zone(table: NetworkTable) -> Zone:
         addresses = backends.get(entry.service_id, [])
         vips = vips_of(entry)
         for name in _service_names(entry):
-            add(entry.stack, name, vips if entry.mode == "vip" and vips else addresses)
+            add(
+                entry.stack,
+                name,
+                entry.replica_addresses or (vips if entry.mode == "vip" and vips else addresses),
+            )
             add(entry.stack, f"tasks.{name}", addresses)
         if entry.names:
             reverse.update(dict.fromkeys(vips, entry.name))
@@ -81,40 +110,47 @@ def zone(table: NetworkTable) -> Zone:
         reverse=reverse,
         subnets=tuple(pool.subnet for pool in table.network.pools),
         stacks=names,
-        starting=_own_names(table.services, members),
+        own_names=_own_names(table, backends),
     )
 
 
-def _own_names(services: Iterable[ServiceEntry], members: Sequence[Member]) -> dict[str, Names]:
-    # New members of a clustered service find the healthy ones through its round-robin name, so that name stays.
-    served = {member.service_id for member in members if member.healthy}
-    names = {
-        entry.service_id: _service_names(entry)
-        for entry in services
-        if entry.mode == "vip" or entry.service_id not in served
-    }
-    addresses: dict[tuple[str, str], list[str]] = {}
-    for member in members:
-        if not member.healthy and member.service_id in names:
-            addresses.setdefault((member.task_id, member.service_id), []).append(member.address)
-    return {
-        task_id: dict.fromkeys(names[service_id], tuple(own))
-        for (task_id, service_id), own in addresses.items()
-    }
+def _own_names(table: NetworkTable, backends: Mapping[str, Sequence[str]]) -> dict[str, OwnNames]:
+    entries = {entry.service_id: entry for entry in table.services}
+    served = {member.service_id for member in table.members if member.healthy}
+    own_names: dict[str, OwnNames] = {}
+    for member in table.members:
+        entry = entries.get(member.service_id)
+        if entry is None:
+            continue
+        # A health check that calls the service by name could otherwise never pass, or would test another task. But
+        # new members of a clustered service find the healthy ones through its round-robin name.
+        alone = (
+            member.starting and not member.healthy and (entry.mode == "vip" or entry.service_id not in served)
+        )
+        if alone or entry.resolves_to_self:
+            own_names[member.task_id] = OwnNames(
+                entry=entry,
+                addresses=tuple(address for address in (member.address, member.address6) if address),
+                peers=() if entry.replica_addresses else backends.get(entry.service_id, ()),
+                alone=alone,
+            )
+    return own_names
 
 
 def seen_by(zone: Zone, task_id: str, stack: str) -> Zone:
-    """Return the zone as one task sees it: until the task is healthy, its service's names resolve to the task itself.
-
-    A health check that calls the service by name could otherwise never pass, or would test another task."""
-    own = zone.starting.get(task_id)
+    """Return the zone as one task sees it: its own addresses may stand for its service's names (see `OwnNames`)."""
+    own = zone.own_names.get(task_id)
     if own is None:
         return zone
-    return replace(zone, names={**zone.names, **own}, stacks={stack: {**zone.stacks.get(stack, {}), **own}})
+    in_stack = zone.stacks.get(stack, {})
+    names = {name: own.answer(in_stack.get(name, ())) for name in _service_names(own.entry)}
+    return replace(
+        zone, names={**zone.names, **names}, stacks={stack: {**in_stack, **names}}, first=own.addresses
+    )
 
 
 def _service_names(entry: ServiceEntry) -> list[str]:
-    return list(dict.fromkeys(name.lower() for name in entry.names if name))
+    return list(dict.fromkeys(name.lower() for name in (*entry.names, entry.replica_hostname) if name))
 
 
 def linked(zones: Sequence[Zone], links: Mapping[str, str], stack: str = "") -> Zone:

@@ -42,6 +42,7 @@ from pyswarm.specs import (
     VolumeSpec,
 )
 from pyswarm.transport import wire
+from pyswarm.workloads import DEFAULTS_LABEL
 from tests.unit.rounds import Rounds, network, node, service, tasks_of
 
 HTTP = PortConfig(target_port=8000, published_port=80)
@@ -212,6 +213,29 @@ def test_services_with_their_virtual_ips_and_names() -> None:
     assert (rr.name, rr.mode, rr.vip, rr.names) == ("rr", "dnsrr", "", ("rr",))
     [elsewhere] = table(cluster.assignments_of("a"), "other").services
     assert elsewhere.names == ("app",)
+    assert not app.resolves_to_self and not app.replica_addresses, "a Swarm service keeps Swarm's rules"
+
+
+@pytest.mark.parametrize(
+    ("mode", "static", "addresses"),
+    [("vip", (), ("10.1.0.2",)), ("vip", ("10.1.0.9",), ("10.1.0.9",)), ("dnsrr", (), ())],
+)
+def test_the_name_of_a_compose_style_service_stands_for_its_single_replica(mode, static, addresses) -> None:
+    cluster = TrackedCluster()
+    app = service("app", networks=[NetworkAttachmentSpec(target="net", addresses=static)], mode=mode)
+    template = replace(app.spec.task, container=replace(app.spec.task.container, hostname="box"))
+    cluster.deploy(
+        replace(app, spec=replace(app.spec, labels={DEFAULTS_LABEL: "compose"}, task=template)), 1, "a"
+    )
+    cluster.open("a")
+    for replicas, expected in ((3, ()), (1, addresses)):
+        cluster.rounds.update(
+            app, lambda s, n=replicas: replace(s, spec=replace(s.spec, mode=replace(s.spec.mode, replicas=n)))
+        )
+        cluster.deltas()
+        [entry] = cluster.tables["a"].networks["net"].services
+        assert (entry.resolves_to_self, entry.replica_addresses) == (True, expected)
+        assert entry.replica_hostname == ("box" if expected else "")
 
 
 @pytest.mark.parametrize(

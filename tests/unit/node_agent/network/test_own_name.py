@@ -1,9 +1,15 @@
-"""A task that is not healthy yet finds itself under its service's names."""
+"""A task finds itself under its service's names, and a single replica connects from their address."""
 
 from __future__ import annotations
 
+from dataclasses import replace
+
+import dnslib
 import pytest
 
+from node_agent.network.dns import answer, parse
+from node_agent.network.plan.addresses import Node
+from node_agent.network.plan.overlay import plan_network
 from node_agent.network.plan.service_names import lookup, seen_by, zone
 from pyswarm.objects import Member, Network, NetworkTable, ServiceEntry
 from pyswarm.specs import NetworkSpec
@@ -37,3 +43,80 @@ def test_service_names(stack, mode, tasks, client, name, address):
         ),
     )
     assert lookup([seen_by(zone(table), client, stack)], name, stack) == (address,)
+
+
+OTHER, OTHER_VIP = "10.0.0.5", "10.0.0.6"
+SCALED = ServiceEntry(
+    service_id="s", name="shop_api", vip=VIP, names=("api", "shared"), stack="shop", resolves_to_self=True
+)
+SINGLE = replace(SCALED, replica_addresses=(VIP,), replica_hostname="Box")
+STATIC = replace(SCALED, replica_addresses=(OLD,))
+
+
+def stack_table(entry, **new):
+    """Return a table with the healthy task OLD and the task NEW of `entry`, and the task OTHER of another service."""
+    old = Member(
+        task_id=OLD, service_id="s", node_id="n", node_addr="", address=OLD, mac_address="", healthy=True
+    )
+    return NetworkTable(
+        network=Network(id="n", spec=NetworkSpec(name="net")),
+        members=(
+            replace(old, names=("shop_api.1.x", "box")),
+            replace(old, task_id=NEW, address=NEW, **new),
+            replace(old, task_id=OTHER, address=OTHER, service_id="o"),
+        ),
+        services=(
+            entry,
+            ServiceEntry(service_id="o", name="o", vip=OTHER_VIP, names=("shared",), stack="shop"),
+        ),
+    )
+
+
+@pytest.mark.parametrize(
+    ("entry", "new", "client", "name", "addresses"),
+    [
+        (SINGLE, {}, NEW, "api", [NEW]),
+        (SINGLE, {"healthy": False}, NEW, "api", [NEW]),
+        (SINGLE, {}, NEW, "shared", [NEW, OTHER_VIP]),
+        (SINGLE, {}, OTHER, "api", [VIP]),
+        (SINGLE, {}, OTHER, "box", [VIP]),
+        (SINGLE, {}, OTHER, "shop_api.1.x", [OLD]),
+        (STATIC, {}, OTHER, "api", [OLD]),
+        (SCALED, {}, NEW, "api", [NEW, OLD]),
+        (SCALED, {"healthy": False, "starting": True}, NEW, "api", [NEW]),
+        (SCALED, {}, OTHER, "api", [VIP]),
+        (replace(SCALED, mode="dnsrr", vip=""), {"healthy": False, "starting": True}, NEW, "api", [NEW, OLD]),
+    ],
+)
+def test_answers_in_a_compose_style_stack(entry, new, client, name, addresses):
+    zones = [seen_by(zone(stack_table(entry, **new)), client, "shop")]
+    query = parse(bytes(dnslib.DNSRecord.question(name).pack()))
+    for rotation in (0, 1):
+        reply = dnslib.DNSRecord.parse(answer(query, zones, rotation, 512, "shop"))
+        assert [str(record.rdata) for record in reply.rr] == addresses
+
+
+@pytest.mark.parametrize(
+    ("entry", "new", "sources"),
+    [
+        (SINGLE, {"healthy": False, "starting": True}, {OLD: VIP, NEW: VIP}),
+        (SINGLE, {"healthy": False, "lost": True}, {OLD: VIP}),
+        (
+            replace(SINGLE, replica_addresses=(VIP, "fd00::2")),
+            {"address6": "fd00::4"},
+            {OLD: VIP, NEW: VIP, "fd00::4": "fd00::2"},
+        ),
+        (STATIC, {"lost": True}, {}),
+        (SCALED, {}, {}),
+    ],
+)
+def test_only_a_single_replica_connects_from_the_vip(entry, new, sources):
+    node = Node(
+        id="n",
+        addr="192.0.2.1",
+        local_addr="192.0.2.1",
+        underlay_mtu=1500,
+        host_address="",
+        fabric_address="",
+    )
+    assert plan_network(stack_table(entry, **new), node).sources == sources
