@@ -517,6 +517,7 @@ class PyswarmVolume(Part, extensions=False):
 
 
 BIND_MODES = ("files", "data", "copy", "node")
+CONFLICT_POLICIES = ("keep", "replace")
 
 
 class PyswarmMount(PyswarmVolume, extensions=False):
@@ -526,7 +527,7 @@ class PyswarmMount(PyswarmVolume, extensions=False):
     """What a deploy does with the path: ship all its `files`, keep `data` there and send nothing, `copy` it into a
     volume once, or bind the same path on the `node`. Default: depends on its content.
     """
-    on_conflict = Enum("keep", "replace")
+    on_conflict = Enum(*CONFLICT_POLICIES)
     """Whether to `keep` or `replace` a shipped file that a container has changed, when a deploy changes it too.
     Default: the update fails.
     """

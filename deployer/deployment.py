@@ -48,7 +48,8 @@ class Options:
     logins: Mapping[str, str] | None = None
     """The X-Registry-Auth value for each registry. By default, the local user's saved logins are used."""
     binds: Mapping[str, str] = field(default_factory=dict[str, str])
-    """The mode of a relative bind by its path, in place of the Compose file's: files, data, copy or node."""
+    """The mode of a relative bind by its path, in place of the Compose file's: files, data, copy or node. `keep`
+    and `replace` stand for its `on_conflict`."""
     release: Release = field(default_factory=Release)
     wait: bool = True
     timeout: float | None = None

@@ -1,10 +1,11 @@
-"""Records the anonymous volumes that replicas have written to, and finds them again for the replicas' next tasks. See
-`pyswarm.anonymous_volumes`."""
+"""Records the anonymous volumes and shipped files that replicas have written to, and finds those volumes again for the
+replicas' next tasks. See `pyswarm.anonymous_volumes` and `pyswarm.changed_files`."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterator
+from dataclasses import replace
 
 from manager.state import View
 from pyswarm.anonymous_volumes import (
@@ -18,6 +19,7 @@ from pyswarm.anonymous_volumes import (
     mounts_of,
     renewal_count,
 )
+from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.objects import Service, Task, Volume
 from pyswarm.specs import STACK_LABEL, Driver, VolumeSpec
 from pyswarm.status.tasks import ended_at, live, slot_key
@@ -40,6 +42,18 @@ def new_records(view: View, task: Task) -> Iterator[Volume]:
             labels[RENEWED_LABEL] = renewed
         spec = VolumeSpec(name=name, labels=labels, driver=Driver(name="local"))
         yield Volume(id=view.new_id(), spec=spec, node_id=task.node_id)
+
+
+def changed_files(view: View, task: Task) -> Iterator[Volume]:
+    """Yield the volumes whose file the task has reported as changed, with its node as their home node.
+
+    Only the sole user of a volume gives it a home node: other tasks may have changed their copies too."""
+    for name in dict.fromkeys(task.status.changed_files):
+        volume, users = view.by_name(Volume, name), view.services_with_volume(name)
+        if volume is None or volume.node_id or UNTIL_CHANGED_LABEL not in volume.spec.labels:
+            continue
+        if task.slot and [(user.id, user.replicas) for user in users] == [(task.service_id, 1)]:
+            yield replace(volume, node_id=task.node_id, anywhere=False)
 
 
 def of_service(view: View, service: Service, replica: str = "") -> list[Volume]:

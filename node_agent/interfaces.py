@@ -29,10 +29,11 @@ from pyswarm.specs import Healthcheck, PortConfig
 
 
 class ProjectFileConflict(Invalid):
-    """Both a container and the project have changed the file `path`, in the mount at `target`."""
+    """Both a container and the project have changed the file `path`, in the mount of `source` at `target`."""
 
-    def __init__(self, path: str, target: str) -> None:
+    def __init__(self, path: str, target: str, source: str) -> None:
         self.path = path
+        self.source = source
         self.target = target
         super().__init__(f"{path} has changed both in the project and in the container")
 
@@ -371,6 +372,10 @@ class StoragePort(Protocol):
 
     async def keep_if_written(self, task: Task, path: str) -> bool:
         """Return whether the task has written to its anonymous volume at `path`. If so, the volume outlives it."""
+        ...
+
+    async def has_changed_file(self, volume: str) -> bool:
+        """Return whether a project volume holds a single file that differs from the shipped one."""
         ...
 
     async def remove_layer(self, task_id: str) -> None:

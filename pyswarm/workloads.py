@@ -56,6 +56,8 @@ KEEPS_WRITABLE_LAYER = _rule("Its id and the files outside its volumes survive a
 
 KEEPS_ANONYMOUS_VOLUMES = _rule("Its anonymous volumes survive a restart and an update", STACK, COMPOSE, RUN)
 
+KEEPS_CHANGED_FILES = _rule("A bound configuration file that it has changed moves with it", STACK)
+
 KEEPS_HOSTNAME = _rule("Its default host name survives a restart, an update and a move", STACK, RUN)
 
 DEPENDS_ON_HEALTH = _rule(

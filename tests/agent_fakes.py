@@ -270,6 +270,9 @@ class FakeStorage:
     async def check_project_files(self, task: Task, bundles: Mapping[str, UnpackedBundle]) -> None:
         pass
 
+    async def has_changed_file(self, volume: str) -> bool:
+        return False
+
     async def mount_project_files(self, launch: Launch, bundles: Mapping[str, UnpackedBundle]) -> None:
         self._machine.journal.append(f"mount project files {launch.task.id}")
 

@@ -62,7 +62,9 @@ files_option = option_set(
 def _bind_modes(context: click.Context, parameter: click.Parameter, given: Sequence[str]) -> dict[str, str]:
     pairs = [value.rpartition("=") for value in given]
     if not all(path for path, _, _ in pairs):
-        raise click.BadParameter("write PATH=files, PATH=data, PATH=copy or PATH=node")
+        raise click.BadParameter(
+            "write PATH=files, PATH=data, PATH=copy, PATH=node, PATH=keep or PATH=replace"
+        )
     return {path: mode for path, _, mode in pairs}
 
 
@@ -88,7 +90,8 @@ compose_options = option_set(
         multiple=True,
         callback=_bind_modes,
         metavar="PATH=MODE",
-        help="What a relative bind mount becomes: files, data, copy or node.",
+        help="What a relative bind mount becomes: files, data, copy or node. Or whether to keep or replace "
+        "its files that a container has changed too.",
     ),
     click.option("--strict", is_flag=True, help="Treat warnings as errors."),
 )

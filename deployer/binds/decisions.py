@@ -14,16 +14,10 @@ from deployer.binds.content import DATABASE_SUFFIXES, Content
 from deployer.binds.declared import Bind, below
 from deployer.binds.deployed import Deployed, Sends
 from deployer.binds.nodes import Presence
+from pyswarm.changed_files import STATIC_SUFFIXES
 from pyswarm.compatibility import Feature
 from pyswarm.errors import Invalid
 from pyswarm.validation.mount_options import FILE_SUFFIXES
-
-_STATIC_SUFFIXES = (
-    *(".sh", ".sql", ".py", ".js", ".lua", ".html", ".css", ".template", ".pem", ".crt", ".key"),
-    *(".conf", ".cnf", ".cfg", ".vcl", "Caddyfile"),
-)
-"""Scripts, certificates and server configuration, which projects often bind without `:ro` although nothing writes to
-them. Such a file does not tie its service to one node."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,7 +198,7 @@ def _choice_needed(bind: Bind, content: Content) -> Invalid:
 
 def _looks_like_file(bind: Bind) -> bool:
     path = PurePosixPath(bind.path)
-    suffixes = (*FILE_SUFFIXES, *_STATIC_SUFFIXES, ".db", ".sqlite", ".sqlite3")
+    suffixes = (*FILE_SUFFIXES, *STATIC_SUFFIXES, ".db", ".sqlite", ".sqlite3")
     return path.suffix.lower() in suffixes or path.name in (".env", ".htpasswd", "Caddyfile")
 
 
@@ -213,4 +207,4 @@ def _is_per_node(bind: Bind, content: Content) -> bool:
     if bind.path.lower().endswith(DATABASE_SUFFIXES):
         return False
     spread = any(service.mode.kind == "global" or service.mode.replicas > 1 for service, _ in bind.uses)
-    return content.kind == "file" and (spread or bind.path.endswith(_STATIC_SUFFIXES))
+    return content.kind == "file" and (spread or bind.path.endswith(STATIC_SUFFIXES))

@@ -10,7 +10,7 @@ from pathlib import PurePosixPath
 
 from compose.convert import StackSpecs
 from compose.errors import ComposeErrors, Problem
-from compose.model import BIND_MODES, PyswarmMount
+from compose.model import BIND_MODES, CONFLICT_POLICIES, PyswarmMount
 from compose.project import Project
 from pyswarm.errors import Invalid
 from pyswarm.specs import Mount, ServiceSpec
@@ -31,10 +31,14 @@ class Bind:
     mode: str = ""
     """The user's choice among BIND_MODES, if any."""
     mode_from_option: bool = False
+    on_conflict: str = ""
+    """The user's choice among CONFLICT_POLICIES, if any."""
 
 
 def binds_of(project: Project, specs: StackSpecs, modes: Mapping[str, str]) -> list[Bind]:
-    """Return the project's binds, parents first. `modes` overrides the Compose file's choices. Raises Invalid."""
+    """Return the project's binds, parents first. Raises Invalid.
+
+    `modes` has a mode or a conflict policy for some paths, and overrides the Compose file's choices."""
     uses: dict[str, list[tuple[ServiceSpec, Mount]]] = defaultdict(list)
     for service in specs.services:
         for mount in service.task.container.mounts:
@@ -46,8 +50,10 @@ def binds_of(project: Project, specs: StackSpecs, modes: Mapping[str, str]) -> l
             raise Invalid(
                 f"--bind: the project does not bind {path}; it binds {', '.join(sorted(uses)) or 'nothing'}"
             )
-        if mode not in BIND_MODES:
-            raise Invalid(f"--bind {path}={mode}: the mode must be one of {', '.join(BIND_MODES)}")
+        if mode not in (choices := (*BIND_MODES, *CONFLICT_POLICIES)):
+            raise Invalid(f"--bind {path}={mode}: the mode must be one of {', '.join(choices)}")
+    policies = {path: mode for path, mode in modes.items() if mode in CONFLICT_POLICIES}
+    modes = {path: mode for path, mode in modes.items() if path not in policies}
     settings = _settings(project)
     binds = (
         Bind(
@@ -58,6 +64,7 @@ def binds_of(project: Project, specs: StackSpecs, modes: Mapping[str, str]) -> l
             settings=settings.get(path),
             mode=modes.get(path) or (settings[path].mode if path in settings else ""),
             mode_from_option=path in modes,
+            on_conflict=policies.get(path) or (settings[path].on_conflict if path in settings else ""),
         )
         for path, mounts in uses.items()
     )

@@ -79,6 +79,11 @@ class Deployed:
         mounts = (m for _, m in self._mounts if (m.project_path, m.volume_subpath) == (path, subpath))
         return next((mount.bundle for mount in mounts if mount.bundle), "")
 
+    def on_conflict(self, path: str, bundle: str) -> str:
+        """Return the `on_conflict` with which this bundle is deployed at `path`. It lasts until the files change."""
+        mounts = (m for _, m in self._mounts if bundle and (m.project_path, m.bundle) == (path, bundle))
+        return max((mount.on_conflict for mount in mounts), default="")
+
     def is_converted(self, path: str) -> bool:
         return bool(self.volume_holding(path)) or any(mount.project_path == path for _, mount in self._mounts)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from compose import convert_fields
@@ -13,7 +13,10 @@ from deployer.binds.decisions import Decision, Facts, InVolume, OnNode, Shipped
 from deployer.binds.declared import Bind, below
 from deployer.binds.deployed import FILE_LABEL, PATH_LABEL, SENDS_LABEL, content_path
 from pyswarm.bundles import CONTENT
+from pyswarm.changed_files import STATIC_SUFFIXES, UNTIL_CHANGED_LABEL
 from pyswarm.specs import STACK_LABEL, Driver, Mount, ServiceSpec, VolumeSpec, with_container
+from pyswarm.validation.volume_groups import users_by_volume
+from pyswarm.workloads import KEEPS_CHANGED_FILES
 
 
 class Layout:
@@ -45,11 +48,14 @@ class Layout:
     def rewrite(self, specs: StackSpecs, bundles: Mapping[str, str]) -> StackSpecs:
         """Return the specs with their binds replaced, and the new volumes. `bundles` has each tree's bundle id."""
         roots = {decision.root for decision in self._decisions.values() if isinstance(decision, InVolume)}
-        volumes = sorted(
-            (*specs.volumes, *(self._volume(specs.stack, root) for root in roots)), key=lambda v: v.name
-        )
-        services = (self._service(spec, bundles) for spec in specs.services)
-        return replace(specs, services=tuple(services), volumes=tuple(volumes))
+        own = {root: self._volume(specs.stack, root) for root in roots}
+        services = tuple(self._service(spec, bundles) for spec in specs.services)
+        failing_over = {v.name for v in (*specs.volumes, *own.values()) if v.failover is not None}
+        for root, volume in own.items():
+            if volume.per_node and self._follows_changes(root, services, failing_over):
+                own[root] = replace(volume, labels={**volume.labels, UNTIL_CHANGED_LABEL: "true"})
+        volumes = sorted((*specs.volumes, *own.values()), key=lambda volume: volume.name)
+        return replace(specs, services=services, volumes=tuple(volumes))
 
     def separated_from(self, inner: Bind) -> Bind | None:
         """Return a directory above `inner` whose services see another copy of it, if either copy is writable."""
@@ -63,6 +69,24 @@ class Layout:
                 if not seen <= places:
                     return outer
         return None
+
+    def _follows_changes(self, root: str, services: Sequence[ServiceSpec], failing_over: set[str]) -> bool:
+        """Return whether a file's per-node volume is to get a home node once a container has changed the file.
+
+        That would hold back a failover of the service's other volumes, and force several users onto one node."""
+        chosen = (b.settings.per_node for b in self._facts.binds if b.path == root and b.settings)
+        name = self._facts.deployed.volume_name(root)
+        users = users_by_volume(services).get(name, ())
+        if any(chosen) or len(users) != 1 or not root.endswith(STATIC_SUFFIXES):
+            return False
+        (user,) = users
+        single = user.mode.kind == "replicated" and user.mode.replicas <= 1 and user.autoscale is None
+        return (
+            KEEPS_CHANGED_FILES.holds(user)
+            and single
+            and not user.volumes_per_slot
+            and failing_over.isdisjoint(mount.source for mount in user.task.container.mounts)
+        )
 
     def _sends(self, bind: Bind) -> bool:
         decision = self._decisions[bind.path]
@@ -112,13 +136,14 @@ class Layout:
                 # A service that sees none of the shipped files is not updated when they change.
                 visible = (b for b in self._facts.binds if below(b.path, bind.path) is not None)
                 sees_files = any(self._sends(b) and self.root(b) == root for b in visible)
+                bundle = bundles[root] if sees_files else ""
                 return replace(
                     mount,
                     source=self._facts.deployed.volume_name(root),
                     volume_no_copy=True,
                     volume_subpath=content_path(bind.path, root),
-                    bundle=bundles[root] if sees_files else "",
-                    on_conflict=bind.settings.on_conflict if bind.settings else "",
+                    bundle=bundle,
+                    on_conflict=bind.on_conflict or self._facts.deployed.on_conflict(bind.path, bundle),
                 )
 
     def _volume(self, stack: str, root: str) -> VolumeSpec:

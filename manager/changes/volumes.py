@@ -25,6 +25,7 @@ from manager.scheduler.volume_affinity import (
     writers,
 )
 from manager.state import View
+from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Volume, VolumeMove
 from pyswarm.specs import Mount, VolumeSpec
@@ -199,7 +200,9 @@ def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:
     If the new spec turns on `per_node` (a separate volume on each node), the volume is no longer assigned to one node.
     """
     if volume.spec.per_node == spec.per_node:
-        return replace(volume, spec=spec)
+        released = holds_changed_file(volume) and UNTIL_CHANGED_LABEL not in spec.labels
+        if not released:
+            return replace(volume, spec=spec)
     if spec.per_node:
         return replace(
             volume, spec=spec, node_id="", scattered=False, move=None, trouble="", move_reason=None

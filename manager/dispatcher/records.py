@@ -130,6 +130,8 @@ def report(tx: Transaction, updates: Iterable[TaskStatusUpdate], peer: Peer) -> 
             # In the same transaction, so that no successor is created or placed without them.
             for volume in replica_volumes.new_records(tx.view, reported):
                 tx.put(volume)
+            for volume in replica_volumes.changed_files(tx.view, reported):
+                tx.put(volume)
 
 
 def merged(old: TaskStatus, new: TaskStatus) -> TaskStatus:

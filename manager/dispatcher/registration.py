@@ -157,6 +157,9 @@ def sanitized(status: TaskStatus) -> TaskStatus:
     if status.written_volumes:
         paths = (path for path in status.written_volumes if len(path) <= MAX_NAME and path.isprintable())
         status = replace(status, written_volumes=tuple(paths)[:MAX_IMAGE_VOLUMES])
+    if status.changed_files:
+        names = (name for name in status.changed_files if len(name) <= MAX_NAME and name.isprintable())
+        status = replace(status, changed_files=tuple(names)[:MAX_IMAGE_VOLUMES])
     if status.image_ports:
         ports = (port for port in status.image_ports if 0 < port < 65536)
         status = replace(status, image_ports=tuple(ports)[:MAX_IMAGE_VOLUMES])

@@ -24,6 +24,7 @@ from dataclasses import replace
 from manager import replica_volumes
 from manager.state import View
 from pyswarm.anonymous_volumes import is_inherited, mounts_of
+from pyswarm.changed_files import holds_changed_file
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Service, Task, Volume, volume_name
 from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec
@@ -124,7 +125,7 @@ def is_unbound(volume: Volume | None, mount: Mount) -> bool:
     """Return whether tasks that mount this volume may run on any node. Each node then has its own instance of the
     volume."""
     if volume is not None and volume.spec.per_node is not None:
-        return volume.spec.per_node
+        return volume.spec.per_node and not holds_changed_file(volume)
     if ANONYMOUS in mount.volume_labels or (volume is not None and volume.scattered):
         return True
     driver = volume.spec.driver if volume is not None else mount.volume_driver

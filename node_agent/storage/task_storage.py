@@ -110,6 +110,10 @@ class Storage:
             return await asyncio.to_thread(self._volumes.keep_if_written, generated_name(task.id, path))
         return False
 
+    async def has_changed_file(self, volume: str) -> bool:
+        """Return whether a project volume holds a single file that differs from the shipped one."""
+        return await self._project.has_changed_file(volume)
+
     async def remove_layer(self, task_id: str) -> None:
         """Delete only the writable layer of a task that has ended. Its anonymous volumes are kept."""
         await self.release(task_id, keep_layer=True)

@@ -51,6 +51,7 @@ class AssignedTask:
             {"paused"},
             {"preflight"},
             {"written_volumes"},
+            {"changed_files"},
         )
         since = self.status.timestamp if continues else self._clock.now()
         change = replace(self.status, state=state, timestamp=since, **changes)

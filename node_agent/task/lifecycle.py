@@ -303,7 +303,7 @@ def observe(
 def start_error(error: PyswarmError) -> Reason:
     """Return the reason for an error that occurred while preparing or starting a container."""
     if isinstance(error, ProjectFileConflict):
-        return reason(Code.PROJECT_FILE_CONFLICT, path=error.path, target=error.target)
+        return reason(Code.PROJECT_FILE_CONFLICT, path=error.path, target=error.target, source=error.source)
     if isinstance(error, BindSourceMissing):
         return reason(Code.BIND_SOURCE_MISSING, detail=error, source=error.source)
     return reason(external.start_error(str(error)), detail=error)

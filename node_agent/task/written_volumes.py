@@ -1,4 +1,6 @@
-"""Notices when a task writes to an anonymous volume that its replica keeps. See `pyswarm.anonymous_volumes`."""
+"""Notices when a task writes to an anonymous volume or a shipped file that its replica keeps.
+
+See `pyswarm.anonymous_volumes` and `pyswarm.changed_files`."""
 
 from __future__ import annotations
 
@@ -8,6 +10,7 @@ from node_agent.interfaces import StoragePort
 from node_agent.task import cleanup
 from node_agent.task.assigned import AssignedTask
 from pyswarm.anonymous_volumes import unwritten_paths
+from pyswarm.changed_files import unchanged_volumes
 from pyswarm.workloads import keeps_anonymous_volumes
 
 MIN_PAUSE = 2.0
@@ -18,9 +21,9 @@ MAX_PAUSE = 60.0
 
 
 async def watch(assigned: AssignedTask, storage: StoragePort) -> None:
-    """Check a running task's anonymous volumes until it has written to all of them."""
+    """Check a running task's anonymous volumes and shipped files until it has written to all of them."""
     loop, pause = asyncio.get_running_loop(), MIN_PAUSE
-    while _candidates(assigned):
+    while _candidates(assigned) or _file_candidates(assigned):
         await asyncio.sleep(pause)
         began = loop.time()
         await check(assigned, storage)
@@ -28,15 +31,27 @@ async def watch(assigned: AssignedTask, storage: StoragePort) -> None:
 
 
 async def check(assigned: AssignedTask, storage: StoragePort) -> None:
-    """Keep the anonymous volumes that the task has written to, and add them to its status."""
+    """Keep the anonymous volumes that the task has written to, and add them and its changed files to its status."""
 
     async def keep(path: str) -> None:
         if await storage.keep_if_written(assigned.task, path):
             written = (*assigned.status.written_volumes, path)
             assigned.set_status(assigned.status.state, written_volumes=written)
 
+    async def note(volume: str) -> None:
+        if await storage.has_changed_file(volume):
+            assigned.set_status(assigned.status.state, changed_files=(*assigned.status.changed_files, volume))
+
     for path in _candidates(assigned):
         await cleanup.attempt(f"check its volume at {path}", assigned.id, keep(path))
+    for volume in _file_candidates(assigned):
+        await cleanup.attempt(f"check its volume {volume}", assigned.id, note(volume))
+
+
+def _file_candidates(assigned: AssignedTask) -> list[str]:
+    if assigned.reported or not assigned.status.started_at:
+        return []
+    return unchanged_volumes(assigned.with_status())
 
 
 def _candidates(assigned: AssignedTask) -> list[str]:

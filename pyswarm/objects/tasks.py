@@ -106,6 +106,8 @@ class TaskStatus(Message):
     """The exit code of the container's previous process, if the container was restarted in place."""
     written_volumes: tuple[str, ...] = ()
     """The paths of the anonymous volumes that this task has created and written to, and that its replica keeps."""
+    changed_files: tuple[str, ...] = ()
+    """The names of the single-file project volumes whose file differs from the shipped one on this task's node."""
 
 
 @cache

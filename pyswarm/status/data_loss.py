@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable, Collection, Iterable, Sequence
 
 from pyswarm.anonymous_volumes import OWNER_SERVICE_LABEL, mounts_of, writable_paths
+from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.compatibility import Feature, supports
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict
@@ -194,7 +195,7 @@ def drain_notices(
             )
         elif service_tasks and (paths := bound_paths(service.spec) + device_paths(service.spec, volumes)):
             notices.append(f"{service.spec.name} leaves {', '.join(paths)} behind on {host}")
-        if service_tasks and (paths := _per_node_project_paths(service.spec, volumes)):
+        if service_tasks and (paths := _per_node_project_paths(service, node, volumes)):
             notices.append(
                 f"{service.spec.name} leaves any changes that it made to {', '.join(paths)} behind on {host}. "
                 "With `x-pyswarm: {per_node: false}` on a mount, its changes move with the service"
@@ -202,11 +203,19 @@ def drain_notices(
     return notices
 
 
-def _per_node_project_paths(spec: ServiceSpec, volumes: Iterable[Volume]) -> list[str]:
-    """Return the project paths that a replicated service may write to, and of which each node has its own copy."""
+def _per_node_project_paths(service: Service, node: Node, volumes: Iterable[Volume]) -> list[str]:
+    """Return the project paths that a replicated service may write to, and whose changes stay on the node."""
+    spec = service.spec
     if not spec.mode.kind.startswith("replicated"):
         return []
-    per_node = {volume.spec.name for volume in volumes if volume.spec.per_node}
+    # The agents that report written anonymous volumes also report changed files.
+    watched = service.replicas == 1 and supports(node, Feature.KEPT_ANONYMOUS_VOLUMES)
+    per_node = {
+        volume.spec.name
+        for volume in volumes
+        if volume.spec.per_node
+        and not (holds_changed_file(volume) or (watched and UNTIL_CHANGED_LABEL in volume.spec.labels))
+    }
     mounts = (mount for mount in spec.task.container.mounts if mount.project_path and not mount.read_only)
     return sorted({mount.project_path for mount in mounts if mount.source in per_node})
 

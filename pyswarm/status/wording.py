@@ -71,6 +71,15 @@ def _volume_exclusive(fields: Fields) -> str:
     return f"{volume} serves one task at a time"
 
 
+def _file_conflict(fields: Fields) -> str:
+    """Agents before 0.5.0 do not name the bind's source."""
+    return (
+        f"{fields['path']} has changed both in the project and in the container: deploy with "
+        f"`--bind {fields['source'] or 'PATH'}=replace` or `=keep`, or set `x-pyswarm: {{on_conflict: keep}}` or "
+        f"`replace` on the mount at {fields['target']}"
+    )
+
+
 TEXT: dict[str, Template] = {
     Code.ERROR: "{detail}",
     # These follow a number of nodes ("2 insufficient memory") or "the node is".
@@ -147,8 +156,7 @@ TEXT: dict[str, Template] = {
     Code.COMMAND_NOT_FOUND: "{detail}",
     Code.COMMAND_NOT_EXECUTABLE: "{detail}",
     Code.BIND_SOURCE_MISSING: "{detail}",
-    Code.PROJECT_FILE_CONFLICT: "{path} has changed both in the project and in the container: set "
-    "`x-pyswarm: {{on_conflict: keep}}` or `replace` on the mount at {target}",
+    Code.PROJECT_FILE_CONFLICT: _file_conflict,
     Code.PORT_IN_USE: "{detail}",
     Code.DISK_FULL: "{detail}",
     Code.NETWORK_OWNER_STOPPED: "task: {task}, whose network it shares, has stopped",

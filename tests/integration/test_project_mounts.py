@@ -276,3 +276,13 @@ async def test_a_damaged_record_costs_no_file(site: Site, damaged: str) -> None:
         path.write_text(damaged)
     assert texts(await site.start(site.volume({"b": "2"}))) == {"a": "1", "b": "2"}
     assert (site.root.parent / "empty").exists()
+
+
+@pytest.mark.parametrize(("name", "is_file"), [("", True), ("a", False)])
+async def test_only_a_containers_change_of_a_single_file_counts(site: Site, name: str, is_file: bool) -> None:
+    assert not await site.storage.has_changed_file("site")
+    for text in ("1", "2"):
+        seen = await site.start(site.volume({name: text}))
+        assert not await site.storage.has_changed_file("site")
+    (seen / name).write_text("mine")
+    assert await site.storage.has_changed_file("site") == is_file

@@ -16,7 +16,7 @@ from node_agent.bundles.cache import UnpackedBundle
 from node_agent.interfaces import Launch, Paths
 from node_agent.storage import confined, mounts
 from node_agent.storage.project import tree
-from node_agent.storage.project.volume import ProjectVolume
+from node_agent.storage.project.volume import ProjectVolume, has_changed_file
 from node_agent.storage.task_mounts import bind_subpath
 from node_agent.threads import in_thread
 from node_agent.volumes.store import VolumeStore, remove_tree
@@ -49,6 +49,11 @@ class ProjectMounts:
         for name, volume in self._volumes_of(launch.task, bundles):
             await self._run_exclusively(name, partial(volume.prepare, launch.user[:2]))
         await in_thread(self._bind_all, launch, bundles)
+
+    async def has_changed_file(self, volume: str) -> bool:
+        """Return whether a project volume holds a single file that differs from the shipped one."""
+        async with self._locks.setdefault(volume, asyncio.Lock()):
+            return await in_thread(has_changed_file, self._volumes.data(volume))
 
     def release(self, task_id: str) -> None:
         """Delete the layers over a task's bundles, once they are unmounted."""

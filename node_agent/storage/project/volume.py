@@ -14,12 +14,22 @@ from node_agent.storage import confined
 from node_agent.storage.project import record, tree
 from node_agent.storage.project.delivery import Delivery
 from node_agent.storage.project.record import Claim, Summary
+from pyswarm.bundles import CONTENT
 from pyswarm.errors import Invalid
 from pyswarm.specs import Mount
 
 _log = logging.getLogger(__name__)
 _MAX_HISTORY = 200
 """How many of a service's bundles are recognized as a rollback."""
+
+
+def has_changed_file(root: Path) -> bool:
+    """Return whether the volume whose data is at `root` holds a single file that differs from the delivered one."""
+    with confined.located(root, CONTENT) as path:
+        current = tree.fingerprint(path)
+    if current is None or current == tree.DIRECTORY:
+        return False
+    return all(version.fingerprint != current for version in record.read_delivered(root).get(CONTENT, ()))
 
 
 class ProjectVolume:
@@ -51,7 +61,9 @@ class ProjectVolume:
             mount = self._mount_of(name)
             if mount is not None and not mount.on_conflict:
                 path = mount.project_path + name.removeprefix(mount.volume_subpath)
-                raise ProjectFileConflict(os.fsencode(path).decode(errors="replace"), mount.target)
+                raise ProjectFileConflict(
+                    os.fsencode(path).decode(errors="replace"), mount.target, mount.project_path
+                )
 
     def prepare(self, user: tree.Owner) -> None:
         """Apply the bundle and create missing subpaths. In an unsettled conflict, the container's version stays."""

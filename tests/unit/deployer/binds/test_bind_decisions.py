@@ -9,6 +9,7 @@ import subprocess
 import pytest
 
 from deployer.binds import content, decisions, nodes
+from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from tests.unit.stack_releases import NODES, project, service, specs, swarm, write
 
 __all__ = ["project", "swarm"]
@@ -277,15 +278,47 @@ def test_stacks_are_told_that_they_do_not_share_an_outside_path(swarm, project, 
     assert ("not shared with stack films" in deploy(swarm)) == warned
 
 
-@pytest.mark.parametrize("per_node", [None, False])
+@pytest.mark.parametrize("per_node", [True, False])
 def test_a_drain_names_a_writable_file_that_stays_behind(swarm, project, per_node):
     create(project, "app.conf")
-    settings = {} if per_node is None else {"x-pyswarm": {"per_node": per_node}}
+    settings = {"x-pyswarm": {"per_node": per_node}}
     bind(project, web=[{"type": "bind", "source": "./app.conf", "target": "/x", **settings}])
     swarm("stack", "deploy", "-p", "shop")
     host = swarm("service", "ps", "--format", "{{.Node}}", "shop_web").stdout.split()[0]
     output = swarm("node", "update", "--availability", "drain", host).output
-    assert ("changes that it made to ./app.conf" in output) == (per_node is None)
+    assert ("changes that it made to ./app.conf" in output) == per_node
+
+
+CONF = "./app.conf:/x"
+
+
+@pytest.mark.parametrize(
+    ("services", "follows"),
+    [
+        ({"web": service(volumes=[CONF])}, True),
+        ({"web": service(volumes=[CONF], deploy={"replicas": 2})}, False),
+        ({"web": service(volumes=[CONF]), "other": service(volumes=[CONF])}, False),
+        ({"web": service(volumes=[CONF, "data:/data"])}, False),
+    ],
+)
+def test_a_changed_file_is_to_follow_its_only_user_unless_that_fails_over(swarm, project, services, follows):
+    create(project, "app.conf")
+    write(project, services, volumes={"data": {"x-pyswarm": {"copies": 2, "failover": "1m"}}})
+    deploy(swarm)
+    labels = swarm.objects(lambda view: {v.spec.name: v.spec.labels for v in view.volumes()})
+    assert (UNTIL_CHANGED_LABEL in labels["shop_bind-app.conf"]) == follows
+
+
+@pytest.mark.parametrize("policy", ["keep", "replace"])
+def test_an_option_settles_the_conflicts_of_one_edit(swarm, project, policy):
+    create(project, "site/a")
+    bind(project, web=["./site:/x"])
+    deploy(swarm, "--bind", f"site={policy}")
+    assert mounts(swarm)["/x"].on_conflict == policy
+    assert "is up to date" in deploy(swarm)
+    create(project, "site/a", text="edited")
+    deploy(swarm)
+    assert mounts(swarm)["/x"].on_conflict == ""
 
 
 def bind_device(project, device, **volume):

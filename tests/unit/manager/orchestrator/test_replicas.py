@@ -9,10 +9,12 @@ from compose.convert import StackSpecs
 from deployer.anonymous_volumes import with_renewal
 from manager import query
 from manager.changes.data_warnings import data_warnings
+from manager.changes.volumes import with_new_spec
 from manager.dispatcher.records import report
 from pyswarm.anonymous_volumes import DISCARD_LABEL, generated_name
+from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.objects import Node, Service, TaskState, TaskStatusUpdate, Volume
-from pyswarm.specs import STACK_LABEL, with_container
+from pyswarm.specs import STACK_LABEL, VolumeSpec, with_container
 from pyswarm.status.data_loss import drain_notices
 from pyswarm.validation.templating import expand_container
 from pyswarm.workloads import DEFAULTS_LABEL
@@ -178,3 +180,56 @@ def test_a_drain_moves_no_inherited_volume_to_a_node_that_would_not_mount_it(sta
     stage._node("n2", lambda n: replace(n, description=replace(n.description, engine_version="0.4.0")))
     play(stage, "availability n1 drain")
     assert [(task.node_id, mounted(task)) for task in running(stage)] == [("n3", [(name, "/data")])]
+
+
+CONF = VolumeSpec(name="conf", per_node=True, labels={UNTIL_CHANGED_LABEL: "true"})
+
+
+def with_conf(stage, replicas=1, spec=CONF):
+    stage._put(Volume(id="conf", spec=spec))
+    play(stage, f"create db image=a:1 volume=conf replicas={replicas}")
+    return running(stage)[0]
+
+
+def change_conf(stage, task, **changes):
+    update = TaskStatusUpdate(
+        task_id=task.id, status=replace(task.status, changed_files=("conf",), **changes)
+    )
+    stage._change(lambda tx: report(tx, [update], SimpleNamespace(node_id=task.node_id)))
+
+
+@pytest.mark.parametrize(
+    ("replicas", "spec", "changed", "left"),
+    [(1, CONF, True, 0), (1, CONF, False, 1), (2, CONF, True, 2), (1, replace(CONF, labels={}), True, 1)],
+)
+def test_a_shipped_file_ties_its_only_user_to_a_node_once_changed(stage, replicas, spec, changed, left):
+    task = with_conf(stage, replicas, spec)
+    if changed:
+        change_conf(stage, task)
+    play(stage, "down n1")
+    assert len(running(stage)) == left
+
+
+def test_a_changed_file_moves_in_a_drain_until_it_is_declared_per_node(stage):
+    change_conf(stage, with_conf(stage))
+    play(stage, "availability n1 drain")
+    volume = stage.view.by_name(Volume, "conf")
+    assert running(stage)[0].node_id == volume.node_id == with_new_spec(volume, CONF).node_id == "n2"
+    assert not with_new_spec(volume, replace(CONF, labels={})).node_id
+
+
+def test_no_task_starts_without_a_file_that_was_changed_during_shutdown(stage, monkeypatch):
+    old, next_state, homes = with_conf(stage), stage._next_state, []
+
+    def hold_old_task(task):
+        state = None if task.id == old.id else next_state(task)
+        if task.id != old.id and task.desired_state == TaskState.RUNNING and task.node_id:
+            homes.append(stage.view.by_name(Volume, "conf").node_id == task.node_id)
+        return state
+
+    monkeypatch.setattr(stage, "_next_state", hold_old_task)
+    stage.do("availability n1 drain")
+    stage.tick(5)
+    change_conf(stage, old, state=TaskState.SHUTDOWN)
+    stage.tick(60)
+    assert running(stage) and homes and all(homes)

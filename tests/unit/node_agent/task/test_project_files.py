@@ -14,6 +14,7 @@ from pyswarm.errors import Unavailable
 from pyswarm.objects import Task, TaskState
 from pyswarm.specs import Mount
 from pyswarm.status.codes import Code
+from pyswarm.workloads import DEFAULTS_LABEL
 from tests.agent_fakes import FakeStorage
 from tests.unit.node_agent.task.test_worker import Bench, delta, full, task
 
@@ -24,7 +25,7 @@ MOUNT = Mount(source="site", target="/site", project_path="./site", bundle="b")
 def bench(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Bench:
     """A node whose first download fails, and whose volume has a conflict."""
     downloads = [Unavailable("no leader"), *[UnpackedBundle("b", tmp_path, ())] * 9]
-    conflict = ProjectFileConflict("./site/a", "/site")
+    conflict = ProjectFileConflict("./site/a", "/site", "./site")
     monkeypatch.setattr(BundleCache, "get", AsyncMock(side_effect=downloads))
     monkeypatch.setattr(FakeStorage, "check_project_files", AsyncMock(side_effect=conflict))
     bench = Bench(tmp_path)
@@ -46,6 +47,7 @@ async def test_a_conflict_fails_an_update_while_the_old_task_runs(bench: Bench) 
         await worker.apply(delta(successor()))
         status = await bench.reaches("t2", TaskState.REJECTED)
         assert "./site/a" in status.err and "x-pyswarm: {on_conflict: keep}" in status.err
+        assert "--bind ./site=replace" in status.err
 
 
 async def test_without_an_old_task_the_files_are_mounted_at_the_start_despite_a_conflict(
@@ -59,3 +61,15 @@ async def test_without_an_old_task_the_files_are_mounted_at_the_start_despite_a_
         await bench.reaches("t2", TaskState.RUNNING)
         journal = bench.machine.journal
         assert journal.index("mount project files t2") < journal.index("create t2")
+
+
+@pytest.mark.parametrize(("labels", "changed"), [({DEFAULTS_LABEL: "compose"}, ("conf",)), ({}, ())])
+async def test_a_changed_file_is_reported_with_the_end_of_a_stacks_task(bench, monkeypatch, labels, changed):
+    monkeypatch.setattr(FakeStorage, "has_changed_file", AsyncMock(return_value=True))
+    mount = Mount(source="conf", target="/a.conf", project_path="./a.conf", volume_subpath="content")
+    writer = replace(task(mounts=(mount,)), service_labels=labels)
+    async with bench.agent() as worker:
+        await worker.apply(full(writer))
+        await bench.reaches("t1", TaskState.RUNNING)
+        await worker.apply(delta(replace(writer, desired_state=TaskState.SHUTDOWN)))
+        assert (await bench.reaches("t1", TaskState.SHUTDOWN)).changed_files == changed
