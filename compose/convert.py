@@ -46,6 +46,7 @@ from pyswarm.specs import (
     with_container,
 )
 from pyswarm.status import docker_socket
+from pyswarm.status.node_paths import SHARED_LABEL
 from pyswarm.validation import lan_networks
 from pyswarm.validation.log_drivers import problem
 from pyswarm.validation.mount_options import tmpfs
@@ -196,9 +197,10 @@ class _Converter:
         extra = service.pyswarm or model.Pyswarm()
         mode = self._mode(name, service, deploy, extra)
         placement = convert_fields.placement(service, deploy, extra)
+        shared = {SHARED_LABEL: "true"} if extra.shared_binds else {}
         spec = ServiceSpec(
             name=self._full_name(name),
-            labels={**deploy.labels, **self._labels, IMAGE_LABEL: image},
+            labels={**deploy.labels, **self._labels, **shared, IMAGE_LABEL: image},
             task=TaskSpec(
                 container=self._container(name, service, image),
                 resources=convert_fields.resources(service, deploy),

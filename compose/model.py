@@ -468,6 +468,10 @@ class Pyswarm(Part, extensions=False):
     """
     keep_anonymous_volumes = maybe(BOOL)
     """`false` gives each task of a Compose-style stack new anonymous volumes, which suits a cache. Default: `true`."""
+    shared_binds = maybe(BOOL)
+    """`true` says that the node directories that the service mounts writable are shared storage or may start empty, so
+    that it can move to any node that has them. Default: `false`.
+    """
     rebalance = Enum("off", "gentle")
     """Whether healthy tasks move to nodes that join or return. Default: the cluster's setting."""
     placement_strategy = Enum("spread", "binpack")

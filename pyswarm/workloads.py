@@ -58,6 +58,12 @@ KEEPS_ANONYMOUS_VOLUMES = _rule("Its anonymous volumes survive a restart and an 
 
 KEEPS_CHANGED_FILES = _rule("A bound configuration file that it has changed moves with it", STACK)
 
+STAYS_WITH_NODE_PATHS = _rule(
+    "With one replica, it waits for the node whose directory it has mounted writable", STACK
+)
+
+WAITS_FOR_SHARED_TMPFS = _rule("It waits for room beside the services that share its tmpfs volume", STACK)
+
 KEEPS_HOSTNAME = _rule("Its default host name survives a restart, an update and a move", STACK, RUN)
 
 DEPENDS_ON_HEALTH = _rule(

@@ -90,7 +90,7 @@ async def place(
     for path, node in placement.chosen.items():
         text = (
             f"the services that use {path} stay on {node.description.hostname}. If every node has the same files "
-            "there, set `x-pyswarm: {per_node: true}` on its volume"
+            "there, set `x-pyswarm: {shared_binds: true}` on them"
         )
         on_event(Notice(text, "note"))
     return placement.specs()

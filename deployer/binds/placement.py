@@ -17,8 +17,10 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Node
 from pyswarm.specs import Mount, ServiceSpec, with_container
 from pyswarm.status import docker_socket
-from pyswarm.status.node_paths import NODES_LABEL, bound_device, only_node, recorded_nodes
+from pyswarm.status.data_loss import is_system_path
+from pyswarm.status.node_paths import NODES_LABEL, SHARED_LABEL, bound_device, only_node, recorded_nodes
 from pyswarm.validation.mount_options import FILE_SUFFIXES
+from pyswarm.workloads import STAYS_WITH_NODE_PATHS
 
 _NEVER_CREATED = ("/dev", "/proc", "/sys", "/etc/localtime", "/etc/timezone", "/etc/machine-id")
 _DOCKER_DATA = "/var/lib/docker"
@@ -74,8 +76,8 @@ class PathPlacement:
         self.created: dict[str, Node] = {}
         """The node on which each missing directory will be created."""
         self.chosen: dict[str, Node] = {}
-        """The node whose directory a new `o: bind` volume uses, where several nodes have that directory."""
-        for path in sorted(filter(self._is_new_device, self._users)):
+        """The node whose directory the services begin to write to, where several nodes have that directory."""
+        for path in sorted(filter(self._needs_choice, self._users)):
             self._choose_among_existing(path)
         for path in sorted(self._missing):
             self._choose_node(path)
@@ -99,7 +101,8 @@ class PathPlacement:
             return recorded
         written = any(not mount.read_only for _, mount in self._users[path])
         creates = any(self._created_before(spec, path) for spec in users)
-        if len(recorded) == 1 and users and (written or creates):
+        shared = all(SHARED_LABEL in spec.labels for spec in users)
+        if len(recorded) == 1 and not shared and (written or creates):
             return self._pinned_node(path, users)
         if not statuses or len(statuses) == len(cluster.nodes):
             return frozenset() if statuses else recorded
@@ -124,13 +127,22 @@ class PathPlacement:
     def _is_in_use(self, path: str) -> bool:
         return any(path in dict(node_binds(spec)) for spec in self._cluster.running)
 
-    def _is_new_device(self, path: str) -> bool:
-        """Return whether a volume begins to keep its data at a path that several nodes have."""
-        writers = [
-            spec for spec, mount in self._users[path] if mount.type == "volume" and not mount.read_only
-        ]
-        on_one_node = bool(writers) and not any(map(is_spread, writers))
-        return on_one_node and len(self._statuses(path)) > 1 and not self._is_in_use(path)
+    def _needs_choice(self, path: str) -> bool:
+        """Return whether services begin to write to a path that several nodes have, and not just any node will do.
+
+        The scheduler keeps a service on its first node, but sees neither the directories nor their other users."""
+        users, statuses = self._users[path], self._statuses(path)
+        writers = [(spec, mount) for spec, mount in users if not mount.read_only]
+        if not writers or len(statuses) < 2 or self._is_in_use(path):
+            return False
+        for spec, _ in writers:
+            if is_spread(spec) or SHARED_LABEL in spec.labels or not STAYS_WITH_NODE_PATHS.holds(spec):
+                return False
+        if any(mount.type == "volume" for _, mount in writers):
+            return True
+        differ = len({status["has_content"] for status in statuses.values()}) > 1
+        single = all(spec.mode.replicas <= 1 for spec, _ in writers)
+        return single and not is_system_path(path) and (differ or len({spec.name for spec, _ in users}) > 1)
 
     def _choose_among_existing(self, path: str) -> None:
         """Keep the path's services on one node that has it, preferring a directory with content."""

@@ -5,6 +5,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from manager.scheduler import path_affinity
+from manager.scheduler.volume_group import tmpfs_obstacles
 from manager.state import View
 from pyswarm.anonymous_volumes import DISCARD_LABEL
 from pyswarm.compatibility import Feature, supports
@@ -33,16 +35,24 @@ def data_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
                 f"service {name}: every new task starts with an empty anonymous volume at {', '.join(paths)}, and the "
                 "previous task's data goes to the trash (`pyswarm volume trash`). Mount a named volume there to keep it"
             )
-        if (paths := bound_paths(service.spec)) and _may_change_nodes(view, service):
-            yield (
-                f"service {name}: {', '.join(paths)} does not move with its tasks to another node. Use a "
-                "named volume, mount the path read-only, or constrain the service to one node"
-            )
-        if (paths := device_paths(service.spec, view.volumes())) and _may_change_nodes(view, service):
-            yield (
-                f"service {name}: {', '.join(paths)} does not move with its tasks to another node. Constrain the "
-                "service to one node, or set `x-pyswarm: {per_node: true}` on the volume if it is shared storage"
-            )
+        if warning := _node_path_warning(view, service):
+            yield f"service {name}: {warning}"
+        for volume, obstacle in tmpfs_obstacles(view, service):
+            yield f"service {name} may not see the same files in tmpfs volume {volume} as other services: {obstacle}"
+
+
+def _node_path_warning(view: View, service: Service) -> str:
+    paths = ", ".join(bound_paths(service.spec) + device_paths(service.spec, view.volumes()))
+    if not paths or not _may_change_nodes(view, service):
+        return ""
+    text = f"{paths} does not move with its tasks to another node"
+    shared = "If it is shared storage, set `x-pyswarm: {shared_binds: true}` on the service"
+    if path_affinity.paths_of(view, service, service.spec.task):
+        return f"{text}, so the service stays on one node, even if that is drained or down. {shared}"
+    return (
+        f"{text}, so after a drain or a node failure they may start on an empty directory. Use a named volume, mount "
+        f"the path read-only, or constrain the service to one node. {shared}"
+    )
 
 
 def _may_change_nodes(view: View, service: Service) -> bool:

@@ -25,6 +25,7 @@ from manager.orchestrator.volume_drain import IdleVolumeDrain
 from manager.orchestrator.volume_migration import VolumeMoves
 from manager.orchestrator.volume_rejoin import RejoinedNodes
 from manager.orchestrator.volume_replication import VolumeFailover
+from manager.scheduler.path_affinity import PathRecorder
 from manager.state import Reconciler
 from pyswarm.objects import ProxyReport
 
@@ -44,6 +45,7 @@ def reconcilers(
         ClockSkewReconciler(),
         RejoinedNodes(),
         HomeFinder(),
+        PathRecorder(),
         VolumeMoves(),
         VolumeFailover(),
         ConstraintEnforcer(),

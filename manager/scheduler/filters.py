@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from itertools import islice
 
+from manager.scheduler.path_affinity import required_nodes
 from manager.scheduler.usage import HostPort, Load, Usage, host_ports, volumes_of
 from manager.scheduler.volume_affinity import Homes, exclusive_volume
 from manager.state import Changed, View
@@ -91,6 +92,8 @@ class Request:
     ports: tuple[HostPort, ...] = ()
     volumes: tuple[tuple[str, str], ...] = ()
     """The task's volumes that tie it to a node, as (volume name, id of the node that has the data)."""
+    paths: tuple[tuple[str, str], ...] = ()
+    """The node paths that tie the task to a node, as (path, id of the node that has the data)."""
     uses: tuple[str, ...] = ()
     """The names of all volumes that the task mounts."""
     stopping: frozenset[str] = frozenset()
@@ -117,6 +120,7 @@ def request_of(task: Task, view: View, homes: Homes | None = None) -> Request:
         max_replicas=task.spec.placement.max_replicas,
         ports=host_ports(task.endpoint.ports),
         volumes=(homes or Homes(view)).of(task),
+        paths=required_nodes(view, task),
         uses=volumes_of(task),
         stopping=_stopping(task, view),
         namespace_owners=_namespace_owners(task, view),
@@ -384,6 +388,15 @@ def volumes(request: Request, node: Node, load: Load, replicas_on_node: int) -> 
     return None
 
 
+def node_paths(request: Request, node: Node, load: Load, replicas_on_node: int) -> Reason | None:
+    """Require the node on which the service has written to the task's node paths."""
+    del load, replicas_on_node
+    for path, node_id in request.paths:
+        if node_id != node.id:
+            return _refusal(Code.PATH_ELSEWHERE, source=path)
+    return None
+
+
 def shared_namespaces(request: Request, node: Node, load: Load, replicas_on_node: int) -> Reason | None:
     """Require the services whose namespaces the task joins (as with `network_mode: service:NAME`) to run on this
     node."""
@@ -432,6 +445,7 @@ def ports(request: Request, node: Node, load: Load, replicas_on_node: int) -> Re
 
 DYNAMIC: tuple[Callable[[Request, Node, Load, int], Reason | None], ...] = (
     volumes,
+    node_paths,
     shared_namespaces,
     resources,
     max_replicas,

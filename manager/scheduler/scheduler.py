@@ -67,6 +67,8 @@ class Scheduler:
             return self._keys_of_task(change)
         if isinstance(obj, Node):
             return self._keys_of_node(change, obj)
+        if isinstance(change.before, Service) and change.before.path_nodes:  # they may no longer tie it
+            return [("service", obj.id)]
         if isinstance(obj, Volume | Cluster):
             return [("service", id) for id in self._waiting(view)]
         return ()
@@ -281,14 +283,11 @@ class Scheduler:
                 return waiting_for_volume(view, name, node_id, refusal)
         service = view.get(Service, request.service_id)
         constraints = set(map(str, request.static.constraints))
-        for path, node_ids in recorded_nodes(service.spec.labels if service else {}).items():
-            for node_id in node_ids:
-                if only_node(node_id) in constraints and (
-                    refusal := self._refusal(request, view.node(node_id))
-                ):
-                    return reason(
-                        Code.WAITING_FOR_PATH_NODE, refusal, node=view.hostname(node_id), source=path
-                    )
+        recorded = recorded_nodes(service.spec.labels if service else {})
+        pinned = ((path, id) for path, ids in recorded.items() for id in ids if only_node(id) in constraints)
+        for path, node_id in (*request.paths, *pinned):
+            if refusal := self._refusal(request, view.node(node_id)):
+                return reason(Code.WAITING_FOR_PATH_NODE, refusal, node=view.hostname(node_id), source=path)
         return no_suitable_node(refusals)
 
     def _assign(

@@ -15,8 +15,10 @@ from manager.scheduler.usage import Usage
 from manager.scheduler.volume_affinity import Homes, is_unbound, spread_out, writers
 from manager.state import View
 from pyswarm.objects import Node, Service, Task
-from pyswarm.specs import Mount
+from pyswarm.status.tasks import live
+from pyswarm.validation.constraints import node_matches
 from pyswarm.validation.volume_groups import namespace_owners, needs_several_nodes
+from pyswarm.workloads import WAITS_FOR_SHARED_TMPFS
 
 
 class VolumeGroups:
@@ -29,7 +31,7 @@ class VolumeGroups:
 
     def preferred_nodes(self, request: Request, nodes: Mapping[str, None]) -> Mapping[str, None]:
         """Narrow `nodes` to those that suit the task's whole group. A requirement that no node meets is skipped, so
-        that one service which cannot run does not hold up the others."""
+        that one service which cannot run does not hold up the others. Only a shared tmpfs outranks a node's load."""
         service = self._view.get(Service, request.service_id)
         if service is None or request.volumes or not _stays_together(service):
             return nodes
@@ -38,6 +40,8 @@ class VolumeGroups:
         group, volumes = self._group(service)
         if len(group) == 1 or not volumes:
             return nodes
+        if WAITS_FOR_SHARED_TMPFS.holds(service.spec) and not request.paths:
+            nodes = {node_id: None for node_id in self._tmpfs_nodes(service) if node_id in nodes} or nodes
         candidates = [node for node_id in nodes if (node := self._view.node(node_id))]
         candidates = [node for node in candidates if not dynamic_reason(request, node, self._usage)]
         if not candidates:
@@ -53,9 +57,10 @@ class VolumeGroups:
         self, group: Sequence[Service], volumes: set[str], nodes: Sequence[Node]
     ) -> Iterator[set[str]]:
         """Yield the ids of the nodes that meet each of the group's requirements, the most important first."""
-        usage, requests = self._usage, [self._request(service) for service in group]
+        usage, requests = self._usage, [_request(self._view, self._homes, service) for service in group]
         records = filter(None, map(self._homes.record, volumes))
         yield {volume.move.to if volume.move else volume.node_id for volume in records}
+        yield {node_id for request in requests for _, node_id in request.paths}
         # The first service's own tasks come last, so that it rejoins the others if they have been separated.
         for service in (*group[1:], group[0]):
             if self._shared_tmpfs(service):
@@ -108,25 +113,62 @@ class VolumeGroups:
 
     def _shared_tmpfs(self, service: Service) -> set[str]:
         """Return the service's tmpfs volumes that another service mounts too."""
-        names = (mount.source for mount in service.spec.task.container.mounts if self._is_tmpfs(mount))
+        names = _tmpfs_volumes(service, self._homes)
         return {
             name for name in names if sum(map(_stays_together, self._view.services_with_volume(name))) > 1
         }
 
-    def _is_tmpfs(self, mount: Mount) -> bool:
-        if mount.type != "volume" or not mount.source:
-            return False
-        record = self._homes.record(mount.source)
-        if record is not None and record.spec.per_node is not None:
-            return False
-        driver = record.spec.driver if record is not None else mount.volume_driver
-        return driver is not None and driver.options.get("type") == "tmpfs"
-
-    def _request(self, service: Service) -> Request:
-        task = Task(
-            id="", service_id=service.id, slot=1, spec=service.spec.task, endpoint=service.spec.endpoint
+    def _tmpfs_nodes(self, service: Service) -> list[str]:
+        """Return the ids of the nodes on which other services use the service's tmpfs volumes."""
+        users = (
+            user for name in self._shared_tmpfs(service) for user in self._view.services_with_volume(name)
         )
-        return request_of(task, self._view, self._homes)
+        others = (user for user in users if user.id != service.id and _stays_together(user))
+        return sorted({node_id for other in others for node_id in self._usage.service_counts(other.id)})
+
+
+def tmpfs_obstacles(view: View, service: Service) -> Iterator[tuple[str, str]]:
+    """Yield each of the service's tmpfs volumes whose users cannot be kept on one node, with the reason."""
+    homes = Homes(view)
+    for name in sorted(_tmpfs_volumes(service, homes)):
+        users = [user for user in view.services_with_volume(name) if not user.pending_delete]
+        if len(users) > 1 and len(list(view.nodes())) > 1 and (obstacle := _obstacle(view, homes, users)):
+            yield name, obstacle
+
+
+def _obstacle(view: View, homes: Homes, users: Sequence[Service]) -> str:
+    if all(user.spec.mode.kind == "global" for user in users):
+        return ""  # each node has its own set of tasks
+    if apart := sorted(user.spec.name for user in users if not _stays_together(user)):
+        return f"{apart[0]} runs on several nodes, and each node has its own tmpfs"
+    requests = [_request(view, homes, user) for user in users]
+    if len({node_id for request in requests for _, node_id in (*request.volumes, *request.paths)} - {""}) > 1:
+        return "their other volumes or bind mounts are on different nodes"
+    constraints = [each for user in users for each in user.spec.task.placement.constraints]
+    if not any(node_matches(constraints, node) for node in view.nodes()):
+        return "no node meets the placement constraints of all of them"
+    tasks = (task for user in users for task in view.tasks_of_service(user.id) if live(task))
+    if len({task.node_id for task in tasks} - {""}) > 1:
+        return "their tasks run on different nodes until they are next replaced"
+    return ""
+
+
+def _tmpfs_volumes(service: Service, homes: Homes) -> set[str]:
+    """Return the service's tmpfs volumes, except those whose `per_node` decides their placement."""
+    names: set[str] = set()
+    for mount in service.spec.task.container.mounts:
+        record = homes.record(mount.source)
+        if mount.type != "volume" or not mount.source or (record and record.spec.per_node is not None):
+            continue
+        driver = record.spec.driver if record is not None else mount.volume_driver
+        if driver is not None and driver.options.get("type") == "tmpfs":
+            names.add(mount.source)
+    return names
+
+
+def _request(view: View, homes: Homes, service: Service) -> Request:
+    task = Task(id="", service_id=service.id, slot=1, spec=service.spec.task, endpoint=service.spec.endpoint)
+    return request_of(task, view, homes)
 
 
 def _stays_together(service: Service) -> bool:

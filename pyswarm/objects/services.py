@@ -6,7 +6,7 @@ from dataclasses import field, replace
 from typing import Literal
 
 from pyswarm.objects.meta import Meta, Reason
-from pyswarm.specs import EndpointSpec, PortConfig, Route, ServiceSpec
+from pyswarm.specs import EndpointSpec, PortConfig, Route, ServiceSpec, StrMap
 from pyswarm.transport.message import Message, dataclass
 
 
@@ -121,6 +121,8 @@ class Service(Message):
     """Routes that have moved to another service's spec. This service serves them until that one is ready."""
     retiring: bool = False
     """Whether a deploy has removed the service from its stack. It runs until it has no `outgoing_routes`."""
+    path_nodes: StrMap = field(default_factory=dict[str, str])
+    """For each node path that ties the service to a node, the id of the node on which it last used that path."""
 
     @property
     def routes(self) -> tuple[Route, ...]:

@@ -34,6 +34,7 @@ class Code(StrEnum):
     INHERITED_VOLUMES_UNSUPPORTED = auto()
     VOLUME_ELSEWHERE = auto()
     VOLUME_BUSY = auto()
+    PATH_ELSEWHERE = auto()
     PREVIOUS_TASK_STOPPING = auto()
     NAMESPACE_OWNER_ELSEWHERE = auto()
     INSUFFICIENT_CPU = auto()

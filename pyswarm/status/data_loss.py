@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Iterable, Sequence
 
-from pyswarm.anonymous_volumes import OWNER_SERVICE_LABEL, mounts_of, writable_paths
+from pyswarm.anonymous_volumes import OWNER_SERVICE_LABEL, clean_path, mounts_of, writable_paths
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.compatibility import Feature, supports
 from pyswarm.docker.labels import KEPT_OF
@@ -17,10 +17,10 @@ from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Service, Task, Volume
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
-from pyswarm.status.node_paths import bound_device, recorded_nodes
+from pyswarm.status.node_paths import SHARED_LABEL, bound_device, recorded_nodes
 from pyswarm.status.reasons import node_status
 from pyswarm.status.tasks import wanted
-from pyswarm.workloads import keeps_anonymous_volumes
+from pyswarm.workloads import STAYS_WITH_NODE_PATHS, keeps_anonymous_volumes
 
 _ACTION = re.compile(r"\{\{.*?\}\}")
 _SYSTEM_PATHS = ("/dev", "/proc", "/sys", "/run", "/var/run", "/etc", "/tmp", "/var/log", "/var/lib/docker")
@@ -71,7 +71,7 @@ def anonymous_paths(spec: ServiceSpec, tasks: Iterable[Task]) -> list[str]:
 def bound_paths(spec: ServiceSpec) -> list[str]:
     """Return the host directories that a replicated service bind-mounts writable. Their data does not move with its
     tasks to another node."""
-    if not spec.mode.kind.startswith("replicated"):
+    if not spec.mode.kind.startswith("replicated") or SHARED_LABEL in spec.labels:
         return []
     binds = (each for each in spec.task.container.mounts if each.type == "bind" and not each.read_only)
     return sorted({each.source for each in binds if not is_system_path(each.source)})
@@ -85,13 +85,26 @@ def is_system_path(source: str) -> bool:
 def device_paths(spec: ServiceSpec, volumes: Iterable[Volume]) -> list[str]:
     """Return the host directories that a replicated service writes to through volumes with `o: bind`. A volume with
     `per_node` is left out, because its user has said where its data is."""
-    if not spec.mode.kind.startswith("replicated"):
+    if not spec.mode.kind.startswith("replicated") or SHARED_LABEL in spec.labels:
         return []
     mounts = (each for each in spec.task.container.mounts if each.type == "volume" and not each.read_only)
     drivers = {mount.source: mount.volume_driver for mount in mounts}
     for volume in (each.spec for each in volumes if each.spec.name in drivers):
         drivers[volume.name] = volume.driver if volume.per_node is None else None
     return sorted(set(map(bound_device, drivers.values())) - {""})
+
+
+def tying_paths(spec: ServiceSpec, volumes: Sequence[Volume]) -> list[str]:
+    """Return the host directories that keep a service on the node where it has used them.
+
+    Several replicas, and a service whose volume has `failover`, are meant to outlive a node, so they are not tied."""
+    mounted = {mount.source for mount in spec.task.container.mounts}
+    single = spec.mode.kind == "replicated" and spec.mode.replicas <= 1 and spec.autoscale is None
+    if not (single and STAYS_WITH_NODE_PATHS.holds(spec)) or spec.volumes_per_slot:
+        return []
+    if any(volume.spec.failover is not None for volume in volumes if volume.spec.name in mounted):
+        return []
+    return sorted(set(map(clean_path, bound_paths(spec) + device_paths(spec, volumes))))
 
 
 # ---------------------------------------------------------------------------------------------- nodes
@@ -189,12 +202,15 @@ def drain_notices(
                 "(`pyswarm volume trash`)"
             )
         pinned = [path for path, ids in recorded_nodes(service.spec.labels).items() if set(ids) == {node.id}]
-        if service_tasks and pinned:
+        if service_tasks and (pinned := pinned or tying_paths(service.spec, volumes)):
             notices.append(
                 f"{service.spec.name} cannot run until {host}, which has {', '.join(pinned)}, is active"
             )
         elif service_tasks and (paths := bound_paths(service.spec) + device_paths(service.spec, volumes)):
-            notices.append(f"{service.spec.name} leaves {', '.join(paths)} behind on {host}")
+            notices.append(
+                f"{service.spec.name} leaves {', '.join(paths)} behind on {host}, and starts with another node's "
+                "directory, which may be empty"
+            )
         if service_tasks and (paths := _per_node_project_paths(service, node, volumes)):
             notices.append(
                 f"{service.spec.name} leaves any changes that it made to {', '.join(paths)} behind on {host}. "

@@ -9,6 +9,8 @@ from pyswarm.specs import Driver
 
 NODES_LABEL = "pyswarm.bind.nodes"
 """A JSON object with the ids of the nodes for each path. Placement constraints enforce it."""
+SHARED_LABEL = "pyswarm.bind.shared"
+"""On a service: it has `shared_binds: true`, so any node's directories will do."""
 
 
 def recorded_nodes(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:

@@ -104,6 +104,7 @@ TEXT: dict[str, Template] = {
     ),
     Code.VOLUME_ELSEWHERE: "not holding the volume {volume}",
     Code.VOLUME_BUSY: "still using the volume {volume} for a removed task",
+    Code.PATH_ELSEWHERE: "without the data in {source}",
     Code.PREVIOUS_TASK_STOPPING: "still stopping the previous task",
     Code.NAMESPACE_OWNER_ELSEWHERE: "not running {service}",
     Code.INSUFFICIENT_CPU: "insufficient CPU",
@@ -365,7 +366,8 @@ def _expiry_advice(fields: Fields) -> str:
 
 ADVICE: Mapping[str, Template] = {
     Code.WAITING_FOR_PATH_NODE: "A bind mount's data does not move. Make {node} available again, or copy {source} "
-    "to another node and deploy with a placement constraint for that node.",
+    "to another node and deploy with a placement constraint for that node. If it is shared storage, deploy with "
+    "`x-pyswarm: {{shared_binds: true}}` on the service.",
     Code.WAITING_FOR_VOLUME_NODE: _volume_node_advice,
     Code.REGISTRY_DENIED: "The registry refused access. Check the image name. For a private image, run "
     "`pyswarm login` and deploy with `--with-registry-auth`.",

@@ -1295,7 +1295,14 @@ class AutoscaleStatus(_message.Message):
     def __init__(self, at: _Optional[_Iterable[float]] = ..., replicas: _Optional[_Iterable[int]] = ..., desired: _Optional[int] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "spec", "spec_version", "previous_spec", "previous_spec_version", "endpoint", "update_status", "job_status", "autoscale_status", "pending_delete", "same_updates", "in_canary", "replaces", "outgoing_routes", "retiring")
+    __slots__ = ("id", "meta", "spec", "spec_version", "previous_spec", "previous_spec_version", "endpoint", "update_status", "job_status", "autoscale_status", "pending_delete", "same_updates", "in_canary", "replaces", "outgoing_routes", "retiring", "path_nodes")
+    class PathNodesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -1312,6 +1319,7 @@ class Service(_message.Message):
     REPLACES_FIELD_NUMBER: _ClassVar[int]
     OUTGOING_ROUTES_FIELD_NUMBER: _ClassVar[int]
     RETIRING_FIELD_NUMBER: _ClassVar[int]
+    PATH_NODES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: ServiceSpec
@@ -1328,7 +1336,8 @@ class Service(_message.Message):
     replaces: _containers.RepeatedScalarFieldContainer[str]
     outgoing_routes: _containers.RepeatedCompositeFieldContainer[Route]
     retiring: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., previous_spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., previous_spec_version: _Optional[int] = ..., endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., job_status: _Optional[_Union[JobStatus, _Mapping]] = ..., autoscale_status: _Optional[_Union[AutoscaleStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., same_updates: _Optional[int] = ..., in_canary: _Optional[bool] = ..., replaces: _Optional[_Iterable[str]] = ..., outgoing_routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., retiring: _Optional[bool] = ...) -> None: ...
+    path_nodes: _containers.ScalarMap[str, str]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., previous_spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., previous_spec_version: _Optional[int] = ..., endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., job_status: _Optional[_Union[JobStatus, _Mapping]] = ..., autoscale_status: _Optional[_Union[AutoscaleStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., same_updates: _Optional[int] = ..., in_canary: _Optional[bool] = ..., replaces: _Optional[_Iterable[str]] = ..., outgoing_routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., retiring: _Optional[bool] = ..., path_nodes: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class NetworkAttachment(_message.Message):
     __slots__ = ("network_id", "addresses", "aliases", "mac_address")

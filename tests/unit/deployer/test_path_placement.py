@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 import pytest
 
@@ -21,10 +22,13 @@ from pyswarm.specs import (
     VolumeSpec,
     with_container,
 )
+from pyswarm.status.node_paths import SHARED_LABEL
 from pyswarm.validation.constraints import node_matches
+from pyswarm.workloads import DEFAULTS_LABEL
 from tests.unit.rounds import node
 
 NODES = [node("n1"), node("n2"), node("n3")]
+STACK = {DEFAULTS_LABEL: "compose"}
 NOWHERE = {"n1": "", "n2": "", "n3": ""}
 EVERYWHERE = dict.fromkeys(NOWHERE, "/srv/db")
 DIRECTORY = PathStatus(is_directory=True, has_content=True, identity="")
@@ -42,7 +46,7 @@ def binding(name: str, *sources: str, on: str = "", kind: str = "replicated") ->
     )
     placement = Placement(constraints=(f"node.id=={on}",) if on else ())
     task = TaskSpec(container=ContainerSpec(image="a", mounts=mounts), placement=placement)
-    return ServiceSpec(name=name, task=task, mode=ServiceMode(kind=kind))
+    return ServiceSpec(name=name, labels=STACK, task=task, mode=ServiceMode(kind=kind))
 
 
 def place(
@@ -133,3 +137,23 @@ def test_a_device_with_content_is_preferred_unless_any_will_do(per_node, allowed
     specs = StackSpecs(stack="s", services=(with_device("db"),), volumes=volumes)
     placement = PathPlacement(specs, Cluster(nodes=NODES, answers=answers, homes={}, running=()))
     assert outcome(placement.specs().services[0])[0] == allowed
+
+
+def test_a_bind_goes_to_the_directory_with_content() -> None:
+    answers = {n.id: {"/srv/db": PathStatus(**{**DIRECTORY, "has_content": n.id == "n2"})} for n in NODES}
+    specs = StackSpecs(stack="s", services=(binding("db", "/srv/db"),))
+    placement = PathPlacement(specs, Cluster(nodes=NODES, answers=answers, homes={}, running=()))
+    assert outcome(placement.specs().services[0])[0] == "n2"
+
+
+def test_the_users_of_a_bind_stay_together_until_it_is_declared_shared() -> None:
+    services = (binding("db", "/srv/db"), binding("backup", "/srv/db"))
+    first = place(*services, paths=EVERYWHERE)
+    assert [outcome(spec)[0] for spec in first] == ["n1"] * 2
+    shared = tuple(replace(spec, labels={**STACK, SHARED_LABEL: "true"}) for spec in services)
+    assert place(*shared, paths=EVERYWHERE, running=first) == shared
+
+
+def test_a_swarm_service_is_not_pinned_to_a_device_that_every_node_has() -> None:
+    spec = replace(with_device("db"), labels={})
+    assert place(spec, paths=EVERYWHERE) == (spec,)

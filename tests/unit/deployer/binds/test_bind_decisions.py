@@ -340,7 +340,26 @@ def test_a_device_that_is_in_use_stays_and_is_warned_about(swarm, project):
     bind_device(project, "./data", driver="local")
     assert "is up to date" in deploy(swarm)
     host = swarm("service", "ps", "--format", "{{.Node}}", "shop_web").stdout.split()[0]
-    assert f"leaves {project}/data behind" in swarm("node", "update", "--availability", "drain", host).output
+    assert "shop_web cannot run until" in swarm("node", "update", "--availability", "drain", host).output
+
+
+@pytest.mark.parametrize(
+    ("form", "shared", "deployed", "drained"),
+    [
+        (["-p", "shop"], False, "so the service stays on one node", "cannot run until"),
+        (["-c", "compose.yml", "shop"], False, "may start on an empty directory", "leaves /srv/db behind"),
+        (["-p", "shop"], True, "", ""),
+    ],
+)
+def test_a_deploy_and_a_drain_say_what_becomes_of_a_node_path(
+    swarm, project, form, shared, deployed, drained
+):
+    write(project, {"web": service(volumes=["/srv/db:/x"], **{"x-pyswarm": {"shared_binds": shared}})})
+    output = swarm("stack", "deploy", "-d", *form).output
+    assert deployed in output and ("does not move" in output) != shared
+    task = swarm.wait_for(lambda view: next((t for t in view.tasks() if t.status.started_at), None))
+    output = swarm("node", "update", "--availability", "drain", task.node_id).output
+    assert drained in output and ("/srv/db" in output) != shared
 
 
 def test_dockers_form_warns_of_a_writable_bind_that_several_nodes_have(swarm, project, on_nodes):

@@ -7,11 +7,13 @@ from itertools import permutations
 
 import pytest
 
+from manager.changes.data_warnings import data_warnings
 from manager.scheduler.scheduler import Scheduler
 from pyswarm.objects import Service
-from pyswarm.specs import Dependency, Driver, Mount, Placement, with_container
+from pyswarm.specs import Dependency, Driver, Mount, Placement, ServiceMode, with_container
 from pyswarm.status import wording
 from pyswarm.status.node_paths import NODES_LABEL
+from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden.stage import Stage
 from tests.unit.rounds import GIB, Rounds, node, service, tasks_of
 
@@ -105,3 +107,26 @@ def test_a_task_that_waits_for_its_bind_source_names_the_node_and_path() -> None
     (task,) = rounds.view.tasks()
     assert "n2, which has /srv/db: drained" in task.status.err
     assert "copy /srv/db" in wording.advice(task.status.reason)
+
+
+@pytest.mark.parametrize(("labels", "expected"), [({DEFAULTS_LABEL: "compose"}, ""), ({}, "n3")])
+def test_a_stacks_service_waits_for_room_beside_its_tmpfs(labels, expected) -> None:
+    large = mounting("b", "tmpfs", memory=2 * GIB)
+    large = replace(large, spec=replace(large.spec, labels=labels))
+    assert placed(mounting("a", "tmpfs", on="n1"), large) == {"a": "n1", "b": expected}
+
+
+@pytest.mark.parametrize(
+    ("on", "kind", "obstacle"),
+    [
+        ("", "replicated", ""),
+        ("n2", "replicated", "placement constraints"),
+        ("", "global", "b runs on several"),
+    ],
+)
+def test_a_deploy_says_why_a_tmpfs_cannot_be_shared(on, kind, obstacle) -> None:
+    rounds, first, second = Rounds(), mounting("a", "tmpfs", on="n1"), mounting("b", "tmpfs", on=on)
+    second = replace(second, spec=replace(second.spec, mode=ServiceMode(kind=kind)))
+    rounds.put(node("n1"), node("n2"), first, second)
+    warnings = "".join(data_warnings(rounds.view, [first]))
+    assert obstacle in warnings and bool(warnings) == bool(obstacle)

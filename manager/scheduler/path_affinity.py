@@ -1,0 +1,87 @@
+"""Keeps a service on the node whose directories it writes to, through bind mounts or volumes with `o: bind`.
+
+Such data cannot be moved, and the same path on another node is another directory. So the service's record names the
+node on which it last ran, and its tasks wait for that node. `data_loss.tying_paths` says which services and paths this
+applies to. To move a service, the user copies the directories and gives it constraints that exclude the node."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from dataclasses import replace
+
+from manager.state import Changed, Key, Plan, View
+from pyswarm.objects import Service, Task, TaskState, Volume
+from pyswarm.specs import TaskSpec
+from pyswarm.status.data_loss import tying_paths
+from pyswarm.status.tasks import age_order, live, running
+from pyswarm.validation.constraints import node_matches, parse_all
+from pyswarm.workloads import STAYS_WITH_NODE_PATHS
+
+
+class PathRecorder:
+    """The reconciler that writes `Service.path_nodes`, which outlasts the task history and a scale to zero."""
+
+    def keys(self, change: Changed, view: View) -> Iterable[Key]:
+        before, after = change.before, change.after
+        if isinstance(after, Task) and _started(after) and STAYS_WITH_NODE_PATHS.holds(after):
+            return () if isinstance(before, Task) and _started(before) else (("service", after.service_id),)
+        if isinstance(before, Service) and isinstance(after, Service) and before.spec != after.spec:
+            return (("service", after.id),)
+        return ()
+
+    def everything(self, view: View) -> Iterable[Key]:
+        return [("service", service.id) for service in view.services()]
+
+    def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
+        plan = Plan()
+        for service in filter(None, (view.get(Service, service_id) for _, service_id in keys)):
+            if not service.pending_delete and (nodes := _path_nodes(view, service)) != service.path_nodes:
+                plan.put(replace(service, path_nodes=nodes))
+        return plan
+
+
+def required_nodes(view: View, task: Task) -> tuple[tuple[str, str], ...]:
+    """Return (path, id of the node that has its data) for each path that ties the task to a node."""
+    service = view.get(Service, task.service_id)
+    if service is None or not (paths := paths_of(view, service, task.spec)):
+        return ()
+    nodes = _path_nodes(view, service)
+    return tuple(
+        (path, nodes[path]) for path in paths if path in nodes and not _excludes(view, task.spec, nodes[path])
+    )
+
+
+def paths_of(view: View, service: Service, task: TaskSpec) -> list[str]:
+    """Return the paths that tie the service to a node, if its tasks have this spec."""
+    if not task.container.mounts or not STAYS_WITH_NODE_PATHS.holds(service.spec):
+        return []
+    volumes = [volume for mount in task.container.mounts if (volume := view.by_name(Volume, mount.source))]
+    return tying_paths(replace(service.spec, task=task), volumes)
+
+
+def _path_nodes(view: View, service: Service) -> dict[str, str]:
+    """Return the node on which the service last used each path of its spec, or of the one that a rollback restores."""
+    specs = filter(None, (service.spec, service.previous_spec))
+    paths = {path for spec in specs for path in paths_of(view, service, spec.task)}
+    if not paths:
+        return {}
+    nodes = dict(service.path_nodes)
+    tasks = (
+        t for t in view.tasks_of_service(service.id) if _started(t) and t.desired_state < TaskState.REMOVE
+    )
+    for task in sorted(tasks, key=lambda task: (live(task), age_order(task)))[-1:]:
+        nodes.update(dict.fromkeys(paths_of(view, service, task.spec), task.node_id))
+    return {path: nodes[path] for path in sorted(paths) if path in nodes}
+
+
+def _started(task: Task) -> bool:
+    return bool(task.status.started_at) or running(task)
+
+
+def _excludes(view: View, task: TaskSpec, node_id: str) -> bool:
+    """Return whether the constraints send the task elsewhere. In place of a removed node, they must name another."""
+    constraints = task.placement.constraints
+    if node := view.node(node_id):
+        return not node_matches(constraints, node)
+    named = (c for c in parse_all(constraints) if c.key in ("node.id", "node.hostname"))
+    return any(constraint.operator == "==" and constraint.value != node_id for constraint in named)

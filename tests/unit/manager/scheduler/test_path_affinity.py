@@ -1,0 +1,101 @@
+"""A service of a Compose-style stack stays on the node whose directory it writes to."""
+
+from dataclasses import replace
+
+import pytest
+
+from pyswarm.objects import Volume
+from pyswarm.specs import Driver, Mount, with_container
+from pyswarm.status import wording
+from pyswarm.status.node_paths import SHARED_LABEL
+from pyswarm.workloads import DEFAULTS_LABEL
+from tests.golden import stage as stages
+from tests.unit.manager.orchestrator.test_replicas import play, running
+
+BIND = Mount(type="bind", source="/srv/db", target="/db")
+DEVICE = Mount(
+    source="device",
+    target="/db",
+    volume_driver=Driver(name="local", options={"o": "bind", "device": "/srv/db"}),
+)
+STACK = {DEFAULTS_LABEL: "compose"}
+
+
+@pytest.fixture
+def start(monkeypatch):
+    def start(mount=BIND, labels=STACK, options=""):
+        changed = stages.changed
+
+        def binding(spec, options):
+            spec = changed(spec, options)
+            others = (other for other in spec.task.container.mounts if other != mount)
+            return with_container(replace(spec, labels=dict(labels)), mounts=(*others, mount))
+
+        monkeypatch.setattr(stages, "changed", binding)
+        stage = stages.Stage()
+        play(stage, "node n1 n2 n3", f"create db image=a:1 {options}")
+        assert nodes(stage)[0] == "n1"
+        return stage
+
+    return start
+
+
+def nodes(stage):
+    return [task.node_id for task in running(stage) if stage.view.is_ready(task.node_id)]
+
+
+@pytest.mark.parametrize("mount", [BIND, DEVICE])
+@pytest.mark.parametrize("options", ["", "order=start-first", "volume=data"])
+@pytest.mark.parametrize(
+    ("away", "back"), [("availability n1 drain", "availability n1 active"), ("down n1", "up n1")]
+)
+def test_a_single_replica_waits_for_its_node(start, mount, options, away, back):
+    stage = start(mount, options=options)
+    play(stage, away)
+    assert nodes(stage) == []
+    assert all(volume.node_id in ("", "n1") and not volume.move for volume in stage.view.all(Volume))
+    play(stage, back)
+    assert nodes(stage) == ["n1"]
+
+
+def test_the_node_is_remembered_without_tasks_and_named_in_the_reason(start):
+    stage = start()
+    play(stage, "update db replicas=0", "availability n1 drain")
+    assert not list(stage.view.tasks())
+    play(stage, "update db replicas=1")
+    (task,) = stage.view.tasks()
+    assert "n1, which has /srv/db: drained" in task.status.err
+    assert "{shared_binds: true}" in wording.advice(task.status.reason)
+
+
+@pytest.mark.parametrize(
+    ("changes", "left"),
+    [
+        ({"labels": {}}, 1),
+        ({"labels": {**STACK, SHARED_LABEL: "true"}}, 1),
+        ({"mount": replace(BIND, read_only=True)}, 1),
+        ({"mount": replace(BIND, source="/var/run/docker")}, 1),
+        ({"options": "replicas=2"}, 2),
+    ],
+)
+def test_other_services_move(start, changes, left):
+    stage = start(**changes)
+    play(stage, "availability n1 drain")
+    assert len(nodes(stage)) == left and "n1" not in nodes(stage)
+
+
+def test_declaring_the_path_shared_frees_a_waiting_task(start):
+    labels = dict(STACK)
+    stage = start(labels=labels)
+    play(stage, "down n1")
+    labels[SHARED_LABEL] = "true"
+    play(stage, "update db")
+    assert nodes(stage) == ["n2"]
+
+
+def test_a_constraint_moves_the_service_for_good(start):
+    stage = start()
+    play(stage, "down n1", "update db constraint=node.id==n3")
+    assert nodes(stage) == ["n3"]
+    play(stage, "up n1", "update db constraint=node.id!=n2", "availability n3 drain")
+    assert nodes(stage) == []
