@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Service, Task, TaskState, Volume
+from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import TaskSpec
 from pyswarm.status.data_loss import tying_paths
 from pyswarm.status.tasks import age_order, live, running
@@ -41,8 +42,11 @@ class PathRecorder:
 
 
 def required_nodes(view: View, task: Task) -> tuple[tuple[str, str], ...]:
-    """Return (path, id of the node that has its data) for each path that ties the task to a node."""
-    service = view.get(Service, task.service_id)
+    """Return (path, id of the node that has its data) for each path that ties the task to a node.
+
+    A one-off command runs beside the data of the service whose settings it has."""
+    origin = task.service_labels.get(ONE_OFF_LABEL)
+    service = view.service_named(origin) if origin else view.get(Service, task.service_id)
     if service is None or not (paths := paths_of(view, service, task.spec)):
         return ()
     nodes = _path_nodes(view, service)

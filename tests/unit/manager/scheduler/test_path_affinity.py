@@ -4,8 +4,10 @@ from dataclasses import replace
 
 import pytest
 
+from manager.changes.desired import create_service
 from pyswarm.objects import Volume
-from pyswarm.specs import Driver, Mount, with_container
+from pyswarm.one_off import one_off
+from pyswarm.specs import STACK_LABEL, Driver, Mount, with_container
 from pyswarm.status import wording
 from pyswarm.status.node_paths import SHARED_LABEL
 from pyswarm.workloads import DEFAULTS_LABEL
@@ -18,7 +20,7 @@ DEVICE = Mount(
     target="/db",
     volume_driver=Driver(name="local", options={"o": "bind", "device": "/srv/db"}),
 )
-STACK = {DEFAULTS_LABEL: "compose"}
+STACK = {DEFAULTS_LABEL: "compose", STACK_LABEL: "shop"}
 
 
 @pytest.fixture
@@ -45,7 +47,7 @@ def nodes(stage):
 
 
 @pytest.mark.parametrize("mount", [BIND, DEVICE])
-@pytest.mark.parametrize("options", ["", "order=start-first", "volume=data"])
+@pytest.mark.parametrize("options", ["", "update.order=start-first", "volume=data"])
 @pytest.mark.parametrize(
     ("away", "back"), [("availability n1 drain", "availability n1 active"), ("down n1", "up n1")]
 )
@@ -99,3 +101,11 @@ def test_a_constraint_moves_the_service_for_good(start):
     assert nodes(stage) == ["n3"]
     play(stage, "up n1", "update db constraint=node.id!=n2", "availability n3 drain")
     assert nodes(stage) == []
+
+
+def test_a_one_off_command_runs_on_its_services_node(start):
+    stage = start()
+    job = one_off(stage.view.service_named("db").spec, "run", ["migrate"])
+    stage._change(lambda tx: create_service(tx, job))
+    stage.tick(5)
+    assert [task.node_id for task in stage.view.tasks()] == ["n1", "n1"]
