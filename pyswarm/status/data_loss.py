@@ -225,7 +225,7 @@ def _per_node_project_paths(service: Service, node: Node, volumes: Iterable[Volu
     if not spec.mode.kind.startswith("replicated"):
         return []
     # The agents that report written anonymous volumes also report changed files.
-    watched = service.replicas == 1 and supports(node, Feature.KEPT_ANONYMOUS_VOLUMES)
+    watched = service.replicas == 1 and supports(node, Feature.INHERITED_VOLUMES)
     per_node = {
         volume.spec.name
         for volume in volumes
