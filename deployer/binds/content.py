@@ -16,11 +16,8 @@ from deployer.checkout import Checkout
 from pyswarm.api import KEPT_SECRET
 from pyswarm.bundles import MAX_FILES
 from pyswarm.errors import Invalid
+from pyswarm.host.path_status import PLACEHOLDERS
 
-_PLACEHOLDERS = frozenset(
-    (".gitkeep", ".keep", ".gitignore", ".empty", ".placeholder", ".DS_Store", "Thumbs.db")
-)
-"""Files that do not make a directory count as having content."""
 _SERVER_FILES = frozenset(
     (
         "PG_VERSION",
@@ -124,11 +121,11 @@ class DiskReader:
             if len(entries) >= MAX_FILES:
                 return Content(kind, obstacle=f"has more than the {MAX_FILES:,} files that a stack can ship")
             entries[name] = Path(path)
-            if not is_directory and base not in _PLACEHOLDERS:
+            if not is_directory and base not in PLACEHOLDERS:
                 has_files, committed = True, committed and tracked
         # Empty subdirectories are content too: an application may expect them.
         has_content = has_files or any(
-            name and "/" not in name and name not in _PLACEHOLDERS for name in entries
+            name and "/" not in name and name not in PLACEHOLDERS for name in entries
         )
         return Content(kind, entries if has_content else {}, ignored, committed=committed and has_files)
 
@@ -161,7 +158,7 @@ def _walk(top: str, without: Collection[str], closed: Collection[str]) -> Iterat
 
 def _is_database(name: str, may_be_data: bool) -> bool:
     """A single database file that services only read, such as a lookup table, is an ordinary file."""
-    is_file = name.lower().endswith(DATABASE_SUFFIXES) and name not in _PLACEHOLDERS
+    is_file = name.lower().endswith(DATABASE_SUFFIXES) and name not in PLACEHOLDERS
     return name in _SERVER_FILES or (may_be_data and is_file)
 
 
