@@ -146,7 +146,7 @@ class ServiceContext:
     @cached_property
     def unproven(self) -> bool:
         """`Task.unproven` for the service's new tasks."""
-        return restarts.is_unproven(self.service, self.view.tasks_of_service(self.service.id))
+        return restarts.is_unproven(self.service, self.view.tasks_of_service(self.service.id), self.now)
 
     def change_service(self, service: Service) -> None:
         """Record the service's new state."""

@@ -20,7 +20,7 @@ from pyswarm.objects import Service, Task, TaskState
 from pyswarm.specs import RestartPolicy, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
-from pyswarm.status.tasks import SELF_ENDED, ended_at, is_job, ran_for
+from pyswarm.status.tasks import SELF_ENDED, ended_at, is_job, ran_for, running, running_since
 from pyswarm.workloads import RESTARTS_ONLY_IF_PROVEN
 
 DEFAULT_DELAY = 5.0
@@ -94,14 +94,19 @@ def _is_implicit(spec: ServiceSpec) -> bool:
     )
 
 
-def is_unproven(service: Service, tasks: Iterable[Task]) -> bool:
+def is_unproven(service: Service, tasks: Iterable[Task], now: float) -> bool:
     """Return `Task.unproven` for the next task of a service that has these tasks."""
     if not _is_implicit(service.spec):
         return False
-    return service.spec.labels[IMPLICIT_LABEL] == STEP or not any(
-        _has_worked(task) or (task.spec_version == service.spec_version and not task.unproven)
-        for task in tasks
-    )
+    return service.spec.labels[IMPLICIT_LABEL] == STEP or not any(_proves(t, service, now) for t in tasks)
+
+
+def _proves(task: Task, service: Service, now: float) -> bool:
+    """Return whether the task shows that its service works. One that is running when it is updated does."""
+    current = task.spec_version == service.spec_version
+    if running(task) and (not current or now - running_since(task) >= STABLE):
+        return True
+    return _has_worked(task) or (current and not task.unproven)
 
 
 def is_given_up(task: Task) -> bool:
@@ -124,13 +129,11 @@ def _exited_with_error(task: Task) -> bool:
 
 
 def _has_worked(task: Task) -> bool:
-    """Return whether the task was healthy, served its domain or ran for `STABLE` seconds. So has a task that still
-    runs, or that ran until it was stopped, killed or lost. A task that completed is a step, and proves nothing."""
+    """Return whether the task was healthy, served its domain or ran for `STABLE` seconds. A task that completed is a
+    step, and proves nothing."""
     ran, status = ran_for(task), task.status
     if ran is None or status.state == TaskState.COMPLETE:
         return False
-    if not _exited_with_error(task):
-        return True
     return ran >= STABLE or status.health == "healthy" or bool(task.route_ports or status.offline_restarts)
 
 
