@@ -150,6 +150,7 @@ def _moved(before: Task, after: Task) -> bool:
         or before.desired_state != after.desired_state
         or before.status.health != after.status.health
         or before.status.preflight != after.status.preflight
+        or before.status.written_volumes != after.status.written_volumes
         or bool(before.status.started_at) != bool(after.status.started_at)
     )
 

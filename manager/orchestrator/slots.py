@@ -15,6 +15,7 @@ from manager import replica_volumes
 from manager.orchestrator import first_start
 from manager.orchestrator.depends import unmet
 from manager.orchestrator.tasks import new_task, node_lost, paused
+from manager.scheduler.usage import volumes_of
 from manager.scheduler.volume_affinity import exclusive_volume
 from manager.state import Key, Plan, View
 from pyswarm.objects import Reason, Service, Task, TaskState, alive
@@ -248,7 +249,11 @@ def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
         keep = [stable, *clean]
     elif best is not None:
         keep = [t for t in clean if age_order(t) >= age_order(best)]
-    elif context.exclusive_volume and released:
+    elif newest_running and any(_lacks_replica_data(context, slot, t) for t in released):
+        # The old task first wrote to an anonymous volume during a start-first update. The update replaces it again, in
+        # stop-first order, with a task that inherits the volume.
+        keep = newest_running
+    elif context.exclusive_volume and released and _share_volume(tasks):
         # The service was scaled to one during a start-first update, so only one task may use its volume. A new task
         # that is not prepared yet gives way, and the update replaces the old task again, in stop-first order.
         prepared = any(t.status.state >= TaskState.READY for t in released)
@@ -258,6 +263,16 @@ def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
     for task in tasks:
         if task not in keep:
             context.set_desired_state(slot, task, TaskState.SHUTDOWN)
+
+
+def _lacks_replica_data(context: ServiceContext, slot: Slot, task: Task) -> bool:
+    inherited = replica_volumes.of_replica(context.view, context.service, slot.number, slot.node_id)
+    return not set(inherited.values()) <= set(volumes_of(task))
+
+
+def _share_volume(tasks: Iterable[Task]) -> bool:
+    names = [name for task in tasks for name in set(volumes_of(task))]
+    return len(names) > len(set(names))
 
 
 def _needs_successor(context: ServiceContext, slot: Slot) -> bool:

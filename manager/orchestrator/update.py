@@ -589,6 +589,7 @@ def _switch_over(context: ServiceContext, slots: Sequence[Slot]) -> None:
 
 
 def _stop_for(context: ServiceContext, slot: Slot, successor: Task, old: Sequence[Task]) -> None:
+    _record_exclusive_volume(context)  # an anonymous volume may have been written since the update began
     for task in old:
         context.set_desired_state(slot, task, TaskState.SHUTDOWN)
     # The old task's stop timeout starts now, however long the successor has been waiting.

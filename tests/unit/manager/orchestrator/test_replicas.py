@@ -233,3 +233,37 @@ def test_no_task_starts_without_a_file_that_was_changed_during_shutdown(stage, m
     change_conf(stage, old, state=TaskState.SHUTDOWN)
     stage.tick(60)
     assert running(stage) and homes and all(homes)
+
+
+def test_an_update_reports_that_a_volume_written_meanwhile_makes_it_stop_first(stage):
+    play(
+        stage, "create cache image=a:1", "create db image=a:1 update.order=start-first depends=cache:healthy"
+    )
+    play(stage, "update cache image=hang", "update db image=a:2")
+    write(stage, running(stage)[0])
+    play(stage, "update cache image=a:2")
+    status = stage.view.by_name(Service, "db").update_status
+    assert status.state == "completed"
+    assert status.stop_first is not None
+
+
+def overlapping(stage):
+    """Return the old task and its starting successor, in a start-first update."""
+    play(stage, "create db image=a:1 update.order=start-first", "update db image=hang")
+    (new,) = (task for task in stage.view.tasks() if task.status.state == TaskState.STARTING)
+    return running(stage)[0], new
+
+
+def test_a_successors_first_write_does_not_stop_the_old_task_early(stage):
+    old, new = overlapping(stage)
+    write(stage, new)
+    play(stage, "new-leader")
+    assert [task.id for task in running(stage)] == [old.id]
+
+
+def test_a_starting_successor_gives_way_to_one_that_inherits_the_old_tasks_first_write(stage):
+    old, _ = overlapping(stage)
+    name = write(stage, old)
+    stage.tick(60)
+    (new,) = (task for task in stage.view.tasks() if task.status.state == TaskState.STARTING)
+    assert mounted(new) == [(name, "/data")]
