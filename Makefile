@@ -181,6 +181,7 @@ docs: .venv/installed-dev ## Regenerate the reference pages from the code
 
 sim: .venv/installed-dev ## Simulate clusters and releases under random commands and faults (SEEDS=100000 for a long run)
 	$(BIN)/python -m tests.sim --seeds $(or $(SEEDS),2000)
+	$(BIN)/python -m tests.sim.stacks --seeds $(or $(SEEDS),2000)
 	$(BIN)/python -m tests.sim.releases --seeds $(or $(SEEDS),2000)
 
 # Check that no request to a domain fails while services and nodes change (FOR=10m; as root)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 import time
+from collections import Counter
 
 from tests.sim.history import STEPS_PER_HISTORY, Play, play
 from tests.sim.pool import Pool
@@ -33,9 +34,11 @@ def main(program: str = "tests.sim", play: Play = play, steps: int = STEPS_PER_H
 def _run_many(options: argparse.Namespace, play: Play) -> int:
     seeds = range(options.first, options.first + options.seeds)
     started, commits, failed = time.perf_counter(), 0, 0
+    exercised = Counter[str]()
     with Pool(options.jobs) as pool:
         for played, outcome in enumerate(pool.play(seeds, options.steps, play), 1):
             commits += outcome.commits
+            exercised.update(outcome.exercised)
             if played % PROGRESS_INTERVAL == 0:
                 print(f"{played} of {len(seeds)} played, {failed} failed", file=sys.stderr, flush=True)
             if outcome.error is None:
@@ -48,6 +51,8 @@ def _run_many(options: argparse.Namespace, play: Play) -> int:
             )
             if not options.keep_going:
                 return 1
+    for situation, count in sorted(exercised.items()):
+        print(f"{count:6}  {situation}")
     seconds = time.perf_counter() - started
     print(f"{options.seeds} histories, {commits} commits, {failed} failed, {seconds:.1f} s")
     return 1 if failed else 0

@@ -62,6 +62,8 @@ class CheckedServer(MemoryServer):
         """Whether the task's container runs and its agent has not been told to stop it."""
         self.completed: set[str] = set()
         """The ids of the tasks whose containers have exited with 0."""
+        self.checks: list[Callable[[World, World], None]] = []
+        """More invariants. Each gets the objects before and after a commit."""
         self._evicted: dict[str, Task] = {}
 
     def apply(self, changes: Sequence[Change], fence: Fence | None) -> int:
@@ -93,6 +95,8 @@ class CheckedServer(MemoryServer):
             if not leads:
                 raise Violated("a manager that is not the leader has committed")
             check_step(before, self.world, changed, VirtualClock().now(), self.completed)
+            for check in self.checks:
+                check(before, self.world)
             self._check_records_outlive_containers(changed)
             self._note_evictions(changed)
             check_survivors(before, self.world, filter(self.undisturbed, self._evicted.values()))
@@ -236,7 +240,7 @@ class Manager:
                 if any(end is None or not end.up or end.partitioned for end in ends):
                     continue
                 if volume.move.phase == "finishing":
-                    cluster.disks.copied(volume.spec.name, volume.node_id, volume.move.to)
+                    cluster.copied(volume.spec.name, volume.node_id, volume.move.to)
                 phase = "copied" if volume.move.phase == "copying" else "finished"
                 done = replace(volume.move, phase=phase)
                 await controller.submit(lambda tx, volume=volume, done=done: record_move(tx, volume, done))
@@ -315,14 +319,19 @@ class SimCluster:
             preflight=True,
         )
         await self.submit(lambda tx: tx.put(Node(id=id, description=description)))
-        agent = Agent(
-            id, description, self.leader, self.serves, self.clock, self.rng, self.network, self.fail
-        )
+        agent = self._new_agent(id, description)
         agent.started = self.disks.start
         agent.completed = self.server.completed.add
         self.agents[id] = agent
         agent.start()
         return id
+
+    def _new_agent(self, id: str, description: NodeDescription) -> Agent:
+        return Agent(id, description, self.leader, self.serves, self.clock, self.rng, self.network, self.fail)
+
+    def copied(self, volume: str, source: str, target: str) -> None:
+        """Record that the last pass of a volume's copy has completed."""
+        self.disks.copied(volume, source, target)
 
     def leader(self) -> Dispatcher | None:
         """Return the dispatcher of the manager that is the leader according to the store."""

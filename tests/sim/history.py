@@ -5,8 +5,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
+from typing import TypeVar
 
 from pyswarm.objects import Node
 from tests.sim import clock
@@ -14,6 +15,8 @@ from tests.sim.cluster import SimCluster
 from tests.sim.faults import STEPS
 from tests.sim.invariants import Violated, check_converged
 from tests.sim.liveness import check_progress, run_with_lasting_faults
+
+Sim = TypeVar("Sim", bound=SimCluster)
 
 STEPS_PER_HISTORY = 25
 CONVERGENCE_TIMEOUT = 900.0
@@ -35,6 +38,8 @@ class Outcome:
     log: list[str] = field(default_factory=list[str])
     program: str = "tests.sim"
     """The module that replays it."""
+    exercised: set[str] = field(default_factory=set[str])
+    """The situations that came up, in a simulation that counts them."""
 
     def failure_report(self) -> str:
         """Return the log and the violation, for a developer to read."""
@@ -48,38 +53,47 @@ Play = Callable[[int, int], Outcome]
 
 def play(seed: int, steps: int = STEPS_PER_HISTORY) -> Outcome:
     """Run the history of this seed. The result is deterministic."""
-    outcome = Outcome(seed)
+    return run_history(Outcome(seed), SimCluster(seed), STEPS, steps, run_with_lasting_faults)
+
+
+def run_history(
+    outcome: Outcome,
+    sim: Sim,
+    choices: Sequence[tuple[int, Callable[[Sim], Awaitable[None]]]],
+    steps: int,
+    lasting_faults: Callable[[Sim], Awaitable[None]],
+) -> Outcome:
+    """Take random steps from the weighted `choices`, run the phase of lasting faults, and let the cluster converge."""
+
+    async def history() -> None:
+        try:
+            await sim.start()
+            await asyncio.sleep(2.0)
+            weights = [weight for weight, _ in choices]
+            for _ in range(steps):
+                (_, step), *_ = sim.rng.choices(choices, weights)
+                await step(sim)
+                sim.raise_errors()
+                await asyncio.sleep(sim.rng.choice((0.0, 0.3, 2.0, 10.0, 30.0)))
+                sim.raise_errors()
+            await lasting_faults(sim)
+            await _converge(sim)
+        finally:
+            outcome.commits = sim.server.commits
+            outcome.seconds = asyncio.get_running_loop().time()
+            await sim.stop()
+
+    outcome.log = sim.log
     logger = logging.getLogger("manager")
     level = logger.level
     logger.setLevel(logging.CRITICAL)
     try:
-        clock.run(_history(outcome, steps))
+        clock.run(history())
     except (AssertionError, Exception) as error:
         outcome.error = error
     finally:
         logger.setLevel(level)
     return outcome
-
-
-async def _history(outcome: Outcome, steps: int) -> None:
-    sim = SimCluster(outcome.seed)
-    outcome.log = sim.log
-    try:
-        await sim.start()
-        await asyncio.sleep(2.0)
-        weights = [weight for weight, _ in STEPS]
-        for _ in range(steps):
-            (_, step), *_ = sim.rng.choices(STEPS, weights)
-            await step(sim)
-            sim.raise_errors()
-            await asyncio.sleep(sim.rng.choice((0.0, 0.3, 2.0, 10.0, 30.0)))
-            sim.raise_errors()
-        await run_with_lasting_faults(sim)
-        await _converge(sim)
-    finally:
-        outcome.commits = sim.server.commits
-        outcome.seconds = asyncio.get_running_loop().time()
-        await sim.stop()
 
 
 async def _converge(sim: SimCluster) -> None:

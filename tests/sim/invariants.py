@@ -6,6 +6,7 @@ and `pyswarm.specs` with the reconcilers.
 
 from __future__ import annotations
 
+import hashlib
 from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -29,6 +30,11 @@ STOP_TIMEOUT = 60.0
 
 MOVED_LABEL = "moved"
 """A volume label: the node that a user last assigned it to (empty for any node), then `@` and the time."""
+
+COMPOSE_STYLE_LABEL = "pyswarm.defaults"
+"""Marks the services of a Compose-style stack."""
+OWNER_LABEL = "pyswarm.anonymous-volume.service"
+"""On an anonymous volume that a replica keeps: the name of its service."""
 
 
 class Violated(AssertionError):
@@ -108,6 +114,19 @@ def volume_name(task: Task, mount: Mount) -> str:
     return f"{mount.source}.{task.slot}" if task.slot_volumes else mount.source
 
 
+def anonymous_volume(task: Task, path: str) -> str:
+    """Return the name of the anonymous volume at the path: the one that the task inherits, or else its own."""
+    return task.inherited_volumes.get(path) or hashlib.sha256(f"{task.id} {path}".encode()).hexdigest()
+
+
+def _volume_names(task: Task) -> set[str]:
+    """Return the names of the task's named volumes, and of the anonymous ones that its replica keeps."""
+    inherited = {
+        anonymous_volume(task, path) for path in (*task.inherited_volumes, *task.status.written_volumes)
+    }
+    return inherited | {volume_name(task, mount) for mount in task.spec.container.mounts} - {""}
+
+
 def _or_defaults(config: UpdateConfig | None) -> UpdateConfig:
     """Return the update or rollback settings, or the documented defaults if the service has none."""
     return config or UpdateConfig(
@@ -139,6 +158,11 @@ def slot_of(task: Task) -> str:
 def schedulable(world: World, id: str) -> bool:
     node = world.nodes.get(id)
     return node is not None and node.status.state == NodeState.READY and node.spec.availability == "active"
+
+
+def lost(world: World, node_id: str) -> bool:
+    node = world.nodes.get(node_id)
+    return node is None or node.status.state == NodeState.DOWN
 
 
 def require(condition: bool, message: str, *tasks: Task) -> None:
@@ -175,7 +199,6 @@ def check_step(
     for service in _affected_services(after, changed):
         tasks = by_service.get(service.id, [])
         if service.pending_delete:
-            require(not any(wanted(t) for t in tasks), f"{service.spec.name} is removed but has wanted tasks")
             continue
         _check_slots(service, tasks)
         _check_task_counts(service, tasks, after)
@@ -183,7 +206,9 @@ def check_step(
         if service.spec.volumes_per_slot:
             _check_tasks_have_volumes(tasks, after)
     for service_id, tasks in by_service.items():
-        if service_id not in after.services:
+        if service_id in after.services:
+            _check_removed_service(after.services[service_id], tasks, after)
+        else:
             require(
                 not any(wanted(t) for t in tasks), f"tasks of the missing service {service_id} are wanted"
             )
@@ -197,6 +222,25 @@ def check_step(
             _check_starts_after_predecessor(old, new, by_service.get(new.service_id, []), after, now)
         if isinstance(new, Service) and isinstance(old, Service):
             _check_update_failure_ratio(old, new, by_service.get(new.id, []))
+
+
+def _check_removed_service(service: Service, tasks: list[Task], world: World) -> None:
+    """A removed service has no wanted tasks. One of a Compose-style stack has them only while a removed dependent still
+    has a container. `tests.sim.stacks.rules.StopOrder` checks for how long."""
+    if service.pending_delete and any(map(wanted, tasks)):
+        waits = COMPOSE_STYLE_LABEL in service.spec.labels and bool(tasks_to_stop_first(service, world))
+        require(waits, f"{service.spec.name} is removed but has wanted tasks")
+
+
+def tasks_to_stop_first(service: Service, world: World) -> list[Task]:
+    """Return the tasks that may have a container on a reachable node, of the removed services that depend on this one
+    directly or through each other."""
+    names, removed = {service.spec.name}, [s for s in world.services.values() if s.pending_delete]
+    for _ in removed:
+        names |= {s.spec.name for s in removed if any(d.service in names for d in s.spec.depends_on)}
+    ids = {s.id for s in removed if s.spec.name in names and s.id != service.id}
+    tasks = (t for t in world.tasks.values() if t.service_id in ids)
+    return [t for t in tasks if _holds_resources(t) and not lost(world, t.node_id)]
 
 
 def _check_home_during_move(old: Volume, new: Volume) -> None:
@@ -333,7 +377,7 @@ def _newly_assigned(old: Task | None, new: Task) -> bool:
 
 def _own_volumes(task: Task, world: World) -> dict[str, str]:
     """Map the name of each of the task's recorded volumes to its node."""
-    names = {volume_name(task, mount) for mount in task.spec.container.mounts} - {""}
+    names = _volume_names(task)
     volumes = sorted(world.volumes.values(), key=lambda volume: volume.spec.name)
     return {v.spec.name: v.node_id for v in volumes if v.spec.name in names}
 
@@ -438,7 +482,7 @@ def _check_no_tasks_on_unusable_nodes(world: World) -> None:
 
 def _waits_for_copy(task: Task, world: World) -> bool:
     """Whether the task stays until its volumes have been copied."""
-    names = {volume_name(task, mount) for mount in task.spec.container.mounts}
+    names = _volume_names(task)
     return any(v.spec.name in names and v.move is not None for v in world.volumes.values())
 
 
@@ -563,6 +607,8 @@ def check_stop_first_fallback(service: Service, old: Task, before: World, after:
 
 def _has_exclusive_volume(service: Service, world: World) -> bool:
     """Whether each replica has its own volume, or the only replica writes to a volume that is not per-node."""
+    if any(v.spec.labels.get(OWNER_LABEL) == service.spec.name for v in world.volumes.values()):
+        return True
     if service.spec.mode.kind != "replicated":
         return False
     mounts = [m for m in service.spec.task.container.mounts if m.type == "volume" and m.source]

@@ -75,13 +75,13 @@ def kill_node(sim: SimCluster, node_id: str) -> None:
     sim.agents[node_id].crash()
 
 
-async def run_with_lasting_faults(sim: SimCluster) -> None:
+async def run_with_lasting_faults(sim: SimCluster, requests: Sequence[faults.Step] = REQUESTS) -> None:
     """Kill some nodes for a long time while users keep sending requests, and check that each request finishes."""
     nodes = sorted(sim.agents)
     for node_id in sim.rng.sample(nodes, min(sim.rng.choice((0, 1, 1, 2)), len(nodes) - 1)):
         kill_node(sim, node_id)
     for _ in range(3):
-        await sim.rng.choice((*REQUESTS, lose_drain_target))(sim)
+        await sim.rng.choice((*requests, lose_drain_target))(sim)
         sim.raise_errors()
         await asyncio.sleep(sim.rng.choice((0.0, 2.0, 40.0)))
     if sim.rng.random() < 0.3:

@@ -1,0 +1,1 @@
+"""Simulates Compose-style stacks on the cluster of `tests.sim`, and checks their lifecycle rules."""
