@@ -3,7 +3,6 @@ replicas' next tasks. See `pyswarm.anonymous_volumes` and `pyswarm.changed_files
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -22,7 +21,7 @@ from pyswarm.anonymous_volumes import (
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.objects import Service, Task, Volume
 from pyswarm.specs import STACK_LABEL, Driver, VolumeSpec
-from pyswarm.status.tasks import ended_at, live, slot_key
+from pyswarm.status.tasks import ended_at, holds_resources, live, lost, slot_key
 from pyswarm.workloads import keeps_anonymous_volumes
 
 
@@ -74,20 +73,23 @@ def of_service(view: View, service: Service, replica: str = "") -> list[Volume]:
 def of_replica(view: View, service: Service, slot: int, node_id: str) -> dict[str, str]:
     """Return the names of the volumes that a replica's next task mounts, by path.
 
-    Tasks that overlapped may each have written a volume for the same path. The one that was used last wins."""
+    Tasks that overlapped may each have written a volume for the same path. The one that was used last wins. A task
+    that is stopping still uses its volume, unless its node is lost."""
     replica = str(slot or node_id)
     volumes = of_service(view, service, replica) if replica else []
     if not volumes:
         return {}
-    last_use: dict[str, float] = {}
+    last_use: dict[str, tuple[bool, bool, float]] = {}
+    never = False, False, 0.0
     for task in view.tasks_in_slot(slot_key(Task(id="", service_id=service.id, slot=slot, node_id=node_id))):
         for mount in mounts_of(task) if task.status.started_at else ():
-            until = math.inf if live(task) else ended_at(task)
-            last_use[mount.source] = max(until, last_use.get(mount.source, 0.0))
+            mounted = holds_resources(task) and not lost(view.node(task.node_id))
+            until = live(task), mounted, 0.0 if mounted else ended_at(task)
+            last_use[mount.source] = max(until, last_use.get(mount.source, never))
 
-    def rank(volume: Volume) -> tuple[int, float, float, str]:
+    def rank(volume: Volume) -> tuple[int, tuple[bool, bool, float], float, str]:
         renewed = renewal_count(volume.spec.labels)
-        return renewed, last_use.get(volume.spec.name, 0.0), volume.meta.created_at, volume.id
+        return renewed, last_use.get(volume.spec.name, never), volume.meta.created_at, volume.id
 
     return {volume.spec.labels[PATH_LABEL]: volume.spec.name for volume in sorted(volumes, key=rank)}
 

@@ -11,9 +11,10 @@ from manager import query
 from manager.changes.data_warnings import data_warnings
 from manager.changes.volumes import with_new_spec
 from manager.dispatcher.records import report
+from manager.replica_volumes import of_replica
 from pyswarm.anonymous_volumes import DISCARD_LABEL, generated_name
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL
-from pyswarm.objects import Node, Service, TaskState, TaskStatusUpdate, Volume
+from pyswarm.objects import Node, Service, Task, TaskState, TaskStatusUpdate, Volume
 from pyswarm.specs import STACK_LABEL, VolumeSpec, with_container
 from pyswarm.status.data_loss import drain_notices
 from pyswarm.validation.templating import expand_container
@@ -267,3 +268,21 @@ def test_a_starting_successor_gives_way_to_one_that_inherits_the_old_tasks_first
     stage.tick(60)
     (new,) = (task for task in stage.view.tasks() if task.status.state == TaskState.STARTING)
     assert mounted(new) == [(name, "/data")]
+
+
+def test_a_stopping_task_is_the_last_user_of_its_volume(stage, monkeypatch):
+    play(stage, "create db image=a:1")
+    (first,) = running(stage)
+    play(stage, "fail db.1")
+    (second,) = running(stage)
+    name = write(stage, second)
+    late = replace(first.status, state=TaskState.FAILED, started_at=1.0, finished_at=stage.now)
+    stage._put(
+        replace(first, desired_state=TaskState.SHUTDOWN, status=replace(late, state=TaskState.RUNNING))
+    )
+    write(stage, replace(first, status=late))
+    monkeypatch.setattr(stage, "_next_state", lambda task: None)
+    stopping = stage.view.get(Task, second.id)
+    status = replace(stopping.status, started_at=2.0)
+    stage._put(replace(stopping, desired_state=TaskState.SHUTDOWN, status=status))
+    assert of_replica(stage.view, stage.view.by_name(Service, "db"), 1, "") == {"/data": name}
