@@ -70,7 +70,7 @@ class ReplicaData:
         self._world, self._exercised = world, exercised
         self._disks: dict[tuple[str, str], set[str]] = defaultdict(set)
         """The ids of the tasks whose writes a volume has, by node and volume."""
-        self._unreported: set[str] = set()
+        self._unreported: dict[str, Task] = {}
         self._written: set[Replica] = set()
         self._promised: dict[Replica, dict[str, set[str]]] = defaultdict(dict)
         """The writes by volume. Tasks that overlapped may each have written their own."""
@@ -83,7 +83,7 @@ class ReplicaData:
         self._disks[node_id, name].add(task.id)
         self._written.add(replica_of(task))
         if DATA not in task.inherited_volumes:
-            self._unreported.add(task.id)
+            self._unreported[task.id] = task
         elif any(v.spec.name == name and v.node_id == node_id for v in self._world().volumes.values()):
             self._promise(task)
 
@@ -101,8 +101,13 @@ class ReplicaData:
         for _, task in changed:
             ended = TaskState.RUNNING < task.status.state < TaskState.REMOVE
             if task.id in self._unreported and (task.status.written_volumes or ended):
-                self._unreported.remove(task.id)
-                self._promise(task)
+                self._promise(self._unreported.pop(task.id))
+        recorded = {volume.spec.name for volume in after.volumes.values()}
+        for id, task in list(self._unreported.items()):
+            if (
+                anonymous_volume(task, DATA) in recorded
+            ):  # the commit with its last report has deleted the task
+                self._promise(self._unreported.pop(id))
         for id, old in before.volumes.items():
             new = after.volumes.get(id)
             if OWNER_LABEL in old.spec.labels and (new is None or new.node_id != old.node_id):
@@ -113,7 +118,9 @@ class ReplicaData:
 
     def _check_new_home(self, old: Volume, new: Volume | None, before: World, after: World) -> None:
         """Only one of several replicas gives up its data, and only if that is on a lost node."""
-        if new is not None and old.move is not None and old.move.to == new.node_id:
+        name = old.spec.name
+        moved = new is not None and old.move is not None and old.move.to == new.node_id
+        if moved and self._disks[old.node_id, name] <= self._disks[new.node_id, name]:
             return
         replica = _owner(old)
         services = (s for world in (before, after) for s in world.services.values())
