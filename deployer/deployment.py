@@ -25,6 +25,7 @@ from pyswarm.errors import Conflict, Invalid, PyswarmError, Unreachable
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import DeployStart
 from pyswarm.remote import releases
+from pyswarm.remote.volume_warnings import anonymous_volume_warnings
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.revisions import in_progress
 from pyswarm.workloads import ONE_OFF, workload_of
@@ -208,6 +209,12 @@ class Deployment:
     async def wait(self, response: DeployResponse) -> None:
         """Wait for the `pre_deploy` commands and the rollout. Raises NotConverged if either fails."""
         await self._rollout.wait(self.request, response)
+        changed = [
+            a.name for a in response.actions if a.kind == "service" and a.action in ("create", "update")
+        ]
+        for text in await anonymous_volume_warnings(self.client, changed):
+            if text not in response.warnings:
+                self.on_event(Notice(text))
 
     @property
     def request(self) -> DeployRequest:

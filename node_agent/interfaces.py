@@ -370,6 +370,10 @@ class StoragePort(Protocol):
         """Return the (uid, gid, additional gids) and the home directory of the user that the task runs as."""
         ...
 
+    async def wait_for_write(self, task: Task, path: str) -> None:
+        """Return once the task may have written to its anonymous volume at `path`. Some writes go unnoticed."""
+        ...
+
     async def keep_if_written(self, task: Task, path: str) -> bool:
         """Return whether the task has written to its anonymous volume at `path`. If so, the volume outlives it."""
         ...

@@ -57,6 +57,12 @@ def owner_keys(labels: Mapping[str, str]) -> set[str]:
     return {owner_key(service_name), owner_key(service_name, labels.get(OWNER_REPLICA_LABEL, ""))}
 
 
+def inherited_at(labels: Mapping[str, str]) -> str:
+    """Return how messages describe the inherited volume with these labels, or "" for any other volume."""
+    service_name = labels.get(OWNER_SERVICE_LABEL)
+    return f"the anonymous volume of {service_name} at {labels.get(PATH_LABEL, '')}" if service_name else ""
+
+
 def uncovered_paths(image_volumes: Iterable[str], mounts: Iterable[Mount]) -> list[str]:
     """Return the normalized paths of the image's volumes that no mount covers, sorted."""
     return sorted(set(map(clean_path, image_volumes)) - {clean_path(mount.target) for mount in mounts})

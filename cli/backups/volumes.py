@@ -20,7 +20,7 @@ from pyswarm.remote.volumes import arrived
 from pyswarm.status.backups import LATEST, choose_backup
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure
-from pyswarm.validation.volume_groups import group_of, users_by_volume
+from pyswarm.validation.volume_groups import group_of, replica_specs, users_by_volume
 
 if TYPE_CHECKING:
     from manager.store.backup_images import Writer
@@ -51,7 +51,8 @@ async def groups(client: Client) -> Sequence[Sequence[Volume]]:
     Only volumes whose data is stored on one particular node are included.
     """
     volumes = {volume.spec.name: volume for volume in await client.volumes() if volume.node_id}
-    users = users_by_volume(service.spec for service in await client.services())
+    services = [service.spec for service in await client.services()]
+    users = users_by_volume([*services, *replica_specs(services, volumes.values())])
     found: list[Sequence[Volume]] = []
     seen: set[str] = set()
     for volume in volumes.values():

@@ -20,6 +20,7 @@ from deployer.credentials import with_login
 from pyswarm.clock import RandomIds
 from pyswarm.docker.names import random_name
 from pyswarm.objects import Service
+from pyswarm.remote.volume_warnings import anonymous_volume_warnings
 from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec
 from pyswarm.status.database_ports import database_warnings
 
@@ -50,6 +51,8 @@ async def create(client: Client, image: str, **options: Any) -> None:
     _warn_unpinned(service, options)
     await _warn_of_database_ports(client, service.spec)
     await converge(client, [service.id], options)
+    for text in await anonymous_volume_warnings(client, [service.spec.name]):
+        warn(f"warning: {text}")
     await show_addresses(client, [service.spec], wait=not options["detach"], write=warn)
 
 

@@ -8,33 +8,18 @@ from collections.abc import Iterable, Iterator
 from manager.scheduler import path_affinity
 from manager.scheduler.volume_group import tmpfs_obstacles
 from manager.state import View
-from pyswarm.anonymous_volumes import DISCARD_LABEL
-from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import Service
-from pyswarm.status.data_loss import anonymous_paths, bound_paths, device_paths
-from pyswarm.status.tasks import wanted
+from pyswarm.status.data_loss import anonymous_volume_warning, bound_paths, device_paths
 from pyswarm.validation.constraints import node_matches
-from pyswarm.workloads import keeps_anonymous_volumes
 
 
 def data_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
     """Yield warnings about data that the services of a deploy could lose. Data is at risk if it is in an anonymous
     volume, or in a writable bind mount of a service whose tasks may move to another node."""
     for service in services:
-        name, tasks = service.spec.name, filter(wanted, view.tasks_of_service(service.id))
-        discarded = DISCARD_LABEL in service.spec.task.container.labels
-        paths = [] if discarded else anonymous_paths(service.spec, tasks)
-        if paths and keeps_anonymous_volumes(service.spec) and _nodes_keep_volumes(view, service):
-            yield (
-                f"service {name}: once a replica writes to its anonymous volume at {', '.join(paths)}, it stays "
-                "with that volume and is updated stop-first. For a cache, set "
-                "`x-pyswarm: {keep_anonymous_volumes: false}`"
-            )
-        elif paths:
-            yield (
-                f"service {name}: every new task starts with an empty anonymous volume at {', '.join(paths)}, and the "
-                "previous task's data goes to the trash (`pyswarm volume trash`). Mount a named volume there to keep it"
-            )
+        name = service.spec.name
+        if text := anonymous_volume_warning(service.spec, view.tasks_of_service(service.id), view.nodes()):
+            yield text
         if warning := _node_path_warning(view, service):
             yield f"service {name}: {warning}"
         for volume, obstacle in tmpfs_obstacles(view, service):
@@ -58,10 +43,3 @@ def _node_path_warning(view: View, service: Service) -> str:
 def _may_change_nodes(view: View, service: Service) -> bool:
     constraints = service.spec.task.placement.constraints
     return sum(node_matches(constraints, node) for node in view.nodes()) > 1
-
-
-def _nodes_keep_volumes(view: View, service: Service) -> bool:
-    """Return whether every node that the service may use can keep anonymous volumes."""
-    constraints = service.spec.task.placement.constraints
-    nodes = (node for node in view.nodes() if node_matches(constraints, node))
-    return all(supports(node, Feature.INHERITED_VOLUMES) for node in nodes)

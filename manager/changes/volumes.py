@@ -25,6 +25,7 @@ from manager.scheduler.volume_affinity import (
     writers,
 )
 from manager.state import View
+from pyswarm.anonymous_volumes import inherited_at
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Volume, VolumeMove
@@ -104,7 +105,7 @@ def request_backup(
 
     `take_over` and `new_repository` apply to all volumes that are backed up together."""
     if volume.spec.backup is None:
-        raise Conflict(_NO_BACKUP.format(volume.spec.name))
+        raise _no_backup(volume)
     if not tx.view.is_ready(volume.node_id):
         raise Conflict(f"volume {volume.spec.name} cannot be backed up: no reachable node has its data")
     for each in consistency_group(tx.view, volume):
@@ -127,7 +128,7 @@ def restore_volume(
     """
     name = volume.spec.name
     if volume.spec.backup is None:
-        raise Conflict(_NO_BACKUP.format(name))
+        raise _no_backup(volume)
     group = [volume] if only else [v for v in consistency_group(tx.view, volume) if v.spec.backup is not None]
     if moving := next((each for each in group if each.move is not None and not each.move.snapshot), None):
         raise Conflict(
@@ -177,9 +178,11 @@ def _eligible_nodes(view: View, volume: Volume) -> list[Node]:
     return [node for node in view.nodes() if not node_reason(wanted, node)]
 
 
-_NO_BACKUP = (
-    "volume {} has no backups: set `x-pyswarm: {{backup: {{to: PLACE, secret: NAME}}}}` on it, and deploy"
-)
+def _no_backup(volume: Volume) -> Conflict:
+    fix = "set `x-pyswarm: {backup: {to: PLACE, secret: NAME}}` on it, and deploy"
+    if inherited_at(volume.spec.labels):
+        fix = "only a named volume can have its own. `pyswarm backup --volumes FILE` saves anonymous volumes too"
+    return Conflict(f"volume {volume.spec.name} has no backups: {fix}")
 
 
 def forget_copies(tx: Transaction, volume: Volume) -> None:
@@ -263,6 +266,11 @@ def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[str]:
 
 def _protection_notes(view: View, volume: Volume) -> Iterable[str]:
     spec, group = volume.spec, consistency_group(view, volume)
+    for place in filter(None, (inherited_at(each.spec.labels) for each in group)):
+        yield (
+            f"{place} has no copies or backups, although it is used together with {spec.name}: mount a named "
+            "volume there"
+        )
     for other in (each.spec for each in group if writers(view, each.spec.name)):
         for protection, protected, unprotected in (
             ("copies", spec.copies > 1, other.copies <= 1),

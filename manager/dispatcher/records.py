@@ -138,12 +138,10 @@ def merged(old: TaskStatus, new: TaskStatus) -> TaskStatus:
     """Return the task status to store, given the stored status (`old`) and the one that the agent reported (`new`).
 
     A report of an earlier lifecycle state is ignored. Once a task has exited, all reports are ignored except those with
-    the state REMOVE or ORPHANED."""
-    if new.state < old.state:
-        return old
-    if TaskState.RUNNING < old.state < TaskState.REMOVE and new.state < TaskState.REMOVE:
-        return old
+    the state REMOVE or ORPHANED. Written volumes count in any report: a node that returns may have news of them."""
+    ended = TaskState.RUNNING < old.state < TaskState.REMOVE and new.state < TaskState.REMOVE
+    status = old if ended or new.state < old.state else new
     if old.written_volumes == new.written_volumes:
-        return new
+        return status
     written = tuple(dict.fromkeys((*old.written_volumes, *new.written_volumes)))
-    return replace(new, written_volumes=written[: registration.MAX_IMAGE_VOLUMES])
+    return replace(status, written_volumes=written[: registration.MAX_IMAGE_VOLUMES])

@@ -18,7 +18,7 @@ from manager.orchestrator.tasks import new_task, node_lost, paused
 from manager.scheduler.usage import volumes_of
 from manager.scheduler.volume_affinity import exclusive_volume
 from manager.state import Key, Plan, View
-from pyswarm.objects import Reason, Service, Task, TaskState, alive
+from pyswarm.objects import Reason, Service, Task, TaskState, Volume, alive
 from pyswarm.specs import Canary, UpdateConfig, update_config
 from pyswarm.status import canary, restarts
 from pyswarm.status.reasons import same, task_waiting, with_waiting
@@ -207,6 +207,7 @@ def settle(context: ServiceContext, slot: Slot) -> None:
         context.shut_down(slot)
         return
     _stop_surplus(context, slot)
+    _return_to_volumes(context, slot)
     if _needs_successor(context, slot):
         assert slot.newest is not None
         if slot.newest.not_before > context.now and slot.newest.status.state in SELF_ENDED:
@@ -407,6 +408,22 @@ def _pass_on_volumes(context: ServiceContext, slot: Slot) -> None:
             )
             context.set_desired_state(slot, task, TaskState.REMOVE)
         context.put(slot, successor)
+
+
+def _return_to_volumes(context: ServiceContext, slot: Slot) -> None:
+    """Replace a running task that started without its replica's inherited volumes, unless it has written to its own.
+
+    That happens if its predecessor first wrote while its node was cut off, or during a start-first update."""
+    task = slot.newest
+    if task is None or task.inherited_volumes or task.status.written_volumes or not running(task):
+        return
+    inherited = replica_volumes.of_replica(context.view, context.service, slot.number, slot.node_id)
+    if not inherited or slot.live != [task] or not context.clean(task):
+        return
+    volumes = (context.view.by_name(Volume, name) for name in inherited.values())
+    if all(volume and context.view.is_ready(volume.node_id) for volume in volumes):
+        context.set_desired_state(slot, task, TaskState.SHUTDOWN)
+        create_successor(context, slot)
 
 
 def blocked_by(context: ServiceContext, slot: Slot, task: Task) -> list[Task]:

@@ -15,17 +15,35 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
+from manager import replica_volumes
 from manager.orchestrator.config_gc import versions
 from manager.orchestrator.volume_migration import eligible_targets, users
 from manager.scheduler.filters import node_reason
 from manager.scheduler.usage import volumes_of
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import Node, NodeState, Reason, Secret, TaskState, Volume, VolumeBackups, VolumeCopy
+from pyswarm.anonymous_volumes import inherited_at
+from pyswarm.objects import (
+    Node,
+    NodeState,
+    Reason,
+    Secret,
+    Service,
+    TaskState,
+    Volume,
+    VolumeBackups,
+    VolumeCopy,
+)
 from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure, copy_failure, reason, same, with_copy_failure
 from pyswarm.status.tasks import holds_resources
-from pyswarm.validation.volume_groups import failover_obstacle, group_of, unfenced
+from pyswarm.validation.volume_groups import (
+    failover_obstacle,
+    forms_groups,
+    group_of,
+    replica_specs,
+    unfenced,
+)
 
 RETRY_COPY = 60.0
 """The longest wait, in seconds, before a failed volume replication is retried."""
@@ -83,6 +101,11 @@ class VolumeFailover:
                 and before.spec.availability == after.spec.availability
             )
             return () if same else self.everything(view)
+        # An inherited volume blocks a failover until it is removed, or its service stops using it.
+        if isinstance(obj, Service) and view.inherited_volumes(obj.spec.name):
+            return self.everything(view)
+        if isinstance(obj, Volume) and inherited_at(obj.spec.labels):
+            return self.everything(view)
         if isinstance(obj, Volume):
             return (("failover", obj.id),) if obj.spec.failover is not None else ()
         return ()
@@ -176,7 +199,14 @@ def consistency_group(view: View, volume: Volume) -> Sequence[Volume]:
 
 
 def _services_with(view: View, name: str) -> Iterable[ServiceSpec]:
-    return (service.spec for service in view.services_with_volume(name) if not service.pending_delete)
+    for service in view.services_with_volume(name):
+        if not service.pending_delete:
+            yield service.spec
+            inherited = (
+                v for v in view.inherited_volumes(service.spec.name) if replica_volumes.owner(view, v)
+            )
+            if forms_groups(service.spec) and not service.spec.volumes_per_slot:
+                yield from replica_specs([service.spec], inherited)
 
 
 def groups(view: View, wanted: Callable[[Volume], bool]) -> Iterable[Sequence[Volume]]:

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from pyswarm.errors import Unavailable
 
-MODIFY, CLOSE_WRITE, MOVED_TO, CREATE = 0x2, 0x8, 0x80, 0x100
+MODIFY, ATTRIB, CLOSE_WRITE, MOVED_TO, CREATE, DELETE = 0x2, 0x4, 0x8, 0x80, 0x100, 0x200
 _OVERFLOW, _IGNORED, _ONLY_DIRECTORIES, _MASK_ADD = 0x4000, 0x8000, 0x01000000, 0x20000000
 _HEADER = struct.Struct("iIII")
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -92,7 +92,8 @@ class Inotify:
 
     def _dispatch(self, watch: int, mask: int, name: str) -> None:
         if mask & _OVERFLOW:
-            affected = [subscription for group in self._subscriptions.values() for subscription in group]
+            groups = list(self._subscriptions.values())  # `add` may be running in a thread
+            affected = [subscription for group in groups for subscription in group]
         elif mask & _IGNORED:
             affected = self._subscriptions.pop(watch, [])
         else:

@@ -15,7 +15,7 @@ from pathlib import Path
 from node_agent.bundles.cache import UnpackedBundle
 from node_agent.interfaces import BindMount, ImageConfig, Launch, Paths
 from node_agent.runtime import users
-from node_agent.storage import mounts
+from node_agent.storage import first_write, mounts
 from node_agent.storage.layers import Layers
 from node_agent.storage.project.project_mounts import ProjectMounts
 from node_agent.storage.task_files import TaskFiles
@@ -103,6 +103,11 @@ class Storage:
         Anonymous volumes are removed with the writable layer; named volumes are kept.
         """
         await asyncio.to_thread(self._release, task_id, keep_layer)
+
+    async def wait_for_write(self, task: Task, path: str) -> None:
+        """Return once the task may have written to its anonymous volume at `path`. Some writes go unnoticed."""
+        with suppress(NotFound):
+            await first_write.wait(self._volumes, generated_name(task.id, path))
 
     async def keep_if_written(self, task: Task, path: str) -> bool:
         """Return whether the task has written to its anonymous volume at `path`. If so, the volume outlives it."""

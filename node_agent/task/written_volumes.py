@@ -11,6 +11,7 @@ from node_agent.task import cleanup
 from node_agent.task.assigned import AssignedTask
 from pyswarm.anonymous_volumes import unwritten_paths
 from pyswarm.changed_files import unchanged_volumes
+from pyswarm.concurrency import run_concurrently
 from pyswarm.workloads import keeps_anonymous_volumes
 
 MIN_PAUSE = 2.0
@@ -21,13 +22,26 @@ MAX_PAUSE = 60.0
 
 
 async def watch(assigned: AssignedTask, storage: StoragePort) -> None:
-    """Check a running task's anonymous volumes and shipped files until it has written to all of them."""
-    loop, pause = asyncio.get_running_loop(), MIN_PAUSE
-    while _candidates(assigned) or _file_candidates(assigned):
-        await asyncio.sleep(pause)
-        began = loop.time()
-        await check(assigned, storage)
-        pause = min(max(MIN_PAUSE, PAUSE_FACTOR * (loop.time() - began)), MAX_PAUSE)
+    """Check a running task's anonymous volumes and shipped files until it has written to all of them.
+
+    The managers let a replica leave a failed node unless they know of a write, so the first one is reported at once.
+    Periodic checks find the writes that `wait_for_write` misses."""
+    loop, pause, checking = asyncio.get_running_loop(), MIN_PAUSE, asyncio.Lock()
+
+    async def check_after_write(path: str) -> None:
+        await cleanup.attempt(
+            f"watch its volume at {path}", assigned.id, storage.wait_for_write(assigned.task, path)
+        )
+        async with checking:
+            await check(assigned, storage)
+
+    async with run_concurrently(*map(check_after_write, _candidates(assigned))):
+        while _candidates(assigned) or _file_candidates(assigned):
+            await asyncio.sleep(pause)
+            async with checking:
+                began = loop.time()
+                await check(assigned, storage)
+            pause = min(max(MIN_PAUSE, PAUSE_FACTOR * (loop.time() - began)), MAX_PAUSE)
 
 
 async def check(assigned: AssignedTask, storage: StoragePort) -> None:

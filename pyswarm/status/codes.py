@@ -120,6 +120,7 @@ class Code(StrEnum):
     UPDATE_COMPLETED = auto()
     UPDATE_PAUSED = auto()
     UPDATE_ROLLED_BACK = auto()
+    INHERITED_VOLUME_UNUSED = auto()
     ROLLBACK_REQUESTED = auto()
     ROLLING_BACK = auto()
     ROLLBACK_COMPLETED = auto()

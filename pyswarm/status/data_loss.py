@@ -9,17 +9,27 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Iterable, Sequence
 
-from pyswarm.anonymous_volumes import OWNER_SERVICE_LABEL, clean_path, mounts_of, writable_paths
+from pyswarm.anonymous_volumes import (
+    DISCARD_LABEL,
+    OWNER_REPLICA_LABEL,
+    OWNER_SERVICE_LABEL,
+    PATH_LABEL,
+    RENEWED_LABEL,
+    clean_path,
+    mounts_of,
+    writable_paths,
+)
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.compatibility import Feature, supports
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict
-from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Service, Task, Volume
-from pyswarm.specs import ServiceSpec
+from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Reason, Service, Task, Volume
+from pyswarm.specs import ServiceSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.node_paths import SHARED_LABEL, bound_device, recorded_nodes
-from pyswarm.status.reasons import node_status
+from pyswarm.status.reasons import node_status, reason
 from pyswarm.status.tasks import wanted
+from pyswarm.validation.constraints import node_matches
 from pyswarm.workloads import STAYS_WITH_NODE_PATHS, keeps_anonymous_volumes
 
 _ACTION = re.compile(r"\{\{.*?\}\}")
@@ -66,6 +76,47 @@ def anonymous_paths(spec: ServiceSpec, tasks: Iterable[Task]) -> list[str]:
     declares with `VOLUME` come from the tasks' status."""
     declared = (path for task in tasks for path in task.status.image_volumes)
     return writable_paths(declared, spec.task.container.mounts)
+
+
+def anonymous_volume_warning(spec: ServiceSpec, tasks: Iterable[Task], nodes: Iterable[Node]) -> str:
+    """Return what a deploy says about the service's anonymous volumes, or "" if it has none or has opted out."""
+    discarded = DISCARD_LABEL in spec.task.container.labels
+    paths = "" if discarded else ", ".join(anonymous_paths(spec, filter(wanted, tasks)))
+    if not paths:
+        return ""
+    eligible = (node for node in nodes if node_matches(spec.task.placement.constraints, node))
+    if keeps_anonymous_volumes(spec) and all(supports(node, Feature.INHERITED_VOLUMES) for node in eligible):
+        return (
+            f"service {spec.name}: once a replica writes to its anonymous volume at {paths}, it stays with that "
+            "volume and is updated stop-first. For a cache, set `x-pyswarm: {keep_anonymous_volumes: false}`"
+        )
+    return (
+        f"service {spec.name}: every new task starts with an empty anonymous volume at {paths}, and the previous "
+        "task's data goes to the trash (`pyswarm volume trash`). Mount a named volume there to keep it"
+    )
+
+
+def unused_inherited_volume(
+    service: Service, tasks: Sequence[Task], volumes: Iterable[Volume]
+) -> Reason | None:
+    """Return a notice if a replica has a second inherited volume for a path, besides the one that its task mounts."""
+    owned = [
+        volume.spec for volume in volumes if volume.spec.labels.get(OWNER_SERVICE_LABEL) == service.spec.name
+    ]
+    if len(owned) < 2:
+        return None
+    mounted = {mount.source for task in tasks if wanted(task) for mount in mounts_of(task)}
+
+    def place(spec: VolumeSpec) -> tuple[str | None, ...]:
+        return tuple(map(spec.labels.get, (OWNER_REPLICA_LABEL, PATH_LABEL, RENEWED_LABEL)))
+
+    taken = {place(spec) for spec in owned if spec.name in mounted}
+    for spec in owned:
+        if spec.name not in mounted and place(spec) in taken:
+            return reason(
+                Code.INHERITED_VOLUME_UNUSED, volume=spec.name, path=spec.labels.get(PATH_LABEL, "")
+            )
+    return None
 
 
 def bound_paths(spec: ServiceSpec) -> list[str]:

@@ -29,7 +29,7 @@ from pyswarm.specs import STACK_LABEL
 from pyswarm.status import domains, health
 from pyswarm.status.codes import Code
 from pyswarm.status.convergence.progress import Progress
-from pyswarm.status.data_loss import removal_warnings
+from pyswarm.status.data_loss import removal_warnings, unused_inherited_volume
 from pyswarm.status.failed_releases import advice_for
 from pyswarm.status.health import Health
 from pyswarm.status.peer_paths import PathMap
@@ -140,6 +140,8 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     """Return the diagnosis of a service, given its tasks and its progress (from `health.progress_of`). A caller that
     does not have those yet uses this module's function `service` instead."""
     name, state = found.spec.name, health.of_service(found, tasks, progress, cluster.known)
+    if state.notice is None and (unused := unused_inherited_volume(found, tasks, cluster.volumes)):
+        state = replace(state, notice=unused)
     failed = sorted((t for t in tasks if t.status.state in WENT_WRONG), key=lambda t: -t.status.timestamp)
     last = failed[0] if failed else None
     volumes = _volumes_of(found, tasks, cluster)

@@ -190,6 +190,10 @@ TEXT: dict[str, Template] = {
     Code.UPDATE_COMPLETED: "update completed",  # Docker
     Code.UPDATE_PAUSED: "update paused due to {cause}",  # Docker
     Code.UPDATE_ROLLED_BACK: "update rolled back due to {cause}",  # Docker
+    Code.INHERITED_VOLUME_UNUSED: (
+        "two tasks of one replica wrote to separate volumes at {path}, and volume {volume} is not in use. "
+        "Copy what you need from it, then remove it"
+    ),
     Code.ROLLBACK_REQUESTED: "manually requested rollback",  # Docker
     Code.ROLLING_BACK: "rollback in progress",
     Code.ROLLBACK_COMPLETED: "rollback completed",  # Docker

@@ -10,9 +10,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL, PATH_LABEL, inherited_at
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import SLOT_OF_LABEL, Volume
-from pyswarm.specs import Mount, ServiceSpec, TaskSpec, VolumeSpec
+from pyswarm.specs import Mount, ServiceSpec, TaskSpec, VolumeSpec, with_container
 from pyswarm.workloads import RUN, workload_of
 
 ServicesWith = Callable[[str], Iterable[ServiceSpec]]
@@ -69,6 +70,23 @@ def users_by_volume(services: Iterable[ServiceSpec]) -> Mapping[str, Sequence[Se
     return users
 
 
+def replica_specs(services: Iterable[ServiceSpec], volumes: Iterable[Volume]) -> Iterator[ServiceSpec]:
+    """Yield a spec for each replica that has inherited volumes, which mounts them by name. With these specs,
+    `group_of` includes them in their service's group."""
+    by_name = {service.name: service for service in services}
+    inherited: dict[tuple[str, str], list[Mount]] = {}
+    for spec in (volume.spec for volume in volumes):
+        owner = spec.labels.get(OWNER_SERVICE_LABEL, ""), spec.labels.get(OWNER_REPLICA_LABEL, "")
+        if owner[0] in by_name:
+            inherited.setdefault(owner, []).append(
+                Mount(source=spec.name, target=spec.labels.get(PATH_LABEL, ""))
+            )
+    for (name, _), mounts in inherited.items():
+        service = by_name[name]
+        shared = _named_mounts(service) if forms_groups(service) and not service.volumes_per_slot else ()
+        yield with_container(ServiceSpec(name=name), mounts=(*shared, *mounts))
+
+
 def problems(volumes: Sequence[VolumeSpec], services: Sequence[ServiceSpec]) -> Iterator[Problem]:
     """Check the `copies`, `failover` and `backup` settings of a stack's volumes, and yield a problem for each one that
     cannot take effect. For example, `copies` has no effect if a service writes to the volume on several nodes."""
@@ -113,6 +131,11 @@ def failover_obstacle(group: Sequence[Volume], services_with: ServicesWith) -> s
     """Return a message if the configuration prevents this group of volumes from failing over together, or "" if it does
     not. The message gives the cause and the fix. Whether the replicas are up to date is not checked."""
     for volume in group:
+        if place := inherited_at(volume.spec.labels):
+            return (
+                f"{place} has data, but no copies. Mount a named volume there, or set "
+                "`x-pyswarm: {keep_anonymous_volumes: false}` on the service if it may start empty"
+            )
         if volume.spec.copies <= 1:
             return (
                 f"volume {volume.spec.name} has to fail over together with this volume, but has no copies. "

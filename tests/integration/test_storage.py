@@ -9,6 +9,7 @@ import os
 import socket
 import stat
 import subprocess
+import threading
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -21,10 +22,25 @@ from node_agent.interfaces import BindMount, ImageConfig, Paths
 from node_agent.storage import mounts
 from node_agent.storage import task_mounts as module
 from node_agent.storage.task_storage import Storage
+from node_agent.task import written_volumes
+from node_agent.task.assigned import AssignedTask
+from node_agent.task.records import Records
 from node_agent.volumes import LocalVolume, VolumeStore, copy_tree
+from pyswarm.clock import SystemClock
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound
 from pyswarm.host import tmpfs
-from pyswarm.objects import Config, Node, NodeDescription, Secret, Task, TaskState, TaskStatus, Volume
+from pyswarm.objects import (
+    Config,
+    Node,
+    NodeDescription,
+    Secret,
+    Task,
+    TaskState,
+    TaskStatus,
+    TaskStatusUpdate,
+    Volume,
+)
 from pyswarm.specs import (
     ConfigSpec,
     ContainerSpec,
@@ -36,6 +52,7 @@ from pyswarm.specs import (
     VolumeSpec,
 )
 from pyswarm.validation.mount_options import tmpfs as tmpfs_mount
+from pyswarm.workloads import DEFAULTS_LABEL
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab
 
@@ -271,6 +288,36 @@ async def test_only_a_written_anonymous_volume_is_kept_for_the_next_task(
     assert await storage.keep_if_written(task(), "/data")
     await storage.forget("t1")
     assert upload.read_text() == "photo"
+
+
+@pytest.mark.parametrize("name", ["file", "sub/upload"])
+async def test_the_first_write_is_reported_without_waiting_for_a_periodic_check(
+    lab: Lab, storage: Storage, lower: Path, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    (lower / "data/sub").mkdir(exist_ok=True)
+    _, made = await prepare(storage, lower, task(), replace(IMAGE, volumes=("/data",)))
+    status = TaskStatus(state=TaskState.RUNNING, started_at=1.0, image_volumes=("/data",))
+    replica = replace(task(), service_labels={DEFAULTS_LABEL: "compose"}, status=status)
+    reports: asyncio.Queue[TaskStatusUpdate] = asyncio.Queue()
+    assigned = AssignedTask(
+        replica, status, Records(lab.paths), reports.put_nowait, SystemClock(), reported=False
+    )
+    watching, holds_data = threading.Event(), VolumeStore.holds_data
+
+    def noting(store: VolumeStore, volume: str) -> bool:
+        found = holds_data(store, volume)
+        watching.set()
+        return found
+
+    monkeypatch.setattr(VolumeStore, "holds_data", noting)
+    monkeypatch.setattr(written_volumes, "MIN_PAUSE", 3600.0)
+    async with asyncio.timeout(60), run_concurrently(written_volumes.watch(assigned, storage)):
+        assert await asyncio.to_thread(watching.wait, 60)
+        await asyncio.sleep(0.05)  # file timestamps advance in ticks
+        assert reports.empty()
+        (Path(made["/data"].source) / name).write_text("photo")
+        assert (await reports.get()).status.written_volumes == ("/data",)
+    await storage.forget("t1")
 
 
 async def test_removing_a_layer_keeps_anonymous_volumes(storage: Storage, lower: Path) -> None:

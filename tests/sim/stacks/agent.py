@@ -129,6 +129,10 @@ class StackAgent(Agent):
         if runs and self._writes.get(local.task.id) == moment:
             self._rules.data.write(local.task, self.node_id)
 
+    async def wait_for_write(self, task: Task, path: str) -> None:
+        """Miss every write, so that only the periodic checks find them."""
+        await asyncio.Event().wait()
+
     async def keep_if_written(self, task: Task, path: str) -> bool:
         """Answer as the node's storage."""
         return self._rules.data.is_written(task, self.node_id)

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from pyswarm.docker.labels import ANONYMOUS, KEPT_OF, PROJECT_LABEL
-from pyswarm.objects import SLOT_OF_LABEL, Cluster, Node, Service, Task, TaskStatus, Volume
+from pyswarm.objects import SLOT_OF_LABEL, Cluster, Node, Service, Task, TaskState, TaskStatus, Volume
 from pyswarm.specs import STACK_LABEL, ContainerSpec, Mount, ServiceMode, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.status.data_loss import anonymous_paths
 from tests.unit import docker_engine
@@ -151,3 +152,27 @@ def test_an_images_volume_counts_unless_a_mount_covers_it():
     spec = ServiceSpec(name="db", task=TaskSpec(container=ContainerSpec(mounts=MOUNTS[:1])))
     task = Task(id="t", status=TaskStatus(image_volumes=("/data/", "/var/lib/db")))
     assert anonymous_paths(spec, [task]) == ["/var/lib/db"]
+
+
+@pytest.mark.parametrize(
+    ("command", "warning"),
+    [
+        (
+            "service create --name app_db --update-monitor 1ms --no-resolve-image busybox",
+            "empty anonymous volume at /db",
+        ),
+        ("stack deploy --resolve-image never -c {file} app", "empty anonymous volume at /db"),
+        ("stack deploy --resolve-image never -p app {file}", "keep_anonymous_volumes: false"),
+    ],
+)
+def test_a_first_deploy_warns_about_an_images_volume(tmp_path, command, warning):
+    def assigned(view):
+        return next((task for task in view.tasks() if task.service_name == "app_db" and task.node_id), None)
+
+    file = tmp_path / "stack.yml"
+    file.write_text("services: {db: {image: busybox, deploy: {update_config: {monitor: 1ms}}}}")
+    status = TaskStatus(state=TaskState.RUNNING, started_at=1.0, running_since=1.0, image_volumes=("/db",))
+    with cluster(tmp_path) as manager, ThreadPoolExecutor() as pool:
+        agent = pool.submit(lambda: manager.report(manager.wait_for(assigned), status))
+        assert manager(*command.format(file=file).split()).stderr.count(warning) == 1
+        agent.result()

@@ -2,21 +2,27 @@
 
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
+from cli.backups.volumes import groups
 from compose.convert import StackSpecs
 from deployer.anonymous_volumes import with_renewal
 from manager import query
 from manager.changes.data_warnings import data_warnings
-from manager.changes.volumes import with_new_spec
-from manager.dispatcher.records import report
+from manager.changes.volumes import notes_on_protection, request_backup, with_new_spec
+from manager.dispatcher.records import merged, report
+from manager.orchestrator.volume_replication import replica_shortfall
 from manager.replica_volumes import of_replica
 from pyswarm.anonymous_volumes import DISCARD_LABEL, generated_name
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL
-from pyswarm.objects import Node, Service, Task, TaskState, TaskStatusUpdate, Volume
+from pyswarm.errors import Conflict
+from pyswarm.objects import Node, NodeState, Service, Task, TaskState, TaskStatus, TaskStatusUpdate, Volume
 from pyswarm.specs import STACK_LABEL, VolumeSpec, with_container
+from pyswarm.status import diagnosis
 from pyswarm.status.data_loss import drain_notices
+from pyswarm.status.up_to_date import Known
 from pyswarm.validation.templating import expand_container
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden import stage as stages
@@ -80,12 +86,12 @@ def test_a_swarm_task_is_named_after_its_id(stage):
     assert running(stage)[0].default_hostname == running(stage)[0].short_id
 
 
-def write(stage, task, **changes):
+def write(stage, task, paths=("/data",), **changes):
     """Report, as the task's agent, that it has written to its image's volume. Returns the volume's name."""
-    status = replace(task.status, image_volumes=("/data",), written_volumes=("/data",), **changes)
+    status = replace(task.status, image_volumes=paths, written_volumes=paths, **changes)
     update = TaskStatusUpdate(task_id=task.id, status=status)
     stage._change(lambda tx: report(tx, [update], SimpleNamespace(node_id=task.node_id)))
-    return generated_name(task.id, "/data")
+    return generated_name(task.id, paths[0])
 
 
 def mounted(task):
@@ -286,3 +292,103 @@ def test_a_stopping_task_is_the_last_user_of_its_volume(stage, monkeypatch):
     status = replace(stopping.status, started_at=2.0)
     stage._put(replace(stopping, desired_state=TaskState.SHUTDOWN, status=status))
     assert of_replica(stage.view, stage.view.by_name(Service, "db"), 1, "") == {"/data": name}
+
+
+@pytest.mark.parametrize("history", [5, 1])
+def test_a_replica_returns_to_a_volume_that_was_first_written_while_its_node_was_cut_off(stage, history):
+    play(stage, f"cluster history={history}", "create db image=a:1")
+    (old,) = running(stage)
+    play(stage, "down n1")
+    assert mounted(running(stage)[0]) == []
+    name = reconnect_after_write(stage, old)
+    assert [(task.node_id, mounted(task)) for task in running(stage)] == [("n1", [(name, "/data")])]
+    assert diagnosis_of(stage).health.notice is None
+
+
+def test_why_names_the_unused_volume_if_both_tasks_have_written(stage):
+    play(stage, "create db image=a:1")
+    (old,) = running(stage)
+    play(stage, "down n1")
+    (new,) = running(stage)
+    used = write(stage, new)
+    unused = reconnect_after_write(stage, old)
+    assert [task.id for task in running(stage)] == [new.id]
+    assert f"volume {unused} is not in use" in diagnosis_of(stage).summary
+    play(stage, "fail db.1")
+    assert mounted(running(stage)[0]) == [(used, "/data")]
+
+
+def test_a_write_counts_even_if_the_managers_had_given_up_on_the_task():
+    reported = TaskStatus(state=TaskState.SHUTDOWN, written_volumes=("/data",))
+    assert merged(TaskStatus(state=TaskState.ORPHANED), reported) == replace(
+        reported, state=TaskState.ORPHANED
+    )
+
+
+def reconnect_after_write(stage, task):
+    stage._node(task.node_id, lambda node: replace(node, status=replace(node.status, state=NodeState.READY)))
+    name = write(stage, task)
+    stage.tick(60)
+    return name
+
+
+def diagnosis_of(stage):
+    view = stage.view
+    known = Known({node.id: node for node in view.nodes()}, {s.id: s for s in view.services()})
+    cluster = diagnosis.Cluster(
+        known=known, tasks=list(view.tasks()), now=stage.now, volumes=list(view.volumes())
+    )
+    return diagnosis.service(view.by_name(Service, "db"), cluster)
+
+
+@pytest.mark.parametrize("options", ["replicas=2", "mode=global", "volume=rows"])
+async def test_a_backup_saves_each_replicas_volumes_from_one_snapshot(stage, options):
+    play(stage, f"create db image=a:1 {options}")
+    for task in running(stage):
+        write(stage, task, paths=("/db", "/wal"))
+    play(stage, "update db image=a:2")
+    specs = [volume.spec for volume in stage.view.volumes()]
+    client = AsyncMock(
+        **{f"{kind}.return_value": list(getattr(stage.view, kind)()) for kind in ("volumes", "services")}
+    )
+    saved = [sorted(volume.spec.name for volume in group) for group in await groups(client)]
+    assert sorted(saved) == sorted(sorted(source for source, _ in mounted(task)) for task in running(stage))
+    assert sum(map(len, saved)) == len(specs)
+
+
+def test_volume_backup_names_the_command_that_saves_an_inherited_volume(stage):
+    play(stage, "create db image=a:1")
+    name = write(stage, running(stage)[0])
+    with pytest.raises(Conflict, match="pyswarm backup --volumes"):
+        stage._change(lambda tx: request_backup(tx, tx.view.by_name(Volume, name)))
+
+
+def test_each_task_of_a_global_service_keeps_the_volume_on_its_node(stage):
+    play(stage, "create db image=a:1 mode=global")
+    expected = {task.node_id: [(write(stage, task), "/data")] for task in running(stage)}
+    play(
+        stage,
+        "update db image=a:2",
+        "down n1",
+        "availability n2 drain",
+        "up n1",
+        "availability n2 active",
+        "node n4",
+    )
+    assert {task.node_id: mounted(task) for task in running(stage)} == {**expected, "n4": []}
+    assert {v.node_id: [(v.spec.name, "/data")] for v in stage.view.volumes()} == expected
+
+
+def test_an_inherited_volume_blocks_a_failover_until_the_service_opts_out(stage, monkeypatch):
+    def rows():
+        return stage.view.by_name(Volume, "rows")
+
+    play(stage, "volume rows copies=2 failover=2m", "create db image=a:1 volume=rows", "copied rows n2")
+    write(stage, running(stage)[0], paths=("/db",))
+    assert "the anonymous volume of db at /db has data" in replica_shortfall(stage.view, rows()).text
+    assert "/db has no copies or backups" in notes_on_protection(stage.view, [rows().spec])[0]
+    play(stage, "down n1", "tick 10m")
+    assert rows().node_id == "n1"
+    update(stage, monkeypatch, lambda spec: with_container(spec, labels={DISCARD_LABEL: "true"}))
+    play(stage, "tick 10m")
+    assert [task.node_id for task in running(stage)] == [rows().node_id] == ["n2"]
