@@ -15,7 +15,7 @@ from typing import Any
 
 from node_agent.interfaces import BindMount, ImagePort, Paths, StoragePort
 from node_agent.storage import mounts
-from node_agent.storage.layers import DOCKERENV
+from node_agent.storage.layers import DOCKERENV, MTAB
 from node_agent.threads import in_thread
 from node_agent.worker import Worker
 from pyswarm.api.node_commands import FilesRequest
@@ -101,7 +101,7 @@ class ContainerFiles:
             layered=layer / "merged",
             upper=layer / "upper",
             image_id=next(iter(supervisor.container.image_ids), ""),
-            mounted={DOCKERENV, *mount_points(pid)},
+            mounted={DOCKERENV, MTAB, *mount_points(pid)},
             task=task,
         )
 
@@ -126,7 +126,7 @@ class ContainerFiles:
                 layered=root,
                 upper=self._paths.task_state(container.layer) / "upper",
                 image_id=image.id,
-                mounted={DOCKERENV, *KERNELS, *(mount.target for mount in spec.mounts)},
+                mounted={DOCKERENV, MTAB, *KERNELS, *(mount.target for mount in spec.mounts)},
                 mounts=binds,
             )
         finally:

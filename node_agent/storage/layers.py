@@ -18,7 +18,7 @@ from pathlib import Path
 from weakref import WeakValueDictionary
 
 from node_agent.interfaces import Paths
-from node_agent.storage import mounts
+from node_agent.storage import confined, mounts
 from node_agent.volumes import tree_size
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
@@ -27,6 +27,8 @@ from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 DOCKERENV = "/.dockerenv"
 """An empty file by which programs detect that they run in a container. It is not listed as a change."""
+MTAB = "/etc/mtab"
+"""A symlink to the mount table, which images leave to the engine. It is not listed as a change."""
 _IMAGE = "image"
 """File next to a standalone container's layer that holds its image's id, because the image's tag may move."""
 _UNUSED = "unused"
@@ -81,6 +83,7 @@ class Layers:
                 mounts.mount_overlay([lower], base / "upper", base / "work", merged)
             except OSError as error:
                 raise Invalid(f"cannot mount the writable layer: {error.strerror} ({merged})") from error
+            _link_mount_table(merged)
         if KEEPS_WRITABLE_LAYER.holds(task):
             self._write_metadata(task, base, image_id)
         return merged
@@ -110,7 +113,8 @@ class Layers:
         with suppress(FileExistsError):
             os.mknod(f"{upper}{DOCKERENV}", stat.S_IFREG | 0o755)
         os.chown(upper, root.st_uid, root.st_gid)
-        upper.chmod(stat.S_IMODE(root.st_mode))
+        # containers/storage gives an image's root mode 555, where Docker has 755.
+        upper.chmod(stat.S_IMODE(root.st_mode) | stat.S_IWUSR)
 
     def release(self, task_id: str) -> bool:
         """Release a task's root file system, and unmount it if no other task shares it. Returns False if another task
@@ -157,6 +161,13 @@ class Layers:
                         mounts.is_mount(directory / "merged"),
                     )
         return found
+
+
+def _link_mount_table(root: Path) -> None:
+    """Create `MTAB`, unless it exists or the container's /etc does not allow it."""
+    with suppress(OSError), confined.located(root, MTAB) as link:
+        if link is not None:
+            link.symlink_to("/proc/mounts")
 
 
 def _read_id(path: Path) -> str:
