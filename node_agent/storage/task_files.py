@@ -10,7 +10,7 @@ from node_agent.interfaces import BindMount, Paths
 from pyswarm.anonymous_volumes import clean_path
 from pyswarm.errors import Invalid
 from pyswarm.objects import Config, Node, Secret, Task
-from pyswarm.specs import FileReference
+from pyswarm.specs import ContainerSpec, FileReference
 from pyswarm.validation.templating import render_payload
 
 _SECRETS = "/run/secrets"
@@ -34,6 +34,7 @@ class TaskFiles:
             return binds
         run = self._paths.task_run(task.id)
         shared, used_names = run / "secrets", set[str]()
+        one_mount = not _has_other_mounts_among_secrets(spec)
         for number, reference in enumerate(spec.secrets):
             where = f"secrets[{number}]"
             item = secrets.get(reference.source_id)
@@ -46,7 +47,7 @@ class TaskFiles:
             if target in used_names:
                 raise Invalid(f"{where}: target {target} is used twice")
             used_names.add(target)
-            if target.startswith(_SECRETS + "/"):
+            if one_mount and target.startswith(_SECRETS + "/"):
                 _write(shared / target.removeprefix(_SECRETS + "/"), content, reference, where)
             else:
                 binds.append(self._write_file(task, f"s{number}", target, content, reference, where))
@@ -70,6 +71,13 @@ class TaskFiles:
         path = self._paths.task_run(task.id) / "files" / name
         _write(path, content, reference, where)
         return _bound(path, target)
+
+
+def _has_other_mounts_among_secrets(spec: ContainerSpec) -> bool:
+    """Return whether a mount or config lies at or below /run/secrets. The secrets cannot share one read-only mount
+    there then, because it would have no mount point for it."""
+    targets = [mount.target for mount in spec.mounts] + [config.target for config in spec.configs]
+    return any(f"{clean_path('/' + target.lstrip('/'))}/".startswith(f"{_SECRETS}/") for target in targets)
 
 
 def _bound(source: Path, target: str) -> BindMount:
