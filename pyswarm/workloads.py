@@ -107,9 +107,11 @@ EXPANDS_TEMPLATES = _rule("Templates in its settings are expanded", SWARM, STACK
 REPORTS_CRASHES = _rule("A notification reports that it keeps crashing or has no node", SWARM, STACK, COMPOSE)
 
 SECRETS_KEEP_OWNERS = _rule(
-    "A secret keeps its file's owner and mode, if you gave the file to another user", STACK
+    "A secret or config is executable if its file is, and keeps an owner that you gave to the file", STACK
 )
-HAS_COMPOSE_NAMES = _rule("`container_name` and `PROJECT-SERVICE-N` name it on the Docker socket", STACK)
+HAS_COMPOSE_NAMES = _rule(
+    "`container_name` and `PROJECT-SERVICE-N` name it in DNS and on the Docker socket", STACK
+)
 
 HAS_DOCKER_ID = _rule("It has a 64-digit container id, and finds it in its mount table", STACK)
 

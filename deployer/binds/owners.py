@@ -1,4 +1,4 @@
-"""Gives shipped files and file secrets the owners that the user gave them for a program. Blocking.
+"""Gives shipped files, secrets and configs the owners and modes that the user gave them for a program. Blocking.
 
 Owners are part of a service's spec, not of its bundles. So a bundle's id does not depend on who has the files, and
 nodes that do not know about owners can still unpack it."""
@@ -19,12 +19,21 @@ from deployer.binds.content import Content
 from deployer.events import Notice
 from deployer.loading import Stack
 from pyswarm.bundles import MAX_OWNERS
-from pyswarm.specs import IMAGE_LABEL, FileOwner, FileReference, Mount, ServiceSpec, with_container
+from pyswarm.specs import (
+    IMAGE_LABEL,
+    ContainerSpec,
+    FileOwner,
+    FileReference,
+    Mount,
+    ServiceSpec,
+    with_container,
+)
 from pyswarm.workloads import SECRETS_KEEP_OWNERS
 
 OWNERS_LABEL = "pyswarm.owners"
 """Marks a service that follows the owners of its project's files. The value is a JSON list of the targets of the
-secrets that took their file's owner."""
+secrets and configs that took their file's owner or mode."""
+_SECRETS = "/run/secrets/"
 
 
 class Owners:
@@ -52,44 +61,59 @@ class Owners:
         self, spec: ServiceSpec, declared: model.Service | None, before: ServiceSpec | None
     ) -> ServiceSpec:
         container = spec.task.container
-        files = dict(self._secret_files(declared)) if declared and SECRETS_KEEP_OWNERS.holds(spec) else {}
-        if not files and not any(mount.project_path for mount in container.mounts):
+        secret_files, config_files = dict[str, str](), dict[str, str]()
+        if declared and SECRETS_KEEP_OWNERS.holds(spec):
+            secret_files = dict(_files(declared.secrets, self._project.secrets))
+            config_files = dict(_files(declared.configs, self._project.configs))
+        if (
+            not secret_files
+            and not config_files
+            and not any(mount.project_path for mount in container.mounts)
+        ):
             return spec
-        secrets = tuple(
-            self._secret(secret, files.get(secret.target), before) for secret in container.secrets
-        )
+        old = before.task.container if before else ContainerSpec()
+        followed: list[str] = json.loads(before.labels.get(OWNERS_LABEL, "[]")) if before else []
+        secrets = self._references(container.secrets, secret_files, old.secrets, followed)
+        configs = self._references(container.configs, config_files, old.configs, followed)
         mounts = tuple(self._mount(mount, before) for mount in container.mounts)
         if before is not None and OWNERS_LABEL not in before.labels and _outline(before) == _outline(spec):
             # An earlier release deployed it, and an upgrade restarts nothing.
-            if (secrets, mounts) != (container.secrets, container.mounts):
+            if (secrets, configs, mounts) != (container.secrets, container.configs, container.mounts):
                 text = (
                     "gets your files' owners and modes when its image, command, environment or mounts change"
                 )
                 self.notices.append(Notice(f"{spec.name} {text}", "note"))
             return spec
-        taken = [new.target for new, old in zip(secrets, container.secrets, strict=True) if new != old]
+        plain = container.secrets + container.configs
+        taken = [reference.target for reference in secrets + configs if reference not in plain]
         spec = replace(spec, labels={**spec.labels, OWNERS_LABEL: json.dumps(taken)})
-        return with_container(spec, secrets=secrets, mounts=mounts)
+        return with_container(spec, secrets=secrets, configs=configs, mounts=mounts)
 
-    def _secret_files(self, service: model.Service) -> Iterator[tuple[str, str]]:
-        """Yield the target and the file of each secret for which the service sets no owner or mode."""
-        for use in service.secrets:
-            file = self._project.secrets[use.source].file
-            if file and not use.uid and not use.gid and use.mode is None:
-                yield (use.target or use.source).removeprefix("/run/secrets/"), file
+    def _references(
+        self,
+        references: Sequence[FileReference],
+        files: Mapping[str, str],
+        before: Sequence[FileReference],
+        followed: Sequence[str],
+    ) -> tuple[FileReference, ...]:
+        """Return secrets or configs with their files' owners and modes. `before` has the deployed ones, of which those
+        with a target in `followed` took them from their file."""
+        deployed = {old.target: old for old in before if old.target in followed}
+        return tuple(
+            self._reference(new, files.get(new.target.removeprefix(_SECRETS)), deployed.get(new.target))
+            for new in references
+        )
 
-    def _secret(self, secret: FileReference, file: str | None, before: ServiceSpec | None) -> FileReference:
+    def _reference(self, new: FileReference, file: str | None, old: FileReference | None) -> FileReference:
         if file is None:
-            return secret
-        if status := self._status(Path(self._project.directory, file)):
-            uid, gid = self._given(status)
-            if uid or (gid and status.st_mode & stat.S_IRGRP):
-                return replace(secret, uid=str(uid), gid=str(gid), mode=status.st_mode & 0o777)
-        elif before is not None and secret.target in json.loads(before.labels.get(OWNERS_LABEL, "[]")):
-            for old in before.task.container.secrets:
-                if old.target == secret.target:
-                    return replace(secret, uid=old.uid, gid=old.gid, mode=old.mode)
-        return secret
+            return new
+        status = self._status(Path(self._project.directory, file))
+        if status is None:
+            return replace(new, uid=old.uid, gid=old.gid, mode=old.mode) if old else new
+        uid, gid = self._given(status)
+        if uid or (gid and status.st_mode & stat.S_IRGRP):
+            return replace(new, uid=str(uid), gid=str(gid), mode=status.st_mode & 0o777)
+        return replace(new, mode=0o555) if status.st_mode & stat.S_IXUSR else new
 
     def _mount(self, mount: Mount, before: ServiceSpec | None) -> Mount:
         if mount.project_path not in self._sources:
@@ -140,6 +164,16 @@ class Owners:
         with suppress(OSError):
             return Path(path).stat() if self._is_local else None
         return None
+
+
+def _files(
+    uses: Sequence[model.FileMount], known: Mapping[str, model.FileObject]
+) -> Iterator[tuple[str, str]]:
+    """Yield the target and the file of each secret or config for which the service sets no owner or mode."""
+    for use in uses:
+        file = known[use.source].file
+        if file and not use.uid and not use.gid and use.mode is None:
+            yield (use.target or use.source).removeprefix(_SECRETS), file
 
 
 def _outline(spec: ServiceSpec) -> object:

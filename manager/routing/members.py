@@ -30,7 +30,12 @@ from pyswarm.status import startup
 from pyswarm.status.tasks import holds_resources, running, wanted
 from pyswarm.validation.constraints import node_matches
 from pyswarm.validation.templating import task_context
-from pyswarm.workloads import DEPENDS_ON_HEALTH, OWNS_SERVICE_NAME, REACHABLE_WHILE_STARTING
+from pyswarm.workloads import (
+    DEPENDS_ON_HEALTH,
+    HAS_COMPOSE_NAMES,
+    OWNS_SERVICE_NAME,
+    REACHABLE_WHILE_STARTING,
+)
 
 
 def healthy(task: Task) -> bool:
@@ -99,6 +104,9 @@ def _member_names(task: Task, node: Node, attachment: NetworkAttachment) -> tupl
         names[task.name] = None
         if task.slot:
             names[f"{task.service_name}.{task.slot}"] = None
+        if task.slot > 1 and HAS_COMPOSE_NAMES.holds(task):  # `PROJECT-SERVICE-1` is an alias of the service
+            stack = task.service_labels.get(STACK_LABEL, "")
+            names[f"{stack}-{task.service_name.removeprefix(f'{stack}_')}-{task.slot}"] = None
     if hostname := _hostname(task, node):
         names[hostname] = None
     names[task.short_id] = None

@@ -74,3 +74,20 @@ def test_a_service_from_an_earlier_release_adopts_owners_with_its_next_change(sw
     create(project, "site/a", text="edited")
     deploy(swarm)
     assert mounts(swarm)["/site"].owners[0] == FileOwner(uid=33, gid=33)
+
+
+@pytest.mark.parametrize(
+    ("file", "expected"),
+    [
+        ((0, 0, 0o700), ("0", "0", 0o555)),
+        ((0, 0, 0o600), ("0", "0", 0o444)),
+        ((9, 8, 0o600), ("9", "8", 0o600)),
+    ],
+)
+def test_a_config_follows_its_file(swarm, project, file, expected):
+    create(project, "run")
+    give(project / "run", *file)
+    write(project, {"db": service(configs=["run"])}, configs={"run": {"file": "run"}})
+    deploy(swarm)
+    (config,) = specs(swarm)["shop_db"].task.container.configs
+    assert (config.uid, config.gid, config.mode) == expected
