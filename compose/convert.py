@@ -555,6 +555,13 @@ class _Converter:
                 other = self._services[source]
                 inherited = [self._mount(mount) for mount in other.volumes]
                 inherited += self._mounts_from(source, other, seen | {source})
+                anonymous = any(mount.type == "volume" and not mount.source for mount in inherited)
+                if len(seen) == 1 and not self._one_machine and (anonymous or not inherited):
+                    self._report.warn(
+                        f'the anonymous volumes of "{source}" and the VOLUMEs of its image are not shared: '
+                        "give them names",
+                        *self._at(name, "volumes_from"),
+                    )
                 mounts += [replace(mount, read_only=True) if access == "ro" else mount for mount in inherited]
         return mounts
 

@@ -809,3 +809,14 @@ def test_an_ignored_extension_gets_a_warning(tmp_path: Path, top: str, setting: 
     file.write_text(f"{top}\nservices: {{a: {{image: x, {setting}}}}}")
     warnings = load_project([file], environ={}, project_name="p").warnings
     assert [advice in warning.message for warning in warnings] == ([True] if advice else [])
+
+
+@pytest.mark.parametrize(("volumes", "warned"), [("[]", True), ("[/anon]", True), ("[data:/d]", False)])
+def test_volumes_from_warns_about_anonymous_volumes(stack: Convert, volumes: str, warned: bool) -> None:
+    specs = stack(f"""
+services:
+  a: {{image: x, volumes: {volumes}}}
+  b: {{image: x, volumes_from: [a]}}
+volumes: {{data: }}
+""")
+    assert any("are not shared" in str(warning) for warning in specs.warnings) == warned
