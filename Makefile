@@ -233,6 +233,14 @@ record-builds: deps-dev .venv/installed-dev
 compare-clients: deps-dev .venv/installed-dev
 	$(BIN)/python -m tests.clients $(ARGS)
 
+# Record what the containers of tests/scenarios observe under Docker Compose (needs iptables; as root)
+record-scenarios: deps-dev .venv/installed-dev
+	$(BIN)/python -m tests.scenarios $(ARGS)
+
+# Compare stacks on one node and on two with those recordings (as root)
+test-scenarios: deps-dev .venv/installed-dev
+	$(BIN)/python -m pytest tests/e2e/test_scenarios.py $(ARGS)
+
 # Compare the same container under pyswarm and under dockerd (needs docker.io; as root)
 compare-docker: deps-dev .venv/installed-dev
 	$(BIN)/python -m tests.parity $(ARGS)

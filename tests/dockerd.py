@@ -26,7 +26,7 @@ def dockerd(directory: Path, inside: Sequence[str] = (), more: Sequence[str] = (
     """Run a dockerd that touches neither the machine's networks nor another dockerd, and yield its address. It has no
     networks, unless it runs `inside` a network namespace from `namespace`. `more` adds flags."""
     program = oracle("dockerd")
-    directory.mkdir(parents=True)
+    directory.mkdir(parents=True, exist_ok=True)
     (directory / "config.json").write_text("{}")
     address = f"unix://{directory}/docker.sock"
     places = {"data-root": "data", "exec-root": "exec", "pidfile": "pid", "config-file": "config.json"}

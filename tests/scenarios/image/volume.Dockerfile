@@ -1,0 +1,2 @@
+FROM scenario
+VOLUME /seed
