@@ -130,6 +130,10 @@ test-ssh: deps-dev .venv/installed-dev
 test-project: deps-dev .venv/installed-dev
 	$(BIN)/python -m pytest tests/e2e/test_real_project.py $(ARGS)
 
+# Deploy Postgres, RabbitMQ and PHP over SSH to three servers, then kill, cut the power, update and drain (as root)
+test-stateful: deps-dev .venv/installed-dev
+	$(BIN)/python -m pytest -s tests/e2e/test_stateful_project.py $(ARGS)
+
 # Switch a cluster on public addresses to encryption under load, also after an upgrade from 0.3.0 (as root)
 test-encryption: deps-dev .venv/installed-dev
 	$(BIN)/python -m pytest -s tests/e2e/test_encryption_switch.py $(ARGS)

@@ -12,6 +12,7 @@ import sysconfig
 import tempfile
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 from tests import ssh_connections
@@ -25,23 +26,21 @@ NOBODY = 65534
 _CHECKOUT = Path(__file__).parents[2]
 _SERVER = r"""
 set -e
-name=$1 address=$2 host_key=$3 user_key=$4 password=$5
+name=$1 host_key=$2 user_key=$3 password=$4
 hostname "$name"
+echo "$name" > /etc/hostname
 echo "127.0.0.1 localhost $name" > /etc/hosts
-ip addr add "$address/24" dev eth0
-ip link set eth0 up
 rm -rf /opt/pyswarm /etc/pip.conf /etc/xdg/pip /run/nologin /usr/local/bin/pyswarm /usr/bin/pyswarm
 rm -f /usr/local/bin/docker* /usr/bin/docker*
 echo 'echo Welcome' > /root/.bashrc
 useradd --create-home --shell /bin/sh --groups sudo ann
 echo "ann:$password" | chpasswd
-mkdir -p /run/sshd
 echo "$host_key" | install -m 600 /dev/stdin /etc/ssh/test_key
 echo "$user_key" > /etc/ssh/test_authorized
 printf '%s\n' 'HostKey /etc/ssh/test_key' 'AuthorizedKeysFile /etc/ssh/test_authorized' 'DisableForwarding yes' \
     'PasswordAuthentication no' 'StrictModes no' > /etc/ssh/test_config
-/usr/sbin/sshd -f /etc/ssh/test_config
 """
+_START_SSHD = "mkdir -p /run/sshd && /usr/sbin/sshd -f /etc/ssh/test_config"
 
 
 def _call(*command: str | Path) -> None:
@@ -68,10 +67,21 @@ class Site:
         until(lambda: Path(f"/proc/{self._laptop.pid}/comm").read_text() == "cat\n", "the laptop exists")
         self._set_up_laptop(servers)
         self.servers += [SystemdMachine(self.directory / f"server{n + 1}") for n in range(servers)]
-        for server in self.servers:
-            server.boot()
+        self._boot()
         with ThreadPoolExecutor() as pool:
             list(pool.map(self._set_up_server, range(1, servers + 1)))
+
+    def power_cycle(self) -> None:
+        """Cut the power of all servers, and boot them again."""
+        for server in self.servers:
+            server.cut_power()
+        self.cut_connections()
+        # The kernel removes a dead namespace's interfaces in the background.
+        links = Path(f"/proc/{self._laptop.pid}/net/dev")
+        until(lambda: "port" not in links.read_text(), "the servers' interfaces are gone")
+        self._boot()
+        for server in self.servers:
+            server.run("sh", "-c", _START_SSHD)
 
     def close(self) -> None:
         self.cut_connections()
@@ -117,12 +127,21 @@ class Site:
         ):
             _call(*self._enter(), *shlex.split(command))
 
+    def _boot(self) -> None:
+        for number, server in enumerate(self.servers, 1):
+            server.boot(connect=partial(self._connect, number))
+
+    def _connect(self, number: int) -> None:
+        pid = self.servers[number - 1].pid
+        peer = f"name eth0 address 02:00:00:00:00:{number:02x} netns {pid}"
+        _call(*self._enter(), *f"ip link add port{number} master lan up type veth peer {peer}".split())
+        for command in (f"ip addr add {address_of(number)}/24 dev eth0", "ip link set eth0 up"):
+            _call("nsenter", f"--target={pid}", "--net", *command.split())
+
     def _set_up_server(self, number: int) -> None:
         server = self.servers[number - 1]
-        link = f"ip link add port{number} master lan up type veth peer name eth0 netns {server.pid}"
-        _call(*self._enter(), *link.split())
         keys = ((self.directory / name).read_text() for name in ("host", "home/key.pub"))
-        server.run("bash", "-c", _SERVER, "bash", f"server{number}", address_of(number), *keys, PASSWORD)
+        server.run("bash", "-c", _SERVER + _START_SSHD, "bash", f"server{number}", *keys, PASSWORD)
 
     # ------------------------------------------------------------------------------ the laptop
 
@@ -135,7 +154,11 @@ class Site:
         return disk / name
 
     def popen(self, *command: str | Path, cwd: Path | None = None) -> subprocess.Popen[str]:
-        """Start a program on the laptop. `pyswarm` stands for the checkout's command line."""
+        """Start a program on the laptop. `pyswarm` stands for the checkout's command line, and a leading `sudo` for
+        running it as root with the same environment."""
+        user = ("setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups")
+        if command[0] == "sudo":
+            user, command = (), command[1:]
         environment = (
             *(f"HOME={self.home}", f"XDG_RUNTIME_DIR={self.home}", f"PATH={self.home}:/usr/bin:/bin"),
             f"PYSWARM_SSH=ssh -F {self.home}/config",
@@ -144,7 +167,6 @@ class Site:
         )
         if command[0] == "pyswarm":
             command = ("/usr/bin/python3", "-S", "-m", "cli.main", *command[1:])
-        user = ("setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups")
         return subprocess.Popen(
             [*self._enter(), *user, "env", "-i", "-C", cwd or self.home, *environment, *command],
             stdin=subprocess.PIPE,

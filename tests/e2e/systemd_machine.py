@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import uuid
+from collections.abc import Callable
 from pathlib import Path
 
 from tests.e2e.cluster import until
@@ -37,7 +38,8 @@ class SystemdMachine:
 
     # ------------------------------------------------------------------------------ power
 
-    def boot(self) -> None:
+    def boot(self, connect: Callable[[], None] | None = None) -> None:
+        """`connect` runs as soon as the machine has a network namespace, so that its units find their interfaces."""
         shown = sorted({str(path) for path in (_CHECKOUT, Path(sys.prefix).resolve(), Path(sys.prefix))})
         log = (self.directory / "console").open("ab")
         self._unshare = subprocess.Popen(
@@ -49,6 +51,9 @@ class SystemdMachine:
             preexec_fn=self._enter_groups,
         )
         log.close()
+        if connect:
+            until(self._init, "the machine has its namespaces")
+            connect()
         until(self._is_up, "systemd runs")
         if not self.own_mounts:
             units = self.run("systemctl", "list-units", "--type=mount", "--plain", "--full", "--no-legend")

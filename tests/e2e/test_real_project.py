@@ -3,65 +3,26 @@
 from __future__ import annotations
 
 import json
-import shutil
-import subprocess
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.e2e.cluster import until
+from tests.e2e.ssh_cluster import cluster_for, drain_node_of
 from tests.e2e.ssh_site import Site, address_of
-from tests.e2e.test_examples import STACKS, base_context
+from tests.e2e.test_examples import STACKS
 
 pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(1800)]
 
 EXAMPLE = STACKS / "wordpress"
 URL = f"http://{address_of(1)}:8080"
-_INSTALL = r"""
-set -e
-base=$1 packages=$2 root=$3
-tar -C "$root" --numeric-owner -xf "$base"
-printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
-mount -t proc proc "$root/proc"
-DEBIAN_FRONTEND=noninteractive xargs -a "$packages" chroot "$root" apt-get install -qy --no-install-recommends
-chroot "$root" apt-get clean
-umount "$root/proc"
-tar -C "$root" --numeric-owner -cf "$root.tar" .
-"""
-
-
-def preinstalled_context() -> Path:
-    """Return a cached build context of debian-base with the example's packages, which the servers cannot download."""
-    base = base_context()
-    context = base.with_name("wordpress")
-    archive = context / "rootfs.tar"
-    inputs = (base / "rootfs.tar", EXAMPLE / "image/packages.txt")
-    if not archive.exists() or any(path.stat().st_mtime > archive.stat().st_mtime for path in inputs):
-        context.mkdir(exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=base.parent) as root:
-            shell = ("unshare", "--mount", "--pid", "--kill-child", "sh", "-c")
-            subprocess.run([*shell, _INSTALL, "sh", *inputs, root], check=True)
-            Path(f"{root}.tar").rename(archive)
-    shutil.copy(base / "Dockerfile", context)
-    return context
 
 
 @pytest.fixture
 def site() -> Iterator[Site]:
-    context = preinstalled_context()
-    site = Site()
-    try:
-        site.start(servers=3)
-        site.pyswarm("init ssh://root@server1")
-        site.pyswarm("node add ssh://root@server2")
-        site.pyswarm("node add ssh://root@server3")
-        site.servers[0].pyswarm("image", "build", "--quiet", "--tag", "debian-base", str(context))
+    with cluster_for(EXAMPLE) as site:
         yield site
-        print(site.pyswarm("stack ps --no-trunc wordpress", code=None))
-    finally:
-        site.close()
 
 
 def check_out(site: Site, name: str) -> Path:
@@ -98,20 +59,6 @@ def wait_until_served(site: Site, content: dict[str, str]) -> None:
         until(lambda url=url, text=text: text in site.get(url), f"{url} shows {text!r}", 120)
 
 
-def nodes_of(site: Site, service: str) -> list[str]:
-    """Return the nodes on which the service is running."""
-    rows = site.pyswarm(f"service ps wordpress_{service} --format '{{{{.Node}}}} {{{{.CurrentState}}}}'")
-    return [node for node, state, *_ in map(str.split, rows.splitlines()) if state == "Running"]
-
-
-def drain_node_of(site: Site, service: str) -> None:
-    """Drain the service's node until the service runs elsewhere."""
-    (node,) = nodes_of(site, service)
-    print(site.pyswarm(f"node update --availability drain {node}"))
-    until(lambda: nodes_of(site, service) not in ([], [node]), f"{service} leaves {node}", 300)
-    site.pyswarm(f"node update --availability active {node}")
-
-
 def test_pages_and_uploads_survive_a_drain_a_deploy_from_another_directory_and_a_rollback(site: Site) -> None:
     project = check_out(site, "blog")
     deploy(site, project)
@@ -122,7 +69,7 @@ def test_pages_and_uploads_survive_a_drain_a_deploy_from_another_directory_and_a
     content = publish(site, "first")
     wait_until_served(site, content)
 
-    for service in ("db", "php"):
+    for service in ("wordpress_db", "wordpress_php"):
         drain_node_of(site, service)
         wait_until_served(site, content)
 
