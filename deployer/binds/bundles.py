@@ -182,4 +182,10 @@ def _refuse_excess(limit: str, shares: Mapping[str, int]) -> None:
 
 
 def _unreadable(error: OSError) -> Invalid:
-    return Invalid(f"cannot read the project's file {error.filename}: {error.strerror}")
+    message = f"cannot read the project's file {error.filename}: {error.strerror}"
+    if isinstance(error, PermissionError):
+        message += (
+            ". Deploy as a user who can read it, or share it with the container's group: "
+            "`sudo chown $USER:GID FILE && chmod 640 FILE`"
+        )
+    return Invalid(message)

@@ -111,6 +111,18 @@ async def test_files_arrive_with_their_names_modes_and_links(rig: Rig, tmp_path:
     assert (await rig.ship(tree), rig.sent) == (id, 0)
 
 
+async def test_the_error_for_an_unreadable_file_names_the_remedy(
+    rig: Rig, tmp_path: Path, monkeypatch
+) -> None:
+    def deny(path: str, status: os.stat_result) -> str:
+        raise PermissionError(13, "Permission denied", path)  # root can read any real file
+
+    monkeypatch.setattr("deployer.binds.bundles._hash_blocks", deny)
+    (key := tmp_path / "db.key").write_text("key")
+    with pytest.raises(Invalid, match=r"db\.key: Permission denied\. Deploy as a user who can read it"):
+        await rig.ship({"content": key})
+
+
 async def test_an_added_file_moves_one_chunk(rig: Rig, tmp_path: Path) -> None:
     tree = {f"content/{number}": noise(30_000, number) for number in range(200)}
     node = BundleCache(tmp_path / "node", rig.fetch)
