@@ -234,7 +234,8 @@ def drain_notices(
         if OWNER_SERVICE_LABEL in volume.spec.labels and name not in mounted and volume.move is None:
             users = ""  # an anonymous volume that was renewed, or whose replica is gone
         if volume.move is not None and users:
-            notices.append(f"{users} moves to {hosts.get(volume.move.to, '?')}, with its volume {name}")
+            move, its = ("move", "their") if ", " in users else ("moves", "its")
+            notices.append(f"{users} {move} to {hosts.get(volume.move.to, '?')}, with {its} volume {name}")
         elif users:
             notices.append(
                 f"volume {name} stays on {host}, and {users} cannot run, until another node can take them or you run "

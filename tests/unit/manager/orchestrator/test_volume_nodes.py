@@ -9,7 +9,7 @@ import pytest
 from manager import query
 from manager.changes.removal import remove
 from pyswarm.errors import Conflict
-from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, TaskState, Volume
+from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, TaskState, Volume, VolumeMove
 from pyswarm.status.data_loss import drain_notices, removal_warnings, second_writer_warning
 from pyswarm.status.reasons import task_error
 from pyswarm.status.wording import advice
@@ -87,6 +87,13 @@ def test_a_drain_takes_idle_volumes_where_their_service_may_run(lines, name):
     assert f"volume {name} stays on n1" in notice
     stage.do("node n3")
     assert home(stage, name) == "n3"
+
+
+def test_a_drain_names_all_services_that_move_with_a_volume():
+    view = staged("node n1", "create a image=a:1 volume=data", "create b image=a:1 volume=data").view
+    moving = replace(view.by_name(Volume, "data"), move=VolumeMove(to="n2", group="g"))
+    (notice,) = drain_notices(view.node("n1"), list(view.nodes()), [moving], list(view.services()), [])
+    assert notice.startswith("a, b move to") and notice.endswith("with their volume data")
 
 
 @pytest.mark.parametrize(("lines", "left"), [((), 600), (("down n1", "tick 4m"), 360)])
