@@ -389,6 +389,45 @@ def test_max_attempts_end_a_crash_loop(cluster: Cluster) -> None:
     assert "0/1" in cluster.cli("service", "ls")
 
 
+# ---------------------------------------------------------------------------------------- names
+
+NAMED = """
+services:
+  front:
+    image: busybox
+    command: sleep infinity
+    init: true
+  server:
+    image: busybox
+    command: nc -ll -p 7 -e netstat -tn
+    init: true
+"""
+
+
+def test_a_compose_style_service_listens_on_its_name_and_connects_from_it(
+    cluster: Cluster, tmp_path: Path
+) -> None:
+    (tmp_path / "compose.yml").write_text(NAMED)
+    cluster.cli("stack", "deploy", "--detach", "-p", "named", cwd=tmp_path)
+    for name in ("named_front", "named_server"):
+        cluster.wait_running(name, 1)
+
+    def output(service: str, script: str) -> str:
+        return cluster.run_cli("exec", f"named_{service}.1", "sh", "-c", script).stdout
+
+    address, own_address = (
+        re.findall(r"^Address: (\S+)", output(client, "nslookup -type=a front"), re.MULTILINE)[-1]
+        for client in ("server", "front")
+    )
+    seen = until(lambda: output("front", "nc server 7"), "the server lists its callers")
+    assert f"{address}:" in seen
+    cluster.cli(
+        "exec", "named_front.1", "httpd", "-p", f"{own_address}:80", "-h", "/etc"
+    )  # it accepts no name
+    request = f"printf 'GET /hosts HTTP/1.0\\r\\n\\r\\n' | nc {address} 80"
+    until(lambda: "200 OK" in output("server", request), "the service answers on its name")
+
+
 # ---------------------------------------------------------------------------------------- nodes
 
 
