@@ -82,6 +82,10 @@ FINISHES_START_WITH_DATA = _rule(
     "If it holds data, no health check or deadline stops it before it has been healthy", STACK
 )
 
+OUTLIVES_FAILED_CHECKS = _rule(
+    "No health check stops it if it is a step, or if nothing would replace it", STACK, RUN
+)
+
 FAILS_DEPLOY_WITHOUT_CHECK = _rule("A health check whose program is missing fails its deploy", STACK)
 
 REACHABLE_WHILE_STARTING = _rule("While no task is healthy, its name leads to the starting ones", STACK)
@@ -97,6 +101,8 @@ STOPS_WITH_NETWORK_OWNER = _rule(
 RESTARTS_ONLY_IF_PROVEN = _rule(
     "Without `restart` or `deploy`, it is restarted after an error only if it has worked before", STACK
 )
+
+RETURNS_AFTER_EVICTION = _rule('With `restart: "no"`, it starts again after a drain or a move', STACK)
 
 CHANGES_IN_PLACE = _rule("Its networks and resource limits change without a restart", RUN)
 
@@ -116,6 +122,8 @@ HAS_COMPOSE_NAMES = _rule(
 HAS_DOCKER_ID = _rule("It has a 64-digit container id, and finds it in its mount table", STACK)
 
 STAYS_STOPPED = _rule("After `docker stop`, it stays stopped until `docker start`", STACK, RUN)
+
+ANSWERS_TO_EARLIER_IDS = _rule("An id that was saved before a restart still addresses it", STACK, RUN)
 
 STOPS_AFTER_DEPENDENTS = _rule("`stack rm` stops it after the services that depend on it", STACK)
 

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from aiohttp import web
 
 from engine_api.containers import archive_socket
-from engine_api.containers.logs_stats import find, image_of, live
+from engine_api.containers.logs_stats import find_current, image_of, live
 from engine_api.containers.view import Container
 from engine_api.events.local_events import publish_container_event
 from engine_api.http.progress import body, sent
@@ -57,12 +57,12 @@ async def _stat(call: Call, container: Container) -> dict[str, str]:
 
 
 async def stat(call: Call) -> web.Response:
-    container = accessible_container(await find(call.client, call.part("id")))
+    container = accessible_container(await find_current(call.client, call.part("id")))
     return web.Response(headers=await _stat(call, container))
 
 
 async def get(call: Call) -> web.StreamResponse:
-    container = accessible_container(await find(call.client, call.part("id")))
+    container = accessible_container(await find_current(call.client, call.part("id")))
     headers = {**await _stat(call, container), "Content-Type": "application/x-tar"}
     publish_container_event(call, container, "archive-path")
     request = ReadFiles(**container.reference(), path=_path(call))
@@ -71,7 +71,7 @@ async def get(call: Call) -> web.StreamResponse:
 
 async def export(call: Call) -> web.StreamResponse:
     """Export a container's file system, without its volumes."""
-    container = accessible_container(await find(call.client, call.part("id")))
+    container = accessible_container(await find_current(call.client, call.part("id")))
     response = web.StreamResponse(headers={"Content-Type": "application/x-tar"})
     publish_container_event(call, container, "export")
     request = ReadFiles(**container.reference(), path="/", bare=True)
@@ -101,7 +101,7 @@ async def _user(call: Call, container: Container) -> str:
 async def put(call: Call) -> web.Response:
     """Extract an archive. As in dockerd, the files keep the archive's owners, unless `copyUIDGID` gives them to the
     container's user."""
-    container = accessible_container(await find(call.client, call.part("id")))
+    container = accessible_container(await find_current(call.client, call.part("id")))
     any_kind = _is_here(call, container) and not call.flag(
         "noOverwriteDirNonDir"
     )  # agents on other nodes may be older

@@ -11,7 +11,7 @@ from typing import Any
 
 from aiohttp import web
 
-from engine_api.containers.logs_stats import find, live
+from engine_api.containers.logs_stats import find, find_current, live
 from engine_api.containers.view import Container
 from engine_api.events.local_events import publish_container_event
 from engine_api.http.request import Call, Route, done, json_response
@@ -97,7 +97,7 @@ KEY = web.AppKey("execs", Execs)
 
 
 async def create(call: Call) -> web.Response:
-    container = await find(call.client, call.part("id"))
+    container = await find_current(call.client, call.part("id"))
     task = live(container)
     if task.status.paused:
         raise Conflict(f"container {container.name} is paused, unpause the container before exec")

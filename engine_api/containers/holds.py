@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from engine_api.containers.replicas import tasks_in_slot
 from engine_api.containers.view import Container
 from engine_api.containers.watch import started, wait_for_exit
 from pyswarm.api.node_commands import StopLike
@@ -18,18 +19,11 @@ def can_hold(task: Task) -> bool:
     return STAYS_STOPPED.holds(task) and task.job_iteration is None and not task.layer
 
 
-async def _tasks_in_slot(client: Client, task: Task) -> list[Task]:
-    tasks = await client.tasks([("service", task.service_id)])
-    return [other for other in tasks if slot_key(other) == slot_key(task)]
-
-
 async def stop(client: Client, task: Task, grace: float | None, signal_name: str) -> bool:
     """Stop the task's replica, even between two restarts, and wait until it has exited. Returns False if it is stopped
-    already, or if the task has exited and another runs in its place."""
-    slot = await _tasks_in_slot(client, task)
+    already."""
+    slot = await tasks_in_slot(client, task)
     running = [other for other in slot if Container(task=other).running]
-    if running and task.id not in (other.id for other in running):
-        return False
     for other in running:  # fails if the node is unreachable, before anything has changed
         request = StopLike(task=other.id, signal=signal_name, timeout=grace)
         await node_client.ask(client, request, node=other.node_id)
@@ -49,7 +43,7 @@ async def stop(client: Client, task: Task, grace: float | None, signal_name: str
 async def start(client: Client, task: Task) -> bool:
     """Start the task's replica as a new task, and wait for its process. Returns False if the replica has been started
     already. Raises Conflict if it ended by itself, and NotStarted if it cannot start."""
-    slot = await _tasks_in_slot(client, task)
+    slot = await tasks_in_slot(client, task)
     if any(map(live, slot)):
         return False
     newest = last_made(slot)
@@ -59,7 +53,7 @@ async def start(client: Client, task: Task) -> bool:
             "the service starts its containers automatically"
         )
     service = await client.release_replica(task)
-    successor = last_made(await _tasks_in_slot(client, task))
+    successor = last_made(await tasks_in_slot(client, task))
     if successor is not None and not successor.waiting_for:
         await started(client, service, newest, slot=slot_key(task))
     return True

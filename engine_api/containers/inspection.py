@@ -8,7 +8,7 @@ from aiohttp import web
 
 from engine_api import structs
 from engine_api.containers import execs, view
-from engine_api.containers.logs_stats import find, image_of
+from engine_api.containers.logs_stats import find_current, image_of
 from engine_api.http import versions
 from engine_api.http.request import Call, Route, json_response
 from pyswarm.api.node_commands import Health, Sizes
@@ -18,7 +18,7 @@ from pyswarm.remote import node_client
 
 
 async def inspect(call: Call) -> web.Response:
-    container, known = await both(find(call.client, call.part("id")), call.client.networks())
+    container, known = await both(find_current(call.client, call.part("id")), call.client.networks())
     image = await image_of(call.client, container)
     networks = {each.id: each for each in known}
     shown = view.inspect(container, networks, image)

@@ -17,7 +17,7 @@ from aiohttp import web
 from engine_api.containers import extra_fields, holds, host_config, naming, validation
 from engine_api.containers.attach import KEY as ATTACHED
 from engine_api.containers.followers import served
-from engine_api.containers.logs_stats import find, live, refreshed
+from engine_api.containers.logs_stats import find, find_current, live, refreshed
 from engine_api.containers.store import changeable, standalone_service
 from engine_api.containers.view import Container, containers, exit_code
 from engine_api.containers.watch import (
@@ -64,7 +64,7 @@ releases created such configs for files that `docker cp` copied into a container
 
 
 async def start(call: Call) -> web.Response:
-    container = await find(call.client, call.part("id"))
+    container = await find_current(call.client, call.part("id"))
     if (call.request.content_length or 0) > MAX_EMPTY_BODY:
         raise Invalid(
             "starting container with non-empty request body is not possible: pass the settings when creating it"
@@ -129,7 +129,7 @@ async def wait(call: Call) -> web.StreamResponse:
     condition = call.text("condition") or "not-running"
     if condition not in ("not-running", "next-exit", "removed"):
         raise Invalid(f'invalid condition: "{condition}"')
-    client, container = call.client, await find(call.client, call.part("id"))
+    client, container = call.client, await find_current(call.client, call.part("id"))
     response = await start_stream(call, "application/json")
     error: dict[str, object] = {}  # a later start failure is reported by `start`
     if condition == "not-running" and not container.running:
@@ -160,7 +160,7 @@ async def _wait_for_removal(client: Client, container: Container, service: Servi
 
 
 async def stop(call: Call) -> web.Response:
-    container = await find(call.client, call.part("id"))
+    container = await find_current(call.client, call.part("id"))
     if (task := _replica_task(container)) is not None:
         stopped = await holds.stop(call.client, task, _grace(call), _stop_signal(call))
     else:
@@ -233,7 +233,7 @@ async def signal(client: Client, container: Container, name: str) -> None:
 async def kill(call: Call) -> web.Response:
     """Send a signal. For SIGKILL, respond only after the container has exited."""
     ref = call.part("id")
-    container = await find(call.client, ref)
+    container = await find_current(call.client, ref)
     name = call.text("signal") or "SIGKILL"
     number = validation.signal(name)
     if container.state == "restarting" and container.service is not None:
@@ -258,7 +258,7 @@ async def kill(call: Call) -> web.Response:
 
 async def restart(call: Call) -> web.Response:
     """Restart a container in place, keeping its writable layer. A stopped container is started."""
-    container = await find(call.client, call.part("id"))
+    container = await find_current(call.client, call.part("id"))
     if not container.running and (stopped := _replica_task(container)) is not None:
         if not await holds.start(call.client, stopped):
             raise Conflict(
@@ -291,7 +291,7 @@ async def restart(call: Call) -> web.Response:
 
 async def _set_paused(call: Call, paused: bool) -> web.Response:
     """Pause or unpause a container's processes, whether it is standalone or belongs to a service."""
-    container = await find(call.client, call.part("id"))
+    container = await find_current(call.client, call.part("id"))
     task = live(container)
     if task.status.paused == paused:
         raise Conflict(f"Container {container.id} is {'already' if paused else 'not'} paused")

@@ -58,6 +58,14 @@ async def find(client: Client, ref: str) -> Container:
     return container if task is None else Container(task=task)
 
 
+async def find_current(client: Client, ref: str) -> Container:
+    """Find a container like `find`, but follow a replica's earlier run to its current one."""
+    container = await find(client, ref)
+    if container.service is not None or container.task is None:
+        return container
+    return Container(task=await replicas.current_run(client, container.task))
+
+
 async def _by_id_or_name(client: Client, ref: str) -> Container:
     name = ref.removeprefix("/")
     with suppress(NotFound):
@@ -232,7 +240,7 @@ async def _lines_until_exit(
 async def stats(call: Call) -> web.StreamResponse:
     """Report a container's stats, once or as a stream. Clients compute CPU usage from two samples, so two are taken a
     second apart unless the client sets `one-shot`."""
-    container = await find(call.client, call.part("id"))
+    container = await find_current(call.client, call.part("id"))
     task = container.task if container.running else None
     node = await call.client.get(Node, task.node_id) if task is not None else None
     cores = max(1, node.description.resources.nano_cpus // 1_000_000_000) if node is not None else 1
@@ -267,7 +275,7 @@ async def _current_stats(client: Client, task: Task | None) -> ContainerStats | 
 async def top(call: Call) -> web.Response:
     """Handle `docker top`: list the container's processes in the format of `ps -ef`. If the client gives other `ps`
     arguments, they are passed to `ps` on the container's node."""
-    container = await find(call.client, call.part("id"))
+    container = await find_current(call.client, call.part("id"))
     task = live(container)
     ps_args = call.text("ps_args")
     publish_container_event(call, container, "top")
@@ -283,7 +291,7 @@ async def top(call: Call) -> web.Response:
 
 async def changes(call: Call) -> web.Response:
     """List the files that differ from the image."""
-    container = await find(call.client, call.part("id"))
+    container = await find_current(call.client, call.part("id"))
     if container.service is None:
         live(container)
     found = await node_client.ask(call.client, Changes(**container.reference()), node=container.node)

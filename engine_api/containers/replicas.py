@@ -1,4 +1,5 @@
-"""Gives the containers of a Compose-style stack the names that Docker Compose would give them."""
+"""Gives the containers of a Compose-style stack the names that Docker Compose would give them, and finds a replica's
+current container."""
 
 from __future__ import annotations
 
@@ -7,16 +8,16 @@ from collections.abc import Iterable, Iterator, Mapping
 from pyswarm.client import Client
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL
 from pyswarm.errors import Conflict
-from pyswarm.objects import Service, Task, TaskState
+from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.specs import STACK_LABEL, ServiceSpec
-from pyswarm.status.tasks import age_order, by_slot, holds_resources
-from pyswarm.workloads import HAS_COMPOSE_NAMES
+from pyswarm.status.tasks import age_order, by_slot, holds_resources, slot_key
+from pyswarm.workloads import ANSWERS_TO_EARLIER_IDS, HAS_COMPOSE_NAMES
 
 
 def compose_names(services: Iterable[Service], tasks: Iterable[Task]) -> Mapping[str, tuple[str, ...]]:
     """Return the Compose names of each replica's current container, by task id."""
     specs = {service.id: service.spec for service in services if HAS_COMPOSE_NAMES.holds(service.spec)}
-    created = (task for task in tasks if task.service_id in specs and task.status.container_id)
+    created = (task for task in tasks if task.service_id in specs and task.slot and task.status.container_id)
     return {task.id: _names(specs[task.service_id], task.slot) for task in _current(created)}
 
 
@@ -27,8 +28,21 @@ def _current(tasks: Iterable[Task]) -> Iterator[Task]:
         started = bool(task.status.started_at)
         return started and holds_resources(task), started, age_order(task)
 
-    kept = (task for task in tasks if task.slot and task.desired_state < TaskState.REMOVE)
+    kept = (task for task in tasks if task.desired_state < TaskState.REMOVE)
     return (max(slot, key=rank) for slot in by_slot(kept))
+
+
+async def tasks_in_slot(client: Client, task: Task) -> list[Task]:
+    tasks = await client.tasks([("service", task.service_id)])
+    return [other for other in tasks if slot_key(other) == slot_key(task)]
+
+
+async def current_run(client: Client, task: Task) -> Task:
+    """Return the task that now stands for an ended task's replica. Each run of a job stands for itself."""
+    if alive(task.status.state) or task.job_iteration is not None or not ANSWERS_TO_EARLIER_IDS.holds(task):
+        return task
+    created = (other for other in await tasks_in_slot(client, task) if other.status.container_id)
+    return next(_current(created), task)
 
 
 def _names(spec: ServiceSpec, slot: int) -> tuple[str, ...]:

@@ -89,7 +89,10 @@ def member_of(view: View, task: Task, network_id: str) -> Member | None:
         names=() if ingress else _member_names(task, node, attachment),
         lost=down and not node.status.answers,
         stack="" if task.service_id else stack_of(task),
-        fallback=startup.starting(task) and not down and not ingress and REACHABLE_WHILE_STARTING.holds(task),
+        fallback=(startup.starting(task) or startup.runs_unhealthy(task))
+        and not down
+        and not ingress
+        and REACHABLE_WHILE_STARTING.holds(task),
     )
 
 

@@ -58,6 +58,12 @@ class Monitor:
     def _starting(self) -> bool:
         return self._assigned.status.state < TaskState.RUNNING
 
+    @property
+    def _is_left_unhealthy(self) -> bool:
+        """Whether failed checks take the task's traffic away, but do not stop it."""
+        task = self._assigned.with_status()
+        return DEPENDS_ON_HEALTH.holds(task) and startup.outlives_failed_checks(task)
+
     async def run(self) -> Reason:
         """Return the reason why the container must be stopped. Never returns for a healthy container.
 
@@ -88,11 +94,11 @@ class Monitor:
             await asyncio.Event().wait()
         assert policy is not None
         task = self._assigned.task
-        if startup.has_unlimited_start(self._assigned.with_status()):
+        if startup.may_stay_starting(self._assigned.with_status()):
             policy = replace(policy, first_start_deadline=math.inf)
         elif task.first_start_deadline is not None and self._starting:
             policy = replace(policy, first_start_deadline=task.first_start_deadline or math.inf)
-        forever = not DEPENDS_ON_HEALTH.holds(task)
+        forever = startup.outlives_failed_checks(self._assigned.with_status())
         checks = self.health.until_unhealthy(
             policy, self._assigned.status, self._unpaused, self._show_health, forever=forever
         )
@@ -141,5 +147,9 @@ class Monitor:
             return
         elif self._starting:
             message = lifecycle.waiting_message(policy, health)
+        elif health.state != status.health and self._is_left_unhealthy:
+            error = lifecycle.unhealthy_error(health) if health.state == "unhealthy" else None
+            self._assigned.set_status_and_error(status.state, error, health=health.state)
+            return
         if health.state != status.health or message != status.message:
             self._assigned.set_status(status.state, message=message, health=health.state)

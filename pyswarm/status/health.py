@@ -16,6 +16,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.convergence.progress import Progress, assess
 from pyswarm.status.pending_reasons import end_reason
 from pyswarm.status.reasons import node_status, reason, task_error, task_waiting
+from pyswarm.status.startup import runs_unhealthy
 from pyswarm.status.tasks import (
     SELF_ENDED,
     WENT_WRONG,
@@ -65,6 +66,8 @@ def of_service(service: Service, tasks: Sequence[Task], progress: Progress, know
         return _of_scheduled_job(service, tasks)
     notice = _automatic_rollback(service)
     if progress.verdict == "stable":
+        if errors := tuple(filter(None, (task_error(task.status) for task in filter(runs_unhealthy, tasks)))):
+            return Health("unhealthy", errors[:1], errors[0].since, notice)
         return Health("healthy", notice=notice)
     blocked = progress.verdict == "failed" or any(
         each.needs in ("place", "deploy") or each.state in _FAILED_STATES or each.troubled

@@ -21,7 +21,7 @@ from pyswarm.specs import RestartPolicy, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.status.tasks import SELF_ENDED, ended_at, is_job, ran_for, running, running_since
-from pyswarm.workloads import RESTARTS_ONLY_IF_PROVEN
+from pyswarm.workloads import RESTARTS_ONLY_IF_PROVEN, RETURNS_AFTER_EVICTION
 
 DEFAULT_DELAY = 5.0
 DEFAULT_MAX_DELAY = 300.0
@@ -74,8 +74,10 @@ def should_restart(task: Task, service: Service) -> bool:
     The service's restart policy, including its time `window`, is evaluated as of the time at which the task ended. The
     result therefore does not change as time passes."""
     policy = service.spec.task.restart
-    if policy.condition == "none" or task.held:
+    if task.held:
         return False
+    if policy.condition == "none":
+        return _returns_after_eviction(task)
     if task.status.state == TaskState.COMPLETE and (policy.condition == "on-failure" or is_job(service)):
         return False
     if _is_implicit(service.spec) and is_given_up(task):
@@ -83,6 +85,35 @@ def should_restart(task: Task, service: Service) -> bool:
     if not policy.max_attempts or task.status.state not in SELF_ENDED:
         return True
     return _attempts(task, policy, ended_at(task))[1] < policy.max_attempts
+
+
+def _returns_after_eviction(task: Task) -> bool:
+    """Until its node confirms the stop, the task may yet turn out to have completed. A task of 0.4.0, which has no
+    `replica_hostname`, may have been stopped long ago, and an upgrade must not run it again."""
+    stopped_by_cluster = task.status.state == TaskState.SHUTDOWN and task.job_iteration is None
+    return stopped_by_cluster and RETURNS_AFTER_EVICTION.holds(task) and bool(task.replica_hostname)
+
+
+def is_last_attempt(task: Task) -> bool:
+    """Return whether the task's restart policy may allow no replacement if the task fails."""
+    policy = task.spec.restart
+    attempts = _attempts(task, policy, task.window_start)[1]
+    return policy.condition == "none" or bool(policy.max_attempts and attempts >= policy.max_attempts)
+
+
+def is_step(task: Task) -> bool:
+    """Return whether the task is known to run to completion: it belongs to a job, or another service awaits it."""
+    return task.job_iteration is not None or task.service_labels.get(IMPLICIT_LABEL) == STEP
+
+
+def may_be_step(task: Task) -> bool:
+    """Return whether exit code 0 would complete the task, and nothing shows that its service is a server."""
+    proven = IMPLICIT_LABEL in task.service_labels and not task.unproven
+    return task.spec.restart.condition != "any" and not proven and not _is_server(task)
+
+
+def _is_server(task: Task) -> bool:
+    return bool(task.endpoint.ports or task.route_ports)
 
 
 def _is_implicit(spec: ServiceSpec) -> bool:
@@ -116,15 +147,16 @@ def is_given_up(task: Task) -> bool:
     `CRASHES` attempts."""
     if not task.unproven or not _exited_with_error(task):
         return False
-    if task.service_labels.get(IMPLICIT_LABEL) == STEP:
+    if is_step(task):
         return True
-    is_server = bool(task.endpoint.ports or task.route_ports)
-    return not _has_worked(task) and task.backoff + 1 >= (CRASHES if is_server else 1)
+    return not _has_worked(task) and task.backoff + 1 >= (CRASHES if _is_server(task) else 1)
 
 
 def _exited_with_error(task: Task) -> bool:
-    """A container that was lost in a reboot has no exit code."""
+    """A container that was lost in a reboot has no exit code. One that its health check stopped may exit with any."""
     status = task.status
+    if (error := task_error(status)) is not None and error.code == Code.UNHEALTHY:
+        return False
     return status.state == TaskState.FAILED and status.exit_code not in (None, 0, *_KILLED)
 
 

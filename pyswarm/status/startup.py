@@ -1,4 +1,4 @@
-"""Finds the tasks whose start must not be interrupted, and those whose health check cannot run. Does no I/O.
+"""Finds the tasks that their health check must not interrupt, and those whose check cannot run. Does no I/O.
 
 A start may import or migrate data for any length of time, and many images do not resume such work: the next task finds
 a data directory, skips the import and serves what is there."""
@@ -11,8 +11,9 @@ from pyswarm.specs import Mount
 from pyswarm.status.codes import Code
 from pyswarm.status.data_loss import is_system_path
 from pyswarm.status.reasons import task_error
-from pyswarm.status.tasks import wanted
-from pyswarm.workloads import FINISHES_START_WITH_DATA
+from pyswarm.status.restarts import is_last_attempt, is_step, may_be_step
+from pyswarm.status.tasks import running, wanted
+from pyswarm.workloads import DEPENDS_ON_HEALTH, FINISHES_START_WITH_DATA, OUTLIVES_FAILED_CHECKS
 
 
 def starting(task: Task) -> bool:
@@ -26,6 +27,28 @@ def has_unlimited_start(task: Task) -> bool:
         return False
     mounts = task.spec.container.mounts
     return any(map(_stores_data, mounts)) or bool(uncovered_paths(task.status.image_volumes, mounts))
+
+
+def outlives_failed_checks(task: Task) -> bool:
+    """Return whether the task's health check never stops it."""
+    if not OUTLIVES_FAILED_CHECKS.holds(task):
+        return False
+    return not DEPENDS_ON_HEALTH.holds(task) or is_step(task) or is_last_attempt(task)
+
+
+def may_stay_starting(task: Task) -> bool:
+    """Return whether failed checks do not count until the task has been healthy.
+
+    A step often shares a server's image, and with it a `HEALTHCHECK` that the step can never pass."""
+    if not (DEPENDS_ON_HEALTH.holds(task) and OUTLIVES_FAILED_CHECKS.holds(task)):
+        return has_unlimited_start(task)
+    return has_unlimited_start(task) or may_be_step(task) or outlives_failed_checks(task)
+
+
+def runs_unhealthy(task: Task) -> bool:
+    """Return whether the task has turned unhealthy, and is left running."""
+    unhealthy = wanted(task) and running(task) and task.status.health == "unhealthy"
+    return unhealthy and outlives_failed_checks(task)
 
 
 def _stores_data(mount: Mount) -> bool:

@@ -70,6 +70,9 @@ class _Assigned:
     def set_status(self, state: TaskState, **changes: object) -> None:
         self._agent._update_status(self._local, state=state, **changes)
 
+    def set_status_and_error(self, state: TaskState, error, **changes: object) -> None:
+        self.set_status(state, reason=error, err=error.text if error else "", **changes)
+
 
 async def _nothing(*args: object) -> None:
     """Stand in for a task without hooks, and for a disk that never stalls."""

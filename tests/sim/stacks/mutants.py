@@ -6,13 +6,12 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from unittest.mock import patch
 
 from manager import replica_volumes
 from manager.orchestrator import slots, stop_order, tasks, update
 from manager.scheduler.scheduler import Scheduler
-from node_agent.task import monitor
 from pyswarm.status import restarts, startup
 from tests.sim.stacks.agent import StackAgent
 from tests.sim.stacks.history import play
@@ -37,10 +36,6 @@ def _always(answer):
     return lambda *args, **kwargs: answer
 
 
-def _never(rule):
-    return replace(rule, kinds=frozenset())
-
-
 async def _always_written(*args):
     return True
 
@@ -63,9 +58,7 @@ MUTANTS = {
     "a deadline ends a start with data": Mutant(
         update, "_postpones_rollback", _always(False), "a deadline rolls back", seed=6
     ),
-    "unhealthy tasks keep running": Mutant(
-        monitor, "DEPENDS_ON_HEALTH", _never(monitor.DEPENDS_ON_HEALTH), "is unhealthy"
-    ),
+    "unhealthy tasks keep running": Mutant(startup, "outlives_failed_checks", _always(True), "is unhealthy"),
     "a failed step is repeated": Mutant(restarts, "is_given_up", _always(False), "runs again"),
     "a stack stops all at once": Mutant(stop_order, "waits_until", _always(0.0), "is stopped before"),
     "a removal waits for a stuck dependent": Mutant(stop_order, "KILL_MARGIN", 3600.0, "too late", seed=7),

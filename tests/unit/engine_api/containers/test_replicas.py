@@ -110,9 +110,9 @@ async def test_a_replica_stays_stopped_between_stop_and_start(tmp_path):
     async with rest_over(tmp_path, node("n1"), db, first) as rest:
         manager = rest.manager
 
-        async def as_agent(request, is_assigned, **status):
+        async def as_agent(request, is_assigned, ref="db", **status):
             """Send a request, and report a status for the task that it waits for."""
-            pending = asyncio.create_task(rest("POST", f"/containers/db/{request}", status=204))
+            pending = asyncio.create_task(rest("POST", f"/containers/{ref}/{request}", status=204))
             task = await asyncio.to_thread(
                 manager.wait_for, lambda view: next(filter(is_assigned, view.tasks()), None)
             )
@@ -133,8 +133,16 @@ async def test_a_replica_stays_stopped_between_stop_and_start(tmp_path):
 
         second = await as_agent("start", lambda task: not task.held, state=TaskState.RUNNING, started_at=2.0)
         assert (await rest("GET", "/containers/db/json"))["Name"] == f"/{second.name}"
-        for request in ("start", "stop"):  # the stopped container's id does not reach its successor
-            await rest("POST", f"/containers/first/{request}", status=304)
+
+        # A script has saved the first container's id.
+        assert (await rest("GET", "/containers/first/json"))["Name"] == f"/{second.name}"
+        await rest("POST", "/containers/first/exec", {"Cmd": ["true"]}, status=201)
+        await rest("POST", "/containers/first/start", status=304)
+        await rest("DELETE", "/containers/first?force=1", status=409)
+        await as_agent(
+            "stop", lambda task: task.held and task.id == second.id, "first", state=TaskState.SHUTDOWN
+        )
+        assert await rest("GET", "/containers/json") == []
 
 
 async def test_start_refuses_a_replica_that_ended_by_itself(tmp_path):

@@ -10,6 +10,8 @@ from deployer import defaults
 from deployer.loading import load
 from manager.changes.desired import create_service
 from pyswarm.objects import TaskState
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from pyswarm.status.restarts import IMPLICIT_LABEL
 from pyswarm.status.tasks import live
 from tests.golden.stage import Stage
@@ -113,3 +115,31 @@ def test_a_service_from_an_earlier_release_adopts_the_rule_with_its_next_change(
     assert spec_of(running=[new]) == new
     assert runs_after(old, "exit 1")
     assert not runs_after(spec_of("command: seed", running=[old]), "exit 1")
+
+
+DRAIN = "availability n2 drain; availability n1 drain; tick 20s; availability n1 active"
+
+
+@pytest.mark.parametrize(
+    ("commands", "runs"),
+    [
+        (DRAIN, True),
+        (f"complete app_seed.1; {DRAIN}", False),
+        (f"exit 1; {DRAIN}", False),
+        ("down n1", False),
+    ],
+)
+def test_a_service_that_never_restarts_returns_only_if_the_cluster_stopped_it(spec_of, commands, runs):
+    assert runs_after(spec_of("restart: 'no'"), commands) is runs
+    assert not runs_after(spec_of("restart: 'no'", stack_name="app"), commands)
+
+
+def test_a_task_that_its_check_stopped_is_replaced_whatever_its_exit_code(spec_of):
+    stage = Project()
+    stage.do("node n1")
+    stage.deploy(spec_of())
+    stage.tick(1)
+    error = reason(Code.UNHEALTHY, exit_code=1)
+    stage.do_exit(["1"], {"health": "unhealthy", "reason": error, "err": error.text})
+    stage.tick(60)
+    assert any(map(live, stage.view.tasks()))

@@ -50,11 +50,13 @@ from pyswarm.specs import (
     Hook,
     Mount,
     PortConfig,
+    RestartPolicy,
     SecretSpec,
     TaskSpec,
 )
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.status.restarts import IMPLICIT_LABEL
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.agent_fakes import (
     FakeImages,
@@ -555,6 +557,37 @@ async def test_a_task_with_data_is_stopped_only_after_it_has_been_healthy(bench,
         await worker.apply(full(replace(database, service_labels={DEFAULTS_LABEL: "compose"})))
         status = await bench.reaches("t1", S.FAILED)
         assert (status.health, bool(status.running_since)) == ("unhealthy", ran)
+
+
+@pytest.mark.parametrize(
+    ("policy", "label", "fields", "may_start", "is_left"),
+    [
+        (RestartPolicy(condition="on-failure"), "step", {"unproven": True}, True, True),
+        (RestartPolicy(condition="on-failure"), "true", {"unproven": True}, True, False),
+        (RestartPolicy(condition="on-failure"), "true", {}, False, False),
+        (RestartPolicy(condition="on-failure"), "", {}, True, False),
+        (RestartPolicy(condition="on-failure"), "", {"job_iteration": 0}, True, True),
+        (RestartPolicy(condition="none"), "", {}, True, True),
+        (RestartPolicy(max_attempts=2), "", {"restarts": 1}, False, False),
+        (RestartPolicy(max_attempts=2), "", {"restarts": 2}, True, True),
+    ],
+)
+async def test_a_check_stops_neither_a_step_nor_a_last_attempt(
+    bench, policy, label, fields, may_start, is_left
+):
+    bench.machine.probes["t1"] = [(1, "no")] * 8 + [(0, "ok"), (1, "down"), (1, "down"), (0, "ok")]
+    plain = task(healthcheck=Healthcheck(test=("CMD", "x"), interval=0.01, retries=2))
+    labels = {DEFAULTS_LABEL: "compose"} | ({IMPLICIT_LABEL: label} if label else {})
+    checked = replace(plain, spec=replace(plain.spec, restart=policy), service_labels=labels, **fields)
+    async with bench.agent() as worker:
+        await worker.apply(full(checked))
+        if not is_left:
+            assert bool((await bench.reaches("t1", S.FAILED)).running_since) == may_start
+            return
+        await bench.until(lambda: any("down" in status.err for status in bench.reports.get("t1", ())))
+        await bench.until(lambda: bench.last("t1").health == "healthy")
+        assert (bench.last("t1").state, bench.last("t1").err) == (S.RUNNING, "")
+        assert not bench.happened("kill t1 SIGTERM")
 
 
 async def test_a_missing_check_program_is_reported_until_it_appears(bench, monkeypatch):
