@@ -11,10 +11,13 @@ from cli.app import connected, current_app, filter_option
 from cli.lazy import GoCommand
 from cli.output.table import executed, parsed
 from cli.parsing import values
+from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL
 from pyswarm.api import HISTORY_SECONDS, EventMessage
 from pyswarm.clock import rfc3339, rfc3339_nanos
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.docker.time_parsing import moment
+from pyswarm.objects import Volume
+from pyswarm.status.left_data import left_on
 from pyswarm.status.reasons import task_error
 from pyswarm.status.volume_state import copied_at, failing, on_its_way
 
@@ -46,6 +49,7 @@ def event_attributes(event: EventMessage) -> dict[str, str]:
             "node": volume.node_id,
             "error": "; ".join(failing(volume).values()),
             "lastMove": volume.trouble,
+            "startedEmpty": _empty_start(volume),
         }
         found |= {key: rfc3339(int(at)) for key, at in times.items() if at}
         if volume.move is not None:
@@ -58,6 +62,17 @@ def event_attributes(event: EventMessage) -> dict[str, str]:
         if status.exit_code is not None:
             found["exitCode"] = str(status.exit_code)
     return {key: value for key, value in found.items() if value}
+
+
+def _empty_start(volume: Volume) -> str:
+    """Describe the last time that an inherited volume's replica started without its data. Nodes are named by id."""
+    if not (earlier := left_on(volume)):
+        return ""
+    labels = volume.spec.labels
+    return (
+        f"{labels.get(OWNER_SERVICE_LABEL)}.{labels.get(OWNER_REPLICA_LABEL)} left its data on node {earlier[-1]}; "
+        f"`pyswarm volume update --node {earlier[-1]} {volume.spec.name}` returns to it"
+    )
 
 
 def struct(event: EventMessage) -> Struct:

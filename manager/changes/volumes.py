@@ -25,7 +25,7 @@ from manager.scheduler.volume_affinity import (
     writers,
 )
 from manager.state import View
-from pyswarm.anonymous_volumes import inherited_at
+from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL, inherited_at
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Volume, VolumeMove
@@ -33,6 +33,7 @@ from pyswarm.specs import Mount, VolumeSpec
 from pyswarm.status import reasons
 from pyswarm.status.backup_series import is_copy
 from pyswarm.status.codes import Code
+from pyswarm.status.left_data import left_on, with_left_on
 from pyswarm.status.volume_state import SLOW_FREEZE, lacks_reflinks
 from pyswarm.status.wording import advice
 
@@ -61,9 +62,22 @@ def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
         changed = reasons.with_move_failure(
             replace(changed, stranded=False), reasons.reason(Code.RESTORE_CANCELLED), tx.now
         )
+    if left_on(volume):
+        changed = with_left_on(changed, ())
+        _choose_for_replica(tx, volume, node_id)
     if changed != volume:
         tx.put(changed)
     return changed
+
+
+def _choose_for_replica(tx: Transaction, chosen: Volume, node_id: str) -> None:
+    """Apply the choice between an inherited volume's earlier and new data to its replica's other volumes."""
+    labels = chosen.spec.labels
+    for other in list(
+        tx.view.inherited_volumes(labels.get(OWNER_SERVICE_LABEL, ""), labels.get(OWNER_REPLICA_LABEL, ""))
+    ):
+        if other.id != chosen.id and left_on(other) and node_id in (other.node_id, *left_on(other)):
+            tx.put(with_left_on(replace(other, node_id=node_id, move=None), ()))
 
 
 def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from manager.certificates import status as certificates
 from manager.routing.reachability import UNREACHABLE
 from manager.state import View
+from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL
 from pyswarm.api import Domain
 from pyswarm.objects import (
     GitSource,
@@ -27,7 +28,7 @@ from pyswarm.objects import (
 )
 from pyswarm.objects.nodes import CLONE_CHECK
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status import context_expiry, diagnosis, domains, health
+from pyswarm.status import context_expiry, diagnosis, domains, health, left_data
 from pyswarm.status.codes import Code
 from pyswarm.status.diagnosis import Answer, Cluster
 from pyswarm.status.peer_paths import PathMap
@@ -93,6 +94,7 @@ def find(
         *(problem for service in view.services() for problem in _service_problems(view, service, cluster)),
         *_path_problems(PathMap.of_nodes(view.nodes(), paths)),
         *_volume_problems(cluster),
+        *_empty_starts(cluster),
         *_domain_problems(view, reports, cluster),
         *_update_problems(view),
         *_missed_runs(view, cluster),
@@ -275,6 +277,21 @@ def _volume_problems(cluster: Cluster) -> Iterator[Problem]:
                 f"volume/{volume.id}/{kind}",
                 _notice("backup", title, diagnosis.volume(volume, cluster), stack),
             )
+
+
+def _empty_starts(cluster: Cluster) -> Iterator[Problem]:
+    for volume in cluster.volumes:
+        if notices := left_data.notices(volume, cluster.known.nodes):
+            labels = volume.spec.labels
+            replica = f"{labels.get(OWNER_SERVICE_LABEL)}.{labels.get(OWNER_REPLICA_LABEL)}"
+            notice = Notice(
+                topic="service",
+                level="warning",
+                stack=labels.get(STACK_LABEL, ""),
+                title=f"Replica {replica} started with an empty volume",
+                body="\n".join(reason.text for reason in notices),
+            )
+            yield Problem(f"volume/{volume.id}/left/{volume.node_id}", notice)
 
 
 def _domain_problems(view: View, reports: Mapping[str, ProxyReport], cluster: Cluster) -> Iterator[Problem]:

@@ -15,8 +15,9 @@ through these phases:
 If anything fails before the home node changes, the move is aborted and the services resume on the old node. That can
 cost a restart, but never data.
 
-The reconciler has two kinds of work key (`manager.state.Key`): `("move", group)` advances one group's move, and
-`("node", id)` clears the recorded move failures of a node that is active again."""
+The reconciler has three kinds of work key (`manager.state.Key`): `("move", group)` advances one group's move,
+`("node", id)` clears the recorded move failures of a node that is active again, and `("gather", service name)` brings
+a replica's inherited volumes to the node of its other volumes."""
 
 from __future__ import annotations
 
@@ -28,9 +29,9 @@ from manager.backup_series import after_restore
 from manager.orchestrator.tasks import blank_task
 from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.usage import Usage, volumes_of
-from manager.scheduler.volume_affinity import is_unbound
+from manager.scheduler.volume_affinity import Homes, is_unbound
 from manager.state import Changed, Key, Plan, View
-from pyswarm.anonymous_volumes import mounts_of
+from pyswarm.anonymous_volumes import OWNER_SERVICE_LABEL, mounts_of
 from pyswarm.objects import (
     SLOT_OF_LABEL,
     MovePhase,
@@ -46,6 +47,7 @@ from pyswarm.objects import (
     volume_name,
 )
 from pyswarm.status.codes import Code
+from pyswarm.status.left_data import left_on, with_left_on
 from pyswarm.status.reasons import reason, with_move_failure
 from pyswarm.status.tasks import holds_resources, live
 from pyswarm.workloads import RUN, workload_of
@@ -61,7 +63,12 @@ class VolumeMoves:
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
         if isinstance(obj, Volume):
-            return (("move", obj.move.group),) if obj.move is not None else ()
+            if obj.move is not None:
+                return (("move", obj.move.group),)
+            rehomed = isinstance(change.before, Volume) and change.before.node_id != obj.node_id
+            return self.everything(view) if rehomed or OWNER_SERVICE_LABEL in obj.spec.labels else ()
+        if isinstance(obj, Task) and _waits_with_inherited_volumes(obj):
+            return (("gather", obj.service_name),)
         if isinstance(obj, Node) and obj.spec.availability == "active":
             return [*self.everything(view), ("node", obj.id)]
         if isinstance(obj, Node) or (isinstance(obj, Task) and not holds_resources(obj)):
@@ -69,13 +76,25 @@ class VolumeMoves:
         return ()
 
     def everything(self, view: View) -> Iterable[Key]:
-        return [("move", group) for group in dict.fromkeys(v.move.group for v in view.volumes() if v.move)]
+        keys: dict[Key, None] = {}
+        for volume in view.volumes():
+            if volume.move is not None:
+                keys["move", volume.move.group] = None
+            elif owner := volume.spec.labels.get(OWNER_SERVICE_LABEL):
+                keys["gather", owner] = None
+        return list(keys)
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan = Plan()
         for key in keys:
             if key[0] == "node":
                 _clear_move_failures(view, key[1], plan)
+                continue
+            if key[0] == "gather":
+                service = view.by_name(Service, key[1])
+                tasks = view.tasks_of_service(service.id) if service is not None else ()
+                for task in filter(_waits_with_inherited_volumes, tasks):
+                    _gather(view, task, plan, now)
                 continue
             volumes = [v for v in view.volumes() if v.move is not None and v.move.group == key[1]]
             if not volumes:
@@ -86,6 +105,31 @@ class VolumeMoves:
             else:
                 _advance(view, volumes, plan, now)
         return plan
+
+
+def _waits_with_inherited_volumes(task: Task) -> bool:
+    return bool(task.inherited_volumes) and task.status.state == TaskState.PENDING and live(task)
+
+
+def _gather(view: View, task: Task, plan: Plan, now: float) -> None:
+    """If the task's volumes are on different nodes, so that no node can run it, move its inherited volumes.
+
+    They go to the node of its named volumes, which other services may use, or else of its newest inherited volume. A
+    node that has a volume's earlier data is never its destination."""
+    volumes = [volume for name, _ in Homes(view).of(task) if (volume := view.by_name(Volume, name))]
+    if len({volume.node_id for volume in volumes}) < 2 or any(volume.move for volume in volumes):
+        return
+    inherited = [volume for volume in volumes if volume.spec.name in task.inherited_volumes.values()]
+    targets = {volume.node_id for volume in volumes if volume not in inherited} or {
+        max(inherited, key=lambda volume: (volume.meta.created_at, volume.id)).node_id
+    }
+    target = view.get(Node, targets.pop())
+    if targets or target is None or node_reason((), target):
+        return
+    for volume in inherited:
+        blocked = volume.trouble or target.id in left_on(volume) or not view.is_ready(volume.node_id)
+        if volume.node_id != target.id and not blocked:
+            plan.put(with_new_move(volume, target.id, volume.id, now))
 
 
 def _aborted(view: View, volume: Volume, failure: Reason, now: float) -> Volume:
@@ -244,7 +288,8 @@ def _arrived(view: View, volume: Volume, move: VolumeMove, now: float) -> Volume
     )
     copies = (*previous, *others)[: max(volume.spec.copies - 1, 0)]
     backups = after_restore(volume, move, view.new_id(), now) if move.snapshot else volume.backups
-    return replace(volume, node_id=move.to, move=None, copies=copies, started_from=0.0, backups=backups)
+    moved = replace(volume, node_id=move.to, move=None, copies=copies, started_from=0.0, backups=backups)
+    return with_left_on(moved, left_on(volume))
 
 
 def _enter_phase(plan: Plan, volumes: Sequence[Volume], phase: MovePhase) -> None:

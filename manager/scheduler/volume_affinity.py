@@ -29,6 +29,7 @@ from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Service, Task, Volume, volume_name
 from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec
 from pyswarm.status.codes import Code
+from pyswarm.status.left_data import left_on, with_left_on
 from pyswarm.status.reasons import reason
 from pyswarm.status.tasks import live
 from pyswarm.validation.constraints import node_matches
@@ -80,6 +81,9 @@ class Homes:
         if known is not None and known.node_id == task.node_id:
             return None
         record = known or Volume(id=self._view.new_id(), spec=self._spec(task, name, mount))
+        if record.node_id and is_inherited(mount):  # one of several replicas leaves a lost node
+            moved = replace(record, node_id=task.node_id, anywhere=False)
+            return with_left_on(moved, [*left_on(record), record.node_id])
         if task.slot_volumes or record.node_id:  # its home is elsewhere: `volumes_move_after` has expired
             return replace(record, node_id=task.node_id, anywhere=False)
         if known is not None and is_inherited(mount):

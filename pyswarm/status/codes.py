@@ -123,6 +123,7 @@ class Code(StrEnum):
     INHERITED_VOLUME_UNUSED = auto()
     ROLLBACK_REQUESTED = auto()
     ROLLING_BACK = auto()
+    REPLICA_STARTED_EMPTY = auto()
     ROLLBACK_COMPLETED = auto()
     ROLLBACK_PAUSED = auto()
     TASK_FAILED = auto()

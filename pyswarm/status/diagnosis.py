@@ -26,7 +26,7 @@ from pyswarm.objects import (
     volume_name,
 )
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status import domains, health
+from pyswarm.status import domains, health, left_data
 from pyswarm.status.codes import Code
 from pyswarm.status.convergence.progress import Progress
 from pyswarm.status.data_loss import removal_warnings, unused_inherited_volume
@@ -147,6 +147,8 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     volumes = _volumes_of(found, tasks, cluster)
     data = tuple(text for each in volumes for text in _failover(each, cluster))
     notice = (_notice(state.notice),) if state.notice else ()
+    if left := [text for each in volumes for text in left_data.notices(each, cluster.known.nodes)]:
+        notice, state = (*notice, *map(_sentence, left)), replace(state, notice=state.notice or left[0])
     if progress.restart_loop is not None:
         notice = (*notice, _sentence(progress.restart_loop))
     if state.healthy:

@@ -196,6 +196,11 @@ TEXT: dict[str, Template] = {
     ),
     Code.ROLLBACK_REQUESTED: "manually requested rollback",  # Docker
     Code.ROLLING_BACK: "rollback in progress",
+    Code.REPLICA_STARTED_EMPTY: (
+        "replica {replica} started with an empty volume at {path} while {node} was down, and its earlier data is "
+        "on {node}. To return to that data once {node} is up, run `pyswarm volume update --node {node} {volume}`. "
+        "To keep the new data, run `pyswarm volume update --node {home} {volume}`"
+    ),
     Code.ROLLBACK_COMPLETED: "rollback completed",  # Docker
     Code.ROLLBACK_PAUSED: "rollback paused due to {cause}",  # Docker
     Code.TASK_FAILED: _with("failure or early termination of task {task}", "cause", ": {cause}"),  # Docker
