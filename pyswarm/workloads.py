@@ -91,7 +91,7 @@ FAILS_DEPLOY_WITHOUT_CHECK = _rule("A health check whose program is missing fail
 REACHABLE_WHILE_STARTING = _rule("While no task is healthy, its name leads to the starting ones", STACK)
 
 OWNS_SERVICE_NAME = _rule(
-    "It can listen on its service's name, and a single replica connects from that name's address", STACK
+    "With one replica, it can listen on its service's name, and connects from that name's address", STACK
 )
 
 STOPS_WITH_NETWORK_OWNER = _rule(

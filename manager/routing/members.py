@@ -148,18 +148,16 @@ def _vips_on(service: Service, network_id: str) -> tuple[str, str]:
 class NameOwnership(NamedTuple):
     """The part of a service's `ServiceEntry` that depends on neither its endpoint nor its networks."""
 
-    owns_name: bool = False
     single_replica: bool = False
     hostname: str = ""
 
 
 def name_ownership(service: Service) -> NameOwnership:
     spec = service.spec
-    if not OWNS_SERVICE_NAME.holds(spec):
+    if not OWNS_SERVICE_NAME.holds(spec) or spec.mode.kind != "replicated" or spec.mode.replicas > 1:
         return NameOwnership()
     hostname = spec.task.container.hostname
-    single = spec.mode.kind == "replicated" and spec.mode.replicas <= 1
-    return NameOwnership(owns_name=True, single_replica=single, hostname="" if "{{" in hostname else hostname)
+    return NameOwnership(single_replica=True, hostname="" if "{{" in hostname else hostname)
 
 
 def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
@@ -176,7 +174,7 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
         if attachment.target == network.id:
             names.update(dict.fromkeys(attachment.aliases))
             static += map(_without_prefix, attachment.addresses)
-    owns_name, single, hostname = name_ownership(service) if names else NameOwnership()
+    single, hostname = name_ownership(service) if names else NameOwnership()
     stable = (
         {":" in address: address for address in (vip, vip6, *static) if address} if single and vip else {}
     )
@@ -188,7 +186,7 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
         vip6=vip6,
         names=tuple(names),
         stack=service.spec.labels.get(STACK_LABEL, ""),
-        resolves_to_self=owns_name,
+        resolves_to_self=single,
         replica_addresses=tuple(stable.values()),
         replica_hostname=hostname if stable else "",
     )

@@ -79,7 +79,7 @@ class ServiceEntry(Message):
     stack: str = ""
     """The service's stack, within which its names take precedence over those of other stacks."""
     resolves_to_self: bool = False
-    """Whether each of the service's tasks gets its own address first when it resolves the service's names."""
+    """Whether the service's single replica gets its own address first when it resolves the service's names."""
     replica_addresses: tuple[str, ...] = ()
     """If the names stand for the service's single replica, its stable address in each family: the static address, or
     else the VIP. The names resolve to these addresses, and other tasks see the replica's connections come from them."""

@@ -25,8 +25,6 @@ class OwnNames:
 
     entry: ServiceEntry
     addresses: tuple[str, ...]
-    peers: Sequence[str]
-    """The addresses of the service's replicas, which may find each other through its names."""
     alone: bool
     """Whether the task gets only its own addresses."""
 
@@ -36,7 +34,7 @@ class OwnNames:
             return self.addresses
         replaced = (*vips_of(self.entry), *self.entry.replica_addresses)
         others = (address for address in usual if address not in replaced)
-        return tuple(dict.fromkeys((*self.addresses, *self.peers, *others)))
+        return tuple(dict.fromkeys((*self.addresses, *others)))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -110,11 +108,11 @@ def zone(table: NetworkTable) -> Zone:
         reverse=reverse,
         subnets=tuple(pool.subnet for pool in table.network.pools),
         stacks=names,
-        own_names=_own_names(table, backends),
+        own_names=_own_names(table),
     )
 
 
-def _own_names(table: NetworkTable, backends: Mapping[str, Sequence[str]]) -> dict[str, OwnNames]:
+def _own_names(table: NetworkTable) -> dict[str, OwnNames]:
     entries = {entry.service_id: entry for entry in table.services}
     served = {member.service_id for member in table.members if member.healthy}
     own_names: dict[str, OwnNames] = {}
@@ -131,7 +129,6 @@ def _own_names(table: NetworkTable, backends: Mapping[str, Sequence[str]]) -> di
             own_names[member.task_id] = OwnNames(
                 entry=entry,
                 addresses=tuple(address for address in (member.address, member.address6) if address),
-                peers=() if entry.replica_addresses else backends.get(entry.service_id, ()),
                 alone=alone,
             )
     return own_names

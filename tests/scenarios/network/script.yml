@@ -60,6 +60,7 @@ steps:
 kept:
   "The name of a service with several replicas resolves to all of them":
     "start / client / resolve pool | wc -l": "1"
+    "start / pool-2 / try 'resolve pool | grep -xF $(address)'": "no"
   "A reverse lookup gives the container's name":
     "start / client / nslookup 10.99.8.9 | sed -n 's/.*name = //p' | sed -E 's/[0-9a-z]{25}/TASK/'": "network_Mixed_Case.name.1.TASK.network_fixed"
     "start / client / nslookup $(resolve web) | sed -n 's/.*name = //p'": "network_web.network_front"

@@ -234,7 +234,7 @@ def test_the_name_of_a_compose_style_service_stands_for_its_single_replica(mode,
         )
         cluster.deltas()
         [entry] = cluster.tables["a"].networks["net"].services
-        assert (entry.resolves_to_self, entry.replica_addresses) == (True, expected)
+        assert (entry.resolves_to_self, entry.replica_addresses) == (replicas == 1, expected)
         assert entry.replica_hostname == ("box" if expected else "")
 
 

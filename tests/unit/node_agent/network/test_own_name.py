@@ -46,11 +46,9 @@ def test_service_names(stack, mode, tasks, client, name, address):
 
 
 OTHER, OTHER_VIP = "10.0.0.5", "10.0.0.6"
-SCALED = ServiceEntry(
-    service_id="s", name="shop_api", vip=VIP, names=("api", "shared"), stack="shop", resolves_to_self=True
-)
-SINGLE = replace(SCALED, replica_addresses=(VIP,), replica_hostname="Box")
-STATIC = replace(SCALED, replica_addresses=(OLD,))
+SCALED = ServiceEntry(service_id="s", name="shop_api", vip=VIP, names=("api", "shared"), stack="shop")
+SINGLE = replace(SCALED, resolves_to_self=True, replica_addresses=(VIP,), replica_hostname="Box")
+STATIC = replace(SCALED, resolves_to_self=True, replica_addresses=(OLD,))
 
 
 def stack_table(entry, **new):
@@ -82,10 +80,16 @@ def stack_table(entry, **new):
         (SINGLE, {}, OTHER, "box", [VIP]),
         (SINGLE, {}, OTHER, "shop_api.1.x", [OLD]),
         (STATIC, {}, OTHER, "api", [OLD]),
-        (SCALED, {}, NEW, "api", [NEW, OLD]),
+        (SCALED, {}, NEW, "api", [VIP]),
         (SCALED, {"healthy": False, "starting": True}, NEW, "api", [NEW]),
         (SCALED, {}, OTHER, "api", [VIP]),
-        (replace(SCALED, mode="dnsrr", vip=""), {"healthy": False, "starting": True}, NEW, "api", [NEW, OLD]),
+        (
+            replace(SCALED, mode="dnsrr", vip="", resolves_to_self=True),
+            {"healthy": False, "starting": True},
+            NEW,
+            "api",
+            [NEW, OLD],
+        ),
     ],
 )
 def test_answers_in_a_compose_style_stack(entry, new, client, name, addresses):
