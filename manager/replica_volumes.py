@@ -96,10 +96,17 @@ def of_replica(view: View, service: Service, slot: int, node_id: str) -> dict[st
 
 def owner(view: View, volume: Volume) -> tuple[Service, int] | None:
     """Return the service and the slot number (0 in a global service) whose next task would mount the volume."""
+    if (replica := labelled_replica(view, volume)) is None:
+        return None
+    service, slot, node_id = replica
+    return (service, slot) if volume.spec.name in of_replica(view, service, slot, node_id).values() else None
+
+
+def labelled_replica(view: View, volume: Volume) -> tuple[Service, int, str] | None:
+    """Return the service, slot number and (in a global service) node id that an inherited volume's labels name."""
     labels = volume.spec.labels
     service = view.by_name(Service, labels[OWNER_SERVICE_LABEL]) if OWNER_SERVICE_LABEL in labels else None
     if service is None:
         return None
     replica = labels.get(OWNER_REPLICA_LABEL, "")
-    slot, node_id = (int(replica), "") if replica.isdecimal() else (0, replica)
-    return (service, slot) if volume.spec.name in of_replica(view, service, slot, node_id).values() else None
+    return (service, int(replica), "") if replica.isdecimal() else (service, 0, replica)

@@ -93,11 +93,10 @@ def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
 def _removed_on(view: View, node: Node) -> list[Key]:
     """Return the reconciler's work queue keys for the services that are being removed and have tasks on `node`.
 
-    The node is down, so the removal of these services no longer has to wait for those tasks."""
+    The node is down, so neither these services nor their dependencies have to wait for those tasks any longer."""
     services = {task.service_id: view.get(Service, task.service_id) for task in view.tasks_of_node(node.id)}
-    return [
-        ("service", id) for id, service in services.items() if service is not None and service.pending_delete
-    ]
+    removed = (service for service in services.values() if service is not None and service.pending_delete)
+    return [key for service in removed for key in _keys_of_removed(view, service)]
 
 
 def _limit_changed(change: Changed) -> bool:

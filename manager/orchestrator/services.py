@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
+from manager import replica_volumes
 from manager.orchestrator import global_, jobs, replicated
 from manager.orchestrator.slots import ServiceContext, Slot, group, settle
 from manager.orchestrator.tasks import node_lost
 from manager.scheduler.filters import same_for_placement
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import Node, Service, Task, TaskState
+from pyswarm.objects import Node, Service, Task, TaskState, Volume
 from pyswarm.status.tasks import (
     fits_nowhere,
     held_up,
@@ -37,6 +38,10 @@ class ServiceOrchestrator:
             return _keys_of_service(change, view, obj)
         if isinstance(obj, Node):
             return _keys_of_node(change, view, obj)
+        if isinstance(obj, Volume):
+            before, after = change.of(Volume)
+            same_home = before is not None and after is not None and before.node_id == after.node_id
+            return () if same_home else _inheriting_slots(view, [obj])
         return ()
 
     def everything(self, view: View) -> Iterable[Key]:
@@ -172,7 +177,15 @@ def _keys_of_node(change: Changed, view: View, node: Node) -> list[Key]:
                 keys.append(("service", service.id))
         elif is_global(service):
             keys.append(("slot", Slot.empty(service, node_id=node.id).key))
+    if view.is_ready(node.id):
+        keys += _inheriting_slots(view, (volume for volume in view.volumes() if volume.node_id == node.id))
     return keys + _no_longer_waited_for(view, node)
+
+
+def _inheriting_slots(view: View, volumes: Iterable[Volume]) -> list[Key]:
+    """Return the slots (replicas) that may inherit these volumes. A task that lacks them may have to be replaced."""
+    replicas = filter(None, (replica_volumes.labelled_replica(view, volume) for volume in volumes))
+    return [("slot", Slot.empty(service, slot, node_id).key) for service, slot, node_id in replicas]
 
 
 def _no_longer_waited_for(view: View, node: Node) -> list[Key]:

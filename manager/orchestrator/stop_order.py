@@ -45,6 +45,13 @@ def _stopped_by(task: Task) -> float:
 
 
 def removed_dependencies(view: View, service: Service) -> list[Service]:
-    """Return the removed services that may be waiting for `service` to stop."""
-    named = (view.by_name(Service, dependency.service) for dependency in service.spec.depends_on)
-    return [dependency for dependency in named if dependency is not None and dependency.pending_delete]
+    """Return the removed services that may be waiting for `service` to stop, directly or through each other."""
+    found: dict[str, Service] = {}
+    pending = [service]
+    while pending:
+        for entry in pending.pop().spec.depends_on:
+            dependency = view.by_name(Service, entry.service)
+            if dependency is not None and dependency.pending_delete and dependency.id not in found:
+                found[dependency.id] = dependency
+                pending.append(dependency)
+    return list(found.values())

@@ -561,6 +561,7 @@ def _check_updates(
             and not _node_stopped_matching(previous, t.node_id, before, after)
             and not (set(_own_volumes(t, after).values()) - {t.node_id, ""})
             and not (moving & set(_own_volumes(t, after)))
+            and not _returns_to_data(t, siblings)
             and not any(
                 live(m) and running(m) and slot_of(m) == slot_of(t) and m.id != t.id for m in siblings
             )
@@ -592,6 +593,15 @@ def _check_updates(
             _check_successor_is_prepared(old, siblings)
             if config.order == "start-first":
                 check_stop_first_fallback(service, old, before, after)
+
+
+def _returns_to_data(task: Task, siblings: list[Task]) -> bool:
+    """Whether a task that has written to no anonymous volume gives way to one with the same spec that mounts its
+    replica's data, because a write was reported late. That is no step of an update."""
+    return not (task.inherited_volumes or task.status.written_volumes) and any(
+        live(t) and slot_of(t) == slot_of(task) and t.spec == task.spec and t.inherited_volumes
+        for t in siblings
+    )
 
 
 def check_stop_first_fallback(service: Service, old: Task, before: World, after: World) -> None:

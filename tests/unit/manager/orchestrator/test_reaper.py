@@ -78,3 +78,13 @@ def test_nothing_waits_for_a_lost_node_in_a_cycle_or_in_a_swarm_stack():
     assert not undisturbed(cluster)
     assert not undisturbed(removed_stack({"app": ["db"], "db": ["app"]})[0])
     assert not undisturbed(removed_stack({"app": ["db"], "db": []}, labels=())[0])
+
+
+def test_the_wait_stays_bounded_if_an_indirect_dependent_is_removed_later():
+    cluster, _ = removed_stack({"app": ["db"], "db": []})
+    spec = ServiceSpec(name="web", depends_on=(Dependency(service="app"),))
+    web = Service(id="web", spec=spec, pending_delete=True)
+    (task,) = tasks_of(web, 1, state=TaskState.RUNNING, node_id="app")
+    cluster.put(web, replace(task, meta=Meta(updated_at=NOW)), cluster.view.get(Service, "db"))
+    cluster.advance(20)
+    assert not undisturbed(cluster)

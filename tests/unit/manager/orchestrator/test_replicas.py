@@ -14,7 +14,7 @@ from manager.changes.data_warnings import data_warnings
 from manager.changes.volumes import notes_on_protection, request_backup, with_new_spec
 from manager.dispatcher.records import merged, report
 from manager.orchestrator.volume_replication import replica_shortfall
-from manager.replica_volumes import of_replica
+from manager.replica_volumes import new_records, of_replica
 from pyswarm.anonymous_volumes import DISCARD_LABEL, generated_name
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.errors import Conflict
@@ -392,3 +392,18 @@ def test_an_inherited_volume_blocks_a_failover_until_the_service_opts_out(stage,
     update(stage, monkeypatch, lambda spec: with_container(spec, labels={DISCARD_LABEL: "true"}))
     play(stage, "tick 10m")
     assert [task.node_id for task in running(stage)] == [rows().node_id] == ["n2"]
+
+
+@pytest.mark.parametrize("home_is_down", [False, True])
+def test_a_replica_returns_to_a_volume_that_a_removed_services_task_reports_late(stage, home_is_down):
+    play(stage, "create db image=a:1")
+    (old,) = running(stage)
+    (record,) = new_records(stage.view, replace(old, status=replace(old.status, written_volumes=("/data",))))
+    play(stage, "remove db", "down n1", "create db image=a:1")
+    if not home_is_down:
+        play(stage, "up n1")
+    stage._put(record)
+    play(stage, "up n1" if home_is_down else "tick 1s")
+    assert [(task.node_id, mounted(task)) for task in running(stage)] == [
+        ("n1", [(record.spec.name, "/data")])
+    ]
