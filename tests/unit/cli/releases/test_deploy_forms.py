@@ -127,6 +127,6 @@ def test_the_stacks_name_does_not_count_towards_the_length_of_a_service_name(swa
 def test_a_stack_without_the_implicit_restart_label_is_up_to_date(swarm, project, monkeypatch):
     create(project, "services: {seed: {image: app, command: seed --all, environment: {B: b, A: a}}}")
     with monkeypatch.context() as earlier_release:
-        earlier_release.setattr("deployer.defaults._with_implicit_restart", lambda spec, *_: spec)
+        earlier_release.setattr("deployer.defaults._with_implicit_restart", lambda spec, *_, **__: spec)
         deploy(swarm, "-p", "s")
     assert "is up to date" in deploy(swarm, "-p", "s").stdout
