@@ -6,6 +6,7 @@ import contextvars
 import json
 import logging
 import sys
+import threading
 from collections.abc import Callable, Iterator
 
 from pyswarm.clock import rfc3339
@@ -21,11 +22,22 @@ def bind(**ids: str) -> None:
     bound.set({**(bound.get() or {}), **ids})
 
 
+def _escaped(text: str) -> str:
+    """Return the text with Python's escapes in place of line breaks and other unprintable characters."""
+    if text.isprintable():
+        return text
+    return "".join(char if char.isprintable() else repr(char)[1:-1] for char in text)
+
+
 class _Text(logging.Formatter):
+    """Writes one line per entry, and a traceback indented below it. Messages and errors quote text from commits, images
+    and requests, which must not pass for another entry or control a terminal."""
+
     def format(self, record: logging.LogRecord) -> str:
         ids = "".join(f" {key}={value}" for key, value in (bound.get() or {}).items())
         text = f"{rfc3339(record.created)[:23]}Z {record.levelname.lower()} {record.getMessage()}{ids}"
-        return text + ("\n" + self.formatException(record.exc_info) if record.exc_info else "")
+        traceback = self.formatException(record.exc_info).split("\n") if record.exc_info else []
+        return "\n  | ".join(map(_escaped, (text, *traceback)))
 
 
 class _Json(logging.Formatter):
@@ -49,6 +61,14 @@ def setup(daemon: str, log_format: str = "text", level: int = logging.INFO, *, q
     handler.setFormatter(_Json() if log_format == "json" else _Text())
     logging.basicConfig(level=level, handlers=[handler], force=True)
     logging.getLogger(daemon).setLevel(level)
+    # Python would print these to standard error without the formatter.
+    logging.captureWarnings(True)
+    threading.excepthook = _log_thread_failure
+
+
+def _log_thread_failure(failure: threading.ExceptHookArgs) -> None:
+    if failure.exc_type is not SystemExit:
+        logging.error("a thread has failed with an unexpected error", exc_info=failure.exc_value)
 
 
 def exit_code(run: Callable[[], None]) -> int:
