@@ -17,6 +17,10 @@ _PYTHONS = ("3.11", "3.12", "3.13")
 _WHEEL_ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}
 _GLIBC_MINORS = range(36, 16, -1)
 """The glibc versions in manylinux tags: from that of Debian 12, the oldest supported release, to manylinux2014."""
+_NAME_A_SOURCE = (
+    ", or set PIP_FIND_LINKS to the directory or page that lists your pyswarm wheels. Package indexes are not "
+    "searched, because pyswarm on PyPI is an unrelated project"
+)
 
 
 def fetch(version: str, scratch: Path) -> Sequence[Path]:
@@ -47,18 +51,19 @@ def _wheel(version: str, origin: Mapping[str, Any], scratch: Path) -> Sequence[P
     for arguments in pip_candidates(version, origin):
         if not (error := _run(*_PIP, "wheel", "--no-deps", "-w", ".", *arguments, cwd=scratch)):
             return [*scratch.glob("*.whl")]
-    raise _download_error("pip", version, error)
+    raise _download_error("pip", version, error, "" if origin.get("url") else _NAME_A_SOURCE)
 
 
 def pip_candidates(version: str, origin: Mapping[str, Any]) -> Sequence[Sequence[str]]:
     """Return alternative lists of pip arguments that download `version` of pyswarm, in the order in which to try them.
 
-    The download uses the same source as the installed pyswarm; `origin` is pip's record of that source. A package index
-    such as PyPI is not used as a fallback, because it may have an unrelated package named pyswarm. Does no I/O.
+    The download uses the same source as the installed pyswarm; `origin` is pip's record of that source. Without a
+    record, only the user's `find-links` setting applies. No index is ever searched, not even a configured one, which
+    may mirror PyPI: there, pyswarm is an unrelated project. Does no I/O.
     """
     url = str(origin.get("url", ""))
     if not url:
-        return [[f"pyswarm=={version}"]]
+        return [["--no-index", f"pyswarm=={version}"]]
     if "vcs_info" in origin:
         return [[f"pyswarm @ {origin['vcs_info']['vcs']}+{url}@{tag}"] for tag in (f"v{version}", version)]
     return [["--no-index", "--find-links", url.rpartition("/")[0] + "/", f"pyswarm=={version}"]]
@@ -95,7 +100,8 @@ def _run(*command: str, cwd: Path) -> str:
     return [f"{command[0]} failed", *lines, *errors][-1]
 
 
-def _download_error(program: str, version: str, error: str) -> NotFound:
+def _download_error(program: str, version: str, error: str, advice: str = "") -> NotFound:
     return NotFound(
         f"{program} cannot download pyswarm {version} ({error}): pass a package file, for example from `make deb`"
+        + advice
     )

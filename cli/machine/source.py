@@ -31,13 +31,14 @@ def install_hint(version: str, prefix: str, origin: Mapping[str, Any]) -> str:
     """Return instructions for installing pyswarm on another machine in the same way as it was installed on this one.
 
     `prefix` is this installation's `sys.prefix`. `origin` is pip's record of where pyswarm came from (PyPA's
-    direct_url.json), or {} if it came from a package index.
+    direct_url.json), or {} if it came from a package index or `--find-links`.
     """
     url = str(origin.get("url", ""))
     if prefix == PACKAGED:
         return _PACKAGE.format(version=version)
     if not url:
-        return _PIP.format(what=f"pyswarm=={version}")
+        # A requirement by name would install the unrelated pyswarm from PyPI.
+        return f"copy pyswarm's wheel there, and run: {_PIP.format(what=f'./pyswarm-{version}-*.whl')}"
     if not url.startswith("file:"):
         git = origin.get("vcs_info")
         return _PIP.format(what=f"git+{url}" if git else url)

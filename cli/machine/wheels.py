@@ -59,7 +59,7 @@ class WheelChoice:
             del self._chosen[project]
             self._take_next(project)
             return True  # without an alternative, the node may not need this project at all
-        found = _MISSING.search(pip_error)
+        found = _missing_dependency(pip_error)
         if found is None or (project := _normalized(found[1])) in self._downloaded:
             return False
         self._downloaded.add(project)
@@ -73,9 +73,15 @@ class WheelChoice:
         return file is not None
 
 
+def _missing_dependency(pip_error: str) -> re.Match[str] | None:
+    """Match the requirement that pip could not find, unless it is pyswarm: on PyPI, that is an unrelated project."""
+    found = _MISSING.search(pip_error)
+    return found if found is not None and _normalized(found[1]) != "pyswarm" else None
+
+
 def advice(pip_error: str) -> str:
     """Return how the user can supply a dependency that could not be downloaded; "" for other errors."""
-    found = _MISSING.search(pip_error)
+    found = _missing_dependency(pip_error)
     if found is None:
         return ""
     return (

@@ -30,7 +30,7 @@ def installed_from(monkeypatch: pytest.MonkeyPatch, kind: str, **origin: Any) ->
 @pytest.mark.parametrize(
     ("origin", "asked"),
     [
-        ({}, ["pyswarm==2.0"]),
+        ({}, ["--no-index", "pyswarm==2.0"]),
         (GIT, ["pyswarm @ git+https://git.example.org/pyswarm@v2.0"]),
         (
             {"url": "https://example.org/dist/pyswarm-1.0-py3-none-any.whl", "archive_info": {}},
@@ -92,7 +92,15 @@ def test_a_node_gets_the_wheels_for_its_architecture_and_the_dependencies_it_lac
         node_takes(WheelChoice(named[:1], lambda requirement: ()))
 
 
-def test_pip_downloads_a_version(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_pyswarm_is_never_downloaded_or_suggested_as_a_dependency() -> None:
+    error = "ERROR: No matching distribution found for PySwarm>=0.6"
+    assert not WheelChoice([], lambda requirement: pytest.fail(requirement)).revise(error)
+    assert not wheels.advice(error)
+
+
+def test_pip_downloads_a_version_only_from_a_named_source(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     installed_from(monkeypatch, "wheel")
     index, scratch = tmp_path / "index", tmp_path / "scratch"
     scratch.mkdir()
@@ -100,6 +108,10 @@ def test_pip_downloads_a_version(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     wheel(index, "pyswarm", "99.0")
     monkeypatch.setenv("PIP_INDEX_URL", index.as_uri())
     monkeypatch.setenv("PIP_CONFIG_FILE", "/dev/null")
+    monkeypatch.delenv("PIP_FIND_LINKS", raising=False)
+    with pytest.raises(NotFound, match="PIP_FIND_LINKS"):  # pip's index may be a mirror of PyPI
+        resolve(["99.0"], scratch)
+    monkeypatch.setenv("PIP_FIND_LINKS", (index / "pyswarm/index.html").as_uri())
     found = resolve(["99.0"], scratch)
     assert found.version == "99.0"
     assert [file.name.partition("-")[0] for file in found.files] == ["pyswarm"]

@@ -18,7 +18,7 @@ GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "com
     ("prefix", "origin", "way"),
     [
         (PACKAGED, {}, "apt install ./pyswarm_1.0*.deb"),
-        ("/venv", {}, "pip install pyswarm==1.0 &&"),
+        ("/venv", {}, "pip install ./pyswarm-1.0-*.whl &&"),
         ("/venv", GIT, "pip install git+https://git.example.org/pyswarm &&"),
         (
             "/venv",
