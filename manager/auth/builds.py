@@ -11,8 +11,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from manager.auth import privileges
-from manager.auth.rbac import Access, stack_of
+from manager.auth.rbac import Access, is_privileged, stack_of
 from manager.state import View
 from pyswarm.api import NodeCommand, node_commands
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox
@@ -62,7 +61,9 @@ def _authorize_tag(access: Access, view: View, tag: str) -> None:
     for service in view.services():
         task = service.spec.task
         images = (task.container.image, *(m.source for m in task.container.mounts if m.type == "image"))
-        if name in map(_local_name, images) and (stack_of(service) not in stacks or privileges.of_task(task)):
+        if name in map(_local_name, images) and (
+            stack_of(service) not in stacks or is_privileged(view, task)
+        ):
             raise PermissionDenied(
                 f"{access.name} may not build {tag}: a privileged service or a service of another stack uses "
                 "that image; choose another image name"

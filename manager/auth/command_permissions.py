@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, cast
 
-from manager.auth import builds, privileges
-from manager.auth.rbac import Access, stack_of
+from manager.auth import builds
+from manager.auth.rbac import Access, is_privileged, stack_of
 from manager.state import View
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import BuildImage
@@ -45,7 +45,7 @@ def _role_for_task(role: PersonRole) -> Rule:
 def _may_exec(access: Access, view: View, arguments: Arguments) -> bool:
     """Allow users who may exec into the task's container."""
     task = _target_task(view, arguments)
-    return task is not None and may_enter(access, task)
+    return task is not None and may_enter(access, view, task)
 
 
 def _top(access: Access, view: View, arguments: Arguments) -> bool:
@@ -56,10 +56,12 @@ def _top(access: Access, view: View, arguments: Arguments) -> bool:
     )(access, view, arguments)
 
 
-def may_enter(access: Access, task: Task) -> bool:
+def may_enter(access: Access, view: View, task: Task) -> bool:
     """Return whether the user may exec into a task's container. Operators of the task's stack may, unless the container
     has privileges that only an administrator can grant."""
-    return access.everything or (access.may("operator", stack_of(task)) and not privileges.of_task(task.spec))
+    return access.everything or (
+        access.may("operator", stack_of(task)) and not is_privileged(view, task.spec)
+    )
 
 
 def _target_task(view: View, arguments: Arguments) -> Task | None:

@@ -17,9 +17,9 @@ import hmac
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from manager.auth import privileges
+from manager.auth import privileges, reserved_secrets
 from manager.changes.desired import DEFAULT_NETWORK
-from manager.changes.domains import services_at
+from manager.changes.domains import new_host_proxy_ports, services_at
 from manager.orchestrator.volume_replication import meant_for_backups
 from manager.query import labels_of
 from manager.state import Changed, View, named_volumes
@@ -42,7 +42,7 @@ from pyswarm.objects import (
     kind_of,
     unique_name,
 )
-from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, ServiceSpec, VolumeSpec
+from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.lan_networks import lan_of
 from pyswarm.workloads import RUN, workload_of
@@ -163,6 +163,7 @@ class Access:
         This is checked before the deploy runs, because a deploy reports whether a secret's content has changed. A user
         could otherwise deploy a guess under the name of another stack's secret, and learn whether the guess was
         right."""
+        self.authorize_secrets(view, (spec.name for spec in request.secrets))
         if self.may("operator"):
             return
         if not self.may("operator", request.stack):
@@ -188,7 +189,7 @@ class Access:
                 continue
             for obj in (changed.before, changed.after):
                 if obj is not None:
-                    self.authorize_owner(obj)
+                    self.authorize_change(view, obj)
             if changed.before is None or _names(changed.before) != _names(changed.obj):
                 self._authorize_name(changed.obj)
             if isinstance(changed.after, Network) and changed.after.spec.ingress:
@@ -209,6 +210,21 @@ class Access:
                 self._refuse(
                     f"secret {_name(changed.after)}", [f"the backups of {name}" for name in backup_volumes]
                 )
+
+    def authorize_secrets(self, view: View, names: Iterable[str]) -> None:
+        """Raise PermissionDenied if one of these secrets is reserved and the user is not an administrator."""
+        for name in () if self.everything else names:
+            if setting := reserved_secrets.of_settings(view.settings).get(name):
+                raise PermissionDenied(
+                    f"{self.name} may not use or change secret {name}, which the cluster's setting {setting} "
+                    "names: this requires the admin role"
+                )
+
+    def authorize_change(self, view: View, obj: Object) -> None:
+        """Raise PermissionDenied unless the user may change the object, and it is not reserved."""
+        self.authorize_owner(obj)
+        if isinstance(obj, Secret):
+            self.authorize_secrets(view, [obj.spec.name])
 
     def authorize_owner(self, obj: Object) -> None:
         """Raise PermissionDenied unless the user may change the object."""
@@ -244,9 +260,11 @@ class Access:
     def _authorize_ports(self, view: View, before: Object | None, after: Service) -> None:
         """Raise PermissionDenied if the service publishes a port on which the nodes themselves listen, such as the SSH
         port. The service would receive the logins meant for the nodes, so only an administrator may publish such a
-        port."""
+        port. The same holds for a new port 80 or 443 in host mode, which would receive the requests for domains."""
         if isinstance(before, Service) and before.spec.endpoint.ports == after.spec.endpoint.ports:
             return
+        added = new_host_proxy_ports(before.spec if isinstance(before, Service) else None, after.spec)
+        self._refuse(f"service {after.spec.name}", [f"port {port} in host mode" for port in added])
         taken = _node_ports(view)
         self._refuse(
             f"service {after.spec.name}",
@@ -266,8 +284,14 @@ class Access:
         self._authorize_ports(view, before, after)
         if not self.may("operator"):
             _authorize_domains(view, before, after)
-        if isinstance(before, Service) and _access_fields(before.spec) == _access_fields(after.spec):
+        known = before.spec.domains if isinstance(before, Service) else ()
+        routes = (route for route in after.spec.domains if route not in known)
+        self.authorize_secrets(view, (name for route in routes for name in route.secrets))
+        if isinstance(before, Service) and _access_fields(view, before.spec) == _access_fields(
+            view, after.spec
+        ):
             return
+        self.authorize_secrets(view, reserved_secrets.mounted_by(view, after.spec.task))
         self._refuse(f"service {after.spec.name}", privileges.of_task(after.spec.task))
         if not self.may("operator"):
             _authorize_references(view, after.spec, stack_of(after))
@@ -326,6 +350,11 @@ def _authorize_references(view: View, spec: ServiceSpec, stack: str) -> None:
             raise PermissionDenied(
                 f"service {spec.name} may not use the link {link}: stack {stack} has no such container"
             )
+
+
+def is_privileged(view: View, task: TaskSpec) -> bool:
+    """Return whether the task has access that only an administrator may grant: to its node, or to a reserved secret."""
+    return bool(privileges.of_task(task) or reserved_secrets.mounted_by(view, task))
 
 
 def access_of(view: View, peer: Peer, now: float) -> Access:
@@ -412,7 +441,7 @@ def _is_side_effect(changed: Changed) -> bool:
     return (before.spec, before.role) == (after.spec, after.role)
 
 
-def _access_fields(spec: ServiceSpec) -> object:
+def _access_fields(view: View, spec: ServiceSpec) -> object:
     """Return the parts of a service spec that determine what its containers can access, for comparing two specs.
 
     For a service with privileged access to its node, the result includes further fields, such as placement, published
@@ -421,7 +450,7 @@ def _access_fields(spec: ServiceSpec) -> object:
     task = spec.task
     more = (
         (task.placement, spec.endpoint, spec.labels, spec.volumes_per_slot, spec.auto_update, spec.pre_deploy)
-        if privileges.of_task(task)
+        if is_privileged(view, task)
         else ()
     )
     return task.container, task.networks, task.runtime, task.log_driver, spec.standalone, more

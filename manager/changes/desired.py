@@ -118,10 +118,10 @@ class RemovalPending(Conflict):
         return found is None or not found.pending_delete
 
 
-def check_addresses(view: View, service: Service) -> None:
+def check_addresses(tx: Transaction, service: Service) -> None:
     """Raise Conflict if another service has one of this service's published ports or domains."""
-    check_ports(view, service)
-    check_domains(view, service)
+    check_ports(tx.view, service)
+    check_domains(tx, service)
 
 
 def create_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
@@ -129,7 +129,7 @@ def create_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
     idempotent."""
     service = new_service(tx, spec, id)
     handover.begin(tx, [service])
-    check_addresses(tx.view, service)
+    check_addresses(tx, service)
     return service
 
 
@@ -156,7 +156,7 @@ def update_service(tx: Transaction, service: Service, spec: ServiceSpec, *, forc
         tx.put(changed)
     if changed.spec.domains != service.spec.domains:
         handover.begin(tx, [changed])
-    check_addresses(tx.view, changed)
+    check_addresses(tx, changed)
     return changed
 
 
@@ -295,7 +295,7 @@ def rollback_service(tx: Transaction, service: Service) -> Service:
     update = with_update_reason(update, reason(Code.ROLLBACK_REQUESTED), None, tx.now)
     update = replace(update, rollback_reason=update.reason)
     changed = _with_new_spec(tx, service, resolved(tx.view, service.previous_spec), update)
-    check_addresses(tx.view, changed)
+    check_addresses(tx, changed)
     return changed
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from manager.planner import Transaction
 from manager.state import View
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict
@@ -13,19 +14,25 @@ from pyswarm.status.revisions import recorded_stack
 from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT, hosts_overlap
 
 
-def check_domains(view: View, service: Service) -> None:
+def check_domains(tx: Transaction, service: Service) -> None:
     """Raise Conflict if the service's domains cannot be served, or its ports are in the way of domains. The cases are:
 
     - another service already uses the same host and path, or the web UI uses the host;
     - a service publishes port 80 or 443, which the reverse proxies need as soon as any service has a domain;
     - a manager runs a version that does not support domains.
 
+    Releases before 0.5.0 allowed those ports in host mode beside domains. Such services can still be changed, so a port
+    in host mode conflicts only if the request adds it, or gives a service its first domain.
+
     Call it after all of a request's changes are staged, so that a domain can move between services."""
-    spec = service.spec
+    view, spec = tx.view, service.spec
     if not spec.domains and not _proxy_port(spec):
         return
+    before = _spec_before(tx, service)
+    own_port = _proxy_port(spec, "ingress") or min(new_host_proxy_ports(before, spec), default=0)
+    had_domains = before is not None and bool(before.domains)
     if view.settings.ui_domain:
-        check_ui_domain(view.settings.ui_domain, spec)
+        _check_ui_domain(view.settings.ui_domain, spec, own_port)
     if spec.domains and not (service.previous_spec and service.previous_spec.domains):
         _check_managers(view, spec)
     addresses = {route.address for route in spec.domains}
@@ -36,13 +43,21 @@ def check_domains(view: View, service: Service) -> None:
                 f"service {spec.name}: domain {address} is already used by service {other.spec.name}: "
                 f"use another host or path, or {_how_to_move(spec, other.spec)}"
             )
-        for routed, published in ((spec, other.spec), (other.spec, spec)):
-            if routed.domains and (port := _proxy_port(published)):
+        other_port = _proxy_port(other.spec, "ingress" if had_domains else "")
+        for routed, published, port in ((spec, other.spec, other_port), (other.spec, spec, own_port)):
+            if routed.domains and port:
                 raise Conflict(
                     f"service {published.name} publishes port {port}, which every node's proxy needs for the "
                     f"domain {routed.domains[0].host} of service {routed.name}: publish another port, or give "
                     f"{published.name} a domain instead"
                 )
+
+
+def _spec_before(tx: Transaction, service: Service) -> ServiceSpec | None:
+    """Return the service's spec from before the transaction, or None if the transaction created it."""
+    versions = (changed.before for changed in tx.changes if changed.obj.id == service.id)
+    before = next(versions, service)
+    return before.spec if isinstance(before, Service) else None
 
 
 def _how_to_move(spec: ServiceSpec, owner: ServiceSpec) -> str:
@@ -63,11 +78,15 @@ def _check_managers(view: View, spec: ServiceSpec) -> None:
 
 def check_ui_domain(host: str, spec: ServiceSpec) -> None:
     """Raise Conflict if the service is in the way of the web UI at `host`. Any path there would get its cookies."""
+    _check_ui_domain(host, spec, _proxy_port(spec))
+
+
+def _check_ui_domain(host: str, spec: ServiceSpec, port: int) -> None:
     if any(route.host == host for route in spec.domains):
         raise Conflict(
             f"service {spec.name} and the web UI cannot share {host}: give one of them another host"
         )
-    if port := _proxy_port(spec):
+    if port:
         raise Conflict(
             f"service {spec.name} publishes port {port}, which every node's proxy needs for the web UI at {host}: "
             f"publish another port, or give {spec.name} a domain instead"
@@ -85,7 +104,19 @@ def _services(view: View) -> Iterator[Service]:
     return (service for service in view.services() if not service.pending_delete)
 
 
-def _proxy_port(spec: ServiceSpec) -> int:
-    """Return 80 or 443 if the service publishes that TCP port in ingress mode, otherwise 0."""
-    ingress_ports = (p for p in spec.endpoint.ports if p.publish_mode == "ingress" and p.protocol == "tcp")
-    return next((p.published_port for p in ingress_ports if p.published_port in (HTTP_PORT, HTTPS_PORT)), 0)
+def new_host_proxy_ports(before: ServiceSpec | None, after: ServiceSpec) -> list[int]:
+    """Return those of the proxy's ports that `after` publishes in host mode and `before` did not."""
+    held = _proxy_ports(before, "host") if before is not None else set[int]()
+    return sorted(_proxy_ports(after, "host") - held)
+
+
+def _proxy_port(spec: ServiceSpec, mode: str = "") -> int:
+    return min(_proxy_ports(spec, mode), default=0)
+
+
+def _proxy_ports(spec: ServiceSpec, mode: str) -> set[int]:
+    """Return which of the TCP ports 80 and 443 the service publishes in this mode ("" for either)."""
+    ports = (
+        port for port in spec.endpoint.ports if port.protocol == "tcp" and mode in ("", port.publish_mode)
+    )
+    return {port.published_port for port in ports} & {HTTP_PORT, HTTPS_PORT}

@@ -94,7 +94,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     warnings += handover.begin(tx, existing, request.stack)
     if request.prune:
         actions += _prune_resources(tx, request, names, warnings)
-    problems += _port_problems(tx.view, existing)
+    problems += _port_problems(tx, existing)
     unprotected = volume_groups.problems(request.volumes, request.services)
     problems += [f"volume {problem.volume}: {problem.text}" for problem in unprotected]
     if problems:
@@ -223,11 +223,11 @@ def _kept_versions(view: View, stack: str, kind: Kind, names: Mapping[tuple[Kind
     return {o.spec.name for o in found if (kind, base_name(o)) in names}
 
 
-def _port_problems(view: View, services: Iterable[Service]) -> list[str]:
+def _port_problems(tx: Transaction, services: Iterable[Service]) -> list[str]:
     problems: list[str] = []
     for service in services:
         try:
-            check_addresses(view, service)
+            check_addresses(tx, service)
         except Conflict as error:
             problems.append(str(error))
     return problems

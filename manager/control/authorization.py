@@ -98,11 +98,11 @@ class Authorizer:
         if first.start is None:
             return first
         task = query.find(view, "task", first.start.task, access.sees)
-        if not isinstance(task, Task) or not command_permissions.may_enter(access, task):
+        if not isinstance(task, Task) or not command_permissions.may_enter(access, view, task):
             raise PermissionDenied(
                 f"{access.name} may not exec in or attach to {query.display_name(task)}: this requires the "
                 "operator role "
-                "for its stack, or the admin role if the container has privileges on its node"
+                "for its stack, or the admin role if the container has privileges on its node or a reserved secret"
             )
         if first.start.privileged:
             access.need("admin", "run a privileged command")

@@ -9,6 +9,7 @@ from functools import partial
 from typing import TypeVar
 
 from manager import query
+from manager.auth import reserved_secrets
 from manager.auth.redaction import box, redacted
 from manager.backup_series import request_state_backup
 from manager.bundles.references import claim_bundles
@@ -165,7 +166,7 @@ class ObjectService:
     def _update(self, tx: Transaction, request: UpdateRequest, peer: Peer) -> Object:
         access = self.permissions.access(tx.view, peer)
         obj = query.find(tx.view, query.kind_named(request.kind), request.id, access.sees)
-        access.authorize_owner(obj)  # before its content is compared with the request
+        access.authorize_change(tx.view, obj)  # before its content is compared with the request
         if request.version and request.version != obj.meta.version:
             raise Conflict(
                 f"{request.kind} {query.display_name(obj)} was changed meanwhile by another request: read it "
@@ -216,7 +217,9 @@ class ObjectService:
             spec = replace(spec, data_path_encryption=cluster.spec.data_path_encryption)
         cluster = encryption_steps.begin(tx.view, cluster, spec.data_path_encryption)
         cluster = with_ui_link(tx, cluster, host, self.factory.seal)
-        return desired.update_cluster(tx, cluster, spec, lambda c: self.manager.locked(c, False))
+        changed = desired.update_cluster(tx, cluster, spec, lambda c: self.manager.locked(c, False))
+        reserved_secrets.check_new(tx.view, cluster.spec, changed.spec)
+        return changed
 
     def _update_service(self, tx: Transaction, service: Service, request: UpdateRequest) -> Service:
         if request.rollback:

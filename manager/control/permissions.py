@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from manager import query
+from manager.auth import reserved_secrets
 from manager.auth.rbac import Access, access_of
 from manager.controller import Controller
 from manager.planner import Transaction
@@ -40,6 +41,8 @@ class Permissions:
             tx.by = access.name
             result = mutation(tx)
             access.authorize(tx.view, tx.changes)
+            if not access.everything:
+                reserved_secrets.record_operator(tx, access.name)
             return result
 
         return authorized

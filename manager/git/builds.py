@@ -6,8 +6,7 @@ import hashlib
 import json
 from dataclasses import replace
 
-from manager.auth import privileges
-from manager.auth.rbac import stack_of
+from manager.auth.rbac import is_privileged, stack_of
 from manager.state import View
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, BuildSubject, read
@@ -53,7 +52,7 @@ def _refuse_privileged_image(view: View, stack: str, tag: str) -> None:
     name = _full_name(tag)
     for service in view.services():
         task = service.spec.task
-        if stack_of(service) == stack or not privileges.of_task(task):
+        if stack_of(service) == stack or not is_privileged(view, task):
             continue
         images = (task.container.image, *(m.source for m in task.container.mounts if m.type == "image"))
         if name in map(_full_name, images):

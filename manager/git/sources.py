@@ -72,6 +72,7 @@ def credentials(view: View, factory: ObjectFactory, source: GitSource, now: floa
         raise NotFound(
             f"stack {stack} has no secret {name} for its repository: create it, or share it with the stack"
         )
+    access.authorize_secrets(view, [name])
     return factory.content(secret)
 
 

@@ -14,6 +14,8 @@ class Secret(Message):
     id: str
     meta: Meta = field(default_factory=Meta)
     spec: SecretSpec = field(default_factory=SecretSpec)
+    operator: str = ""
+    """The operator who created this secret outside any stack, or took it out of one. Not recorded before 0.5.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
