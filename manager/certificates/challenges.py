@@ -13,7 +13,7 @@ from typing import Literal
 
 from manager.certificates.schedule import AttemptFailed
 from manager.controller import Controller
-from manager.routing.proxy_nodes import proxy_nodes
+from manager.routing.proxy_nodes import proxy_nodes, runs_proxy
 from manager.state import View
 from pyswarm.concurrency import within
 from pyswarm.host.subprocesses import spawn
@@ -80,8 +80,9 @@ async def until_served(
             await asyncio.sleep(_POLL)
 
     await within(PROXY_WAIT, poll())
-    if not any(map(serves, reports)):
-        problem = next((each for report in reports.values() for each in report.problems), None)
+    proxies = await controller.read(lambda view: [id for id in reports if runs_proxy(view, view.node(id))])
+    if not any(map(serves, proxies)):
+        problem = next((each for id in proxies if id in reports for each in reports[id].problems), None)
         raise AttemptFailed(reason(Code.CHALLENGE_NOT_SERVED, problem))
 
 

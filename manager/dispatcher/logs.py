@@ -106,7 +106,7 @@ class Source:
             async with self.broker.ask(node_id, Demand(id="", logs=request), self._depth) as conversation:
                 async for answer in conversation.answers():
                     if answer.log is not None:
-                        yield labelled(answer.log, by_id)
+                        yield labelled(replace(answer.log, node_id=node_id), by_id)
                     elif answer.reply is not None and answer.reply.kind == "error":
                         yield LogMessage(node_id=node_id, warning=answer.reply.text)
                 if conversation.lost:
@@ -213,10 +213,12 @@ def by_node(tasks: Sequence[Task]) -> dict[str, list[Task]]:
 
 
 def labelled(message: LogMessage, tasks: Mapping[str, Task]) -> LogMessage:
-    """Return the log message with its task's service, slot and node filled in, which the agent leaves out."""
+    """Return the log message with its task's service, slot and node filled in, which the agent leaves out.
+
+    A node cannot attribute a line to any task but `tasks`."""
     task = tasks.get(message.task_id)
     if task is None:
-        return message
+        return replace(message, task_id="", service_id="", service_name="", slot=0)
     return replace(
         message,
         service_id=task.service_id,

@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from manager.orchestrator.update import rolled_back
-from manager.routing.proxy_nodes import proxy_nodes
+from manager.routing.proxy_nodes import proxy_nodes, runs_proxy
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import ProxyReport, Reason, Service, Task
 from pyswarm.status import canary
@@ -91,7 +91,7 @@ class CanaryReconciler:
             return promoted(service, now, None if withdrawn else reason(Code.CANARY_NO_OLD_TASKS))
         if not new:
             return None
-        requests, errors = self._counts({task.id for task in new})
+        requests, errors = self._counts(view, {task.id for task in new})
         end = min(map(running_since, new)) + settings.duration
         expired = now >= (end if self._all_reported(view) else end + REPORT_WAIT)
         limit = settings.max_error_rate
@@ -102,10 +102,9 @@ class CanaryReconciler:
             return None
         return promoted(service, now, None if requests else reason(Code.CANARY_NO_REQUESTS))
 
-    def _counts(self, task_ids: Collection[str]) -> tuple[int, int]:
-        found = [
-            each for report in self.reports.values() for each in report.tasks if each.task_id in task_ids
-        ]
+    def _counts(self, view: View, task_ids: Collection[str]) -> tuple[int, int]:
+        reports = (report for id, report in self.reports.items() if runs_proxy(view, view.node(id)))
+        found = [each for report in reports for each in report.tasks if each.task_id in task_ids]
         return sum(each.requests for each in found), sum(each.errors for each in found)
 
     def _all_reported(self, view: View) -> bool:

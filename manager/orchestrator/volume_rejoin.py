@@ -2,7 +2,10 @@
 
 `pyswarm leave` marks each volume on the machine's disk with the old node id. After the machine has joined again, its
 agent reports these marks, and the volumes' records are changed to the new node id. A volume that got another home node
-in the meantime keeps that home node."""
+in the meantime keeps that home node.
+
+Only a node that joined after the old one had gone is believed. Otherwise any member could take the volumes of a node
+that is down, and with them its tasks and their secrets."""
 
 from __future__ import annotations
 
@@ -11,6 +14,9 @@ from dataclasses import replace
 
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, NodeState, Volume
+
+MAX_OVERLAP = 600.0
+"""Seconds for which a machine's old record may stay Ready after the machine has joined again."""
 
 
 class RejoinedNodes:
@@ -39,7 +45,7 @@ class RejoinedNodes:
                 continue
             for name, previous in sorted(node.description.inherited_volumes.items()):
                 volume = changed.get(name) or view.by_name(Volume, name)
-                if volume is None or volume.move is not None or not _has_left(view, previous):
+                if volume is None or volume.move is not None or not _succeeds(view, node, previous, volume):
                     continue
                 if (renamed := _renamed(volume, previous, node.id)) != volume:
                     changed[name] = renamed
@@ -48,9 +54,13 @@ class RejoinedNodes:
         return plan
 
 
-def _has_left(view: View, node_id: str) -> bool:
-    node = view.node(node_id)
-    return bool(node_id) and (node is None or node.status.state == NodeState.DOWN)
+def _succeeds(view: View, node: Node, previous_id: str, volume: Volume) -> bool:
+    """Return whether `node` may be the machine that had the id `previous_id`."""
+    joined = node.meta.created_at + MAX_OVERLAP
+    if previous := view.node(previous_id):
+        return previous.status.state == NodeState.DOWN and joined >= previous.status.since
+    home = volume.removed_home
+    return bool(previous_id) and (home is None or home.id != previous_id or joined >= home.down_since)
 
 
 def _renamed(volume: Volume, previous: str, current: str) -> Volume:

@@ -292,6 +292,15 @@ async def test_logs_of_a_node_are_those_of_its_tasks() -> None:
     assert asked == [("t1",)]
 
 
+async def test_a_node_cannot_log_for_another_nodes_task() -> None:
+    async def forged(demand: Demand) -> AsyncIterator[AnswerMessage]:
+        yield AnswerMessage(log=LogMessage(task_id="t2", service_name="db", slot=1, node_id="n2", data=b"x"))
+
+    async with leading(objects=[node("n1"), node("n2"), task("t1", "n1"), task("t2", "n2")]) as leader:
+        async with Agents(leader.broker, n1=forged):
+            assert await logs(leader, LogsRequest(tasks=("t1",))) == [LogMessage(node_id="n1", data=b"x")]
+
+
 async def test_following_includes_tasks_that_start_later_and_ends_with_leadership() -> None:
     async def once(demand: Demand) -> AsyncIterator[AnswerMessage]:
         assert demand.logs is not None

@@ -12,6 +12,7 @@ from compose.load import load_project
 from manager.routing.targets import proxy_service
 from node_agent.proxy import layout
 from pyswarm.errors import Invalid
+from pyswarm.objects import ProxyReport, TaskTraffic
 from pyswarm.specs import Canary
 from pyswarm.status import canary, diagnosis
 from pyswarm.status.convergence.deadline import ProgressDeadline
@@ -126,3 +127,11 @@ def test_a_waiting_command_says_if_the_canary_got_no_requests(step: str, notes: 
     known = Known({node.id: node for node in stage.view.nodes()}, {service.id: service})
     progress = assess(service, list(stage.view.tasks()), stage.now, known)
     assert (progress.verdict, progress.notes) == ("stable", notes)
+
+
+def test_a_node_without_a_proxy_cannot_fail_a_canary() -> None:
+    stage = in_canary()
+    counts = (TaskTraffic(task_id=task.id, requests=1000, errors=1000) for task in stage.view.tasks())
+    stage.proxies["no-proxy"] = ProxyReport(tasks=tuple(counts))
+    stage.do("tick 10s")
+    assert next(stage.view.services()).in_canary

@@ -130,6 +130,17 @@ def test_a_machine_that_joins_again_gets_its_volume_back(removed):
     assert (home(stage), running_on(stage)) == ("new", ["new"])
 
 
+@pytest.mark.parametrize("removed", [False, True])
+def test_an_older_member_cannot_claim_the_volume_of_a_node_that_goes_down(removed):
+    stage = staged(*DATABASE, "tick 11m", "down n1")
+    if removed:
+        remove_node(stage, "n1")
+    claim = {"inherited_volumes": {"data": "n1"}}
+    stage._node("n2", lambda node: replace(node, description=replace(node.description, **claim)))
+    stage.tick(60)
+    assert (home(stage), running_on(stage)) == ("n1", [])
+
+
 @pytest.mark.parametrize(("lines", "expected"), [((), "n1"), (("down n1", "tick 11m"), "n2")])
 def test_a_machine_cannot_claim_a_volume_that_is_in_use_elsewhere(lines, expected):
     stage = staged(*REPLICATED, *lines)
