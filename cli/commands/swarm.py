@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.app import connected
+from cli.app import connected, show_warning
 from cli.commands.leader_version import require_new_leader
 from cli.commands.trust import UNLOCK_HINT, cluster_of, external_cas
 from cli.lazy import Entry, LazyGroup
@@ -21,6 +21,10 @@ Every manager that has this address serves the web UI at https://MANAGER:{port}.
 
     pyswarm user create NAME --role viewer
 """
+UI_ON_WORKERS = (
+    "workers serve this domain too, so root on any of them can read the passwords and sessions of its users, including "
+    "administrators. To prevent that, sign in through `pyswarm ui` or --ui-addr instead"
+)
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -179,12 +183,16 @@ async def _show_ui_domain(client: Client) -> None:
     from cli.output.domains import show_addresses
     from pyswarm.errors import Conflict
     from pyswarm.specs import Route, ServiceSpec
+    from pyswarm.validation.constraints import node_matches
     from pyswarm.validation.domains import UI_SERVICE_NAME
 
     if not (host := (await cluster_of(client)).spec.ui_domain):
         raise Conflict("the managers are too old for --ui-domain: run `pyswarm upgrade` first")
     await show_addresses(client, [ServiceSpec(name=UI_SERVICE_NAME, domains=(Route(host=host),))], wait=True)
     click.echo("Create a user to sign in with: `pyswarm user create NAME --role viewer`")
+    selector = (await cluster_of(client)).spec.ingress_node_selector
+    if any(node.role == "worker" and node_matches(selector, node) for node in await client.nodes()):
+        show_warning(UI_ON_WORKERS)
 
 
 def _read_backup_flags(given: dict[str, Any]) -> None:

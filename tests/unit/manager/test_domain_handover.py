@@ -283,6 +283,6 @@ def test_an_old_proxy_is_named_if_it_lacks_an_option(option):
 
 
 def test_why_and_logs_know_the_web_uis_domain(swarm):
-    swarm("swarm", "update", "--ui-domain", "ui.test")
+    assert "workers serve this domain too" in swarm("swarm", "update", "--ui-domain", "ui.test").stderr
     swarm("domain", "logs", "ui.test")
     assert "ui.test: Pending" in swarm("why", "ui.test").stdout
