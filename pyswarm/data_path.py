@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 from functools import lru_cache
 from ipaddress import IPv4Network, ip_address
 
@@ -74,3 +75,11 @@ def needs_tunnel(mode: EncryptionMode, node: Node | PeerEntry) -> bool:
 def encrypts(mode: EncryptionMode, one: Node | PeerEntry, other: Node | PeerEntry) -> bool:
     """Return whether all overlay traffic between two different nodes goes through the tunnel."""
     return needs_tunnel(mode, one) or needs_tunnel(mode, other)
+
+
+def canonical_key(key: str) -> str:
+    """Return the usual text of a WireGuard key. Four base64 texts decode to the same 32 bytes."""
+    try:
+        return base64.b64encode(base64.b64decode(key)).decode()
+    except ValueError:
+        return key

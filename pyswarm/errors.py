@@ -135,6 +135,10 @@ class NotAdmitted(PermissionDenied):
     """The calling node has a valid certificate, but the cluster cannot take it as a new member."""
 
 
+class Taken(Conflict):
+    """The calling node's address or tunnel key belongs to another node."""
+
+
 class Contested(Unavailable):
     """The leader cannot tell yet whether the calling node has rebooted or is a clone."""
 
@@ -171,7 +175,7 @@ def reworded(error: PyswarmError, text: str) -> PyswarmError:
 _CLASSES = (Invalid, NotFound, Conflict, Locked, Unavailable, PermissionDenied, Removed, Fatal)
 """The error classes that every release of pyswarm knows. Older releases treat any other class name as a plain
 `PyswarmError`."""
-_KINDS = (NoSuchObject, NoSuchFile, AlreadyExists, InUse, Cloned, Contested, NotAdmitted)
+_KINDS = (NoSuchObject, NoSuchFile, AlreadyExists, InUse, Cloned, Contested, NotAdmitted, Taken)
 """The error subclasses that were added after those in `_CLASSES`. When such an error is sent to another process, its
 class name goes into a separate field, which older releases ignore."""
 _BY_NAME: Mapping[str, type[PyswarmError]] = {cls.__name__: cls for cls in (*_CLASSES, *_KINDS)} | {

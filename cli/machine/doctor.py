@@ -148,14 +148,14 @@ async def _check_node(app: App, client: Client, node: Node, nodes: Sequence[Node
     if node.status.state != NodeState.READY:
         remedy = "start the machine, or run `pyswarm start` and `pyswarm doctor` on it"
         text = f"the node is {node.status.state.name.lower()}"
-        return (Finding(check="node", text=text, remedy=remedy, severe=True),)
+        return (Finding(check="node", text=text, remedy=remedy, severe=True), *node.leader_findings)
     try:
         response = await ask(
             client, Examine(now=app.now(), ways=tuple(required_ports(node, nodes))), node=node.id
         )
     except PyswarmError as error:
-        return (Finding(check="node", text=str(error)),)
-    return (*_read(response), *filter(None, (node.clone_finding,)))
+        return (Finding(check="node", text=str(error)), *node.leader_findings)
+    return (*_read(response), *node.leader_findings)
 
 
 def _read(response: Iterable[Mapping[str, Any]]) -> Sequence[Finding]:

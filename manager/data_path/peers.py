@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from manager.data_path import claims
 from manager.state import Changed, View
 from pyswarm.compatibility import Feature, supports
 from pyswarm.data_path import is_private, is_private_address, needs_tunnel
@@ -67,7 +68,7 @@ class PeerDirectory:
         self._changed_ids.clear()
 
     def _entries(self, view: View) -> tuple[PeerEntry, ...]:
-        nodes = registered_nodes(view)
+        nodes = claims.owners(registered_nodes(view))
         mode = view.encryption.prepare
         has_tunnels = any(needs_tunnel(mode, node) for node in nodes) or any(
             network.spec.encrypted for network in view.networks()
@@ -96,7 +97,7 @@ def _inputs(obj: object) -> object:
     """Return the part of a stored object that the table depends on."""
     match obj:
         case Node():
-            return _tunnel_entry(obj, ())
+            return _tunnel_entry(obj, ()), claims.lost_address(obj)
         case Cluster():
             return obj.encryption.policy
         case Network() if obj.spec.encrypted:

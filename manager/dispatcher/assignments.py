@@ -14,6 +14,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
+from manager.data_path import claims
 from manager.dispatcher.tables import IngressTable, Tables
 from manager.dispatcher.task_dependencies import (
     Dependencies,
@@ -351,6 +352,7 @@ class Tracker:
             or before.description.hostname != after.description.hostname
             or before.description.wireguard_key != after.description.wireguard_key
             or (before.status.state == NodeState.DOWN) != (after.status.state == NodeState.DOWN)
+            or claims.lost_address(before) != claims.lost_address(after)
             or before.status.answers != after.status.answers
         )
         if moved:

@@ -100,6 +100,10 @@ class CloneGuard:
         same_address = address == _location_of(node) and not request.moved_to
         return "accept" if same_address and self._is_silent(session) else "wait"
 
+    def is_silent(self, node_id: str) -> bool:
+        """Return whether the node has missed its heartbeats, even if it is not Down yet."""
+        return self._is_silent(self.session_of(node_id))
+
     def _is_silent(self, session: Holder | None) -> bool:
         settings = self.controller.state.view.settings
         period = max(settings.heartbeat_period, session.period if session else 0.0)

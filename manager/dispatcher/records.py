@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from manager import replica_volumes
-from manager.data_path import addressing, admission
+from manager.data_path import addressing, admission, claims
 from manager.dispatcher import registration
 from manager.dispatcher.clones import with_clone_finding
 from manager.orchestrator.survivors import keep_survivors
@@ -14,6 +14,7 @@ from manager.planner import Transaction
 from pyswarm.api import SessionRequest
 from pyswarm.errors import PermissionDenied, Removed
 from pyswarm.objects import (
+    Finding,
     ManagerStatus,
     Node,
     NodeDescription,
@@ -29,7 +30,11 @@ from pyswarm.status.reasons import reason, with_node_reason
 from pyswarm.transport.rpc import Peer
 
 
-def register(tx: Transaction, request: SessionRequest, peer: Peer) -> Node:
+def register(
+    tx: Transaction, request: SessionRequest, peer: Peer, is_silent: Callable[[str], bool] = lambda id: False
+) -> Node:
+    """Store a node's registration. `is_silent` tells whether a node has missed its heartbeats. Raises
+    `claims.Refusal` if the node's address or tunnel key belongs to another node."""
     node = tx.view.get(Node, peer.node_id)
     if node is None:
         raise Removed
@@ -51,6 +56,10 @@ def register(tx: Transaction, request: SessionRequest, peer: Peer) -> Node:
         admission.check_new_node(tx.view, changed)
     for other in displaced:
         tx.put(other)
+    others = (other for other in tx.view.nodes() if other.id != node.id)
+    for other in claims.claim_address(others, node, changed, peer.address, is_silent):
+        tx.put(other)
+    claims.claim_key(tx.view, node, changed)
     if changed != node:
         tx.put(changed)
     if node.status.state == NodeState.DOWN and state == NodeState.READY:
@@ -63,9 +72,19 @@ def update_description(tx: Transaction, description: NodeDescription, peer: Peer
     node = tx.view.get(Node, peer.node_id)
     if node is None:
         return
-    description = with_clone_finding(description, node.clone_finding)
+    description = claims.with_address_finding(with_clone_finding(description, node.clone_finding), node)
     if node.description != description:
-        tx.put(replace(node, description=description))
+        changed = replace(node, description=description)
+        claims.claim_key(tx.view, node, changed)
+        tx.put(changed)
+
+
+def mark_refused(tx: Transaction, node_id: str, hostname: str, finding: Finding) -> None:
+    """Record why the node was refused. A node that has never registered also gets its host name."""
+    if node := tx.view.get(Node, node_id):
+        description = replace(node.description, hostname=node.description.hostname or hostname)
+        if (changed := claims.with_finding(replace(node, description=description), finding)) != node:
+            tx.put(changed)
 
 
 def _manager_status(node: Node, request: SessionRequest) -> ManagerStatus | None:

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from manager.bundles.fetching import read_bundle
 from manager.controller import Controller
+from manager.data_path import claims
 from manager.data_path.addressing import probe_address
 from manager.dispatcher import registration
 from manager.dispatcher.assignments import Tracker
@@ -31,6 +32,7 @@ from manager.dispatcher.proxy_table import unsealed
 from manager.dispatcher.records import (
     mark_down,
     mark_left,
+    mark_refused,
     mark_restarting,
     register,
     report,
@@ -64,7 +66,7 @@ from pyswarm.api import (
 from pyswarm.api.dispatcher import ManagerHosts
 from pyswarm.clock import Clock, IdSource, in_step
 from pyswarm.compatibility import Feature, supports
-from pyswarm.errors import Invalid, NotFound, PermissionDenied, Unavailable
+from pyswarm.errors import Invalid, NotFound, PermissionDenied, Taken, Unavailable
 from pyswarm.objects import (
     Assignments,
     Cluster,
@@ -210,15 +212,22 @@ class Dispatcher:
     async def session(self, request: SessionRequest, peer: Peer) -> AsyncIterator[SessionMessage]:
         """Register the node's agent and start a session for it. Yields a first message with the session's details, then
         another whenever the node's record or the list of managers changes. Raises Invalid if the node's description of
-        itself is invalid."""
+        itself is invalid, and Taken if its address or tunnel key is another node's."""
         registration.check(request)
         await self.clones.admit(peer.node_id, request, peer.address)
         session = Session(self._ids.new_id(), peer.node_id, self._clock.monotonic(), boot_id=request.boot_id)
+        previous, deadline = self._sessions.get(peer.node_id), self._unregistered.get(peer.node_id)
         self._drop(peer.node_id)
         self._sessions[peer.node_id] = session
         try:
             try:
-                node = await self._controller.submit(lambda tx: register(tx, request, peer))
+                node = await self._controller.submit(
+                    lambda tx: register(tx, request, peer, self.clones.is_silent)
+                )
+            except claims.Refusal as refusal:
+                if self._sessions.get(peer.node_id) is session:
+                    self._resume_waiting(peer.node_id, previous, deadline)
+                raise await self._refused(peer.node_id, request.description.hostname, refusal) from None
             except PermissionDenied:
                 if self._sessions.get(peer.node_id) is session:
                     self._drop(peer.node_id)
@@ -230,6 +239,22 @@ class Dispatcher:
         finally:
             session.disconnected = True
             session.end()
+
+    def _resume_waiting(self, node_id: str, previous: Session | None, deadline: float | None) -> None:
+        """Put back what a refused registration has replaced, so that it does not keep the node from going Down."""
+        self._drop(node_id)
+        if previous is not None:
+            self._sessions[node_id] = previous
+        elif deadline is not None:
+            self._unregistered[node_id] = deadline
+
+    async def _refused(self, node_id: str, hostname: str, refusal: claims.Refusal) -> Taken:
+        """Store the refusal for `why` and `doctor`, and return the error for the agent."""
+        node = self._controller.state.view.node(node_id)
+        if node is not None and refusal.finding not in node.description.findings:
+            log.warning("node %s: %s", node_id, refusal.finding.text)
+            await self._controller.submit(lambda tx: mark_refused(tx, node_id, hostname, refusal.finding))
+        return Taken(str(refusal))
 
     def _drop(self, node_id: str) -> None:
         """End the node's session and stop expecting its heartbeats."""
@@ -484,6 +509,10 @@ class Dispatcher:
             return
         if not isinstance(changed.after, Node):
             self._drop(changed.obj.id)
+        elif isinstance(changed.before, Node) and claims.lost_address(changed.after) > claims.lost_address(
+            changed.before
+        ):
+            session.end()  # the agent learns why when it registers again
         elif isinstance(changed.before, Node) and _concerns_agent(changed.before, changed.after):
             session.messages.put_nowait(self._session_message(session, changed.after))
 
@@ -522,7 +551,10 @@ class Dispatcher:
                 self._send(node_id, Assignments(complete=False, released=released))
         if (description := request.description) is not None:
             registration.check(SessionRequest(description=description))
-            await self._controller.submit(lambda tx: update_description(tx, description, peer))
+            try:
+                await self._controller.submit(lambda tx: update_description(tx, description, peer))
+            except claims.Refusal as refusal:
+                raise await self._refused(peer.node_id, description.hostname, refusal) from None
         if (paths := request.paths) is not None:
             await self._controller.read(lambda view: self._record_paths(view, paths, peer))
         if request.stats:

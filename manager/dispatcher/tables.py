@@ -10,6 +10,7 @@ from bisect import bisect_left, insort
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
+from manager.data_path import claims
 from manager.data_path.peers import registered_nodes
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.routing.members import (
@@ -138,7 +139,7 @@ class MemberTable:
         else:
             ids = {member.node_id: None for member in self._members.values()}
             nodes = [node for id in ids if (node := view.get(Node, id)) is not None]
-        keys = {node.node_addr: node.description.wireguard_key for node in nodes}
+        keys = {node.node_addr: node.description.wireguard_key for node in claims.owners(nodes)}
         ends = tuple(
             TunnelEnd(node_addr=addr, key=keys[addr]) for addr in sorted(keys) if addr and keys[addr]
         )

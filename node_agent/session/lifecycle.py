@@ -22,7 +22,7 @@ from pyswarm import hostport
 from pyswarm.api import SessionMessage, SessionRequest, methods
 from pyswarm.clock import Clock, in_step
 from pyswarm.concurrency import run_isolated, within
-from pyswarm.errors import Cloned, Contested, NotAdmitted, PyswarmError, Removed, Unavailable
+from pyswarm.errors import Cloned, Contested, NotAdmitted, PyswarmError, Removed, Taken, Unavailable
 from pyswarm.host.telemetry import leaves
 from pyswarm.transport.leader_search import LeaderSearch
 from pyswarm.transport.rpc import TLS, Stub, channel
@@ -179,7 +179,7 @@ class Session:
                 log.log(level, "session with manager %s ended: %s", manager, reasons[-1])
             if self._ended_on_request():
                 break
-            if reasons and isinstance(reasons[-1], (Cloned, Contested, NotAdmitted)):
+            if reasons and isinstance(reasons[-1], (Cloned, Contested, NotAdmitted, Taken)):
                 # The leader has answered, and a clone must not turn to its own copy of a manager.
                 return reasons[-1:]
         return reasons

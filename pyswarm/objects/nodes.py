@@ -11,7 +11,11 @@ from pyswarm.specs import NodeSpec, Platform, Resources, StrMap
 from pyswarm.transport.message import Message, dataclass
 
 CLONE_CHECK = "clone"
-"""The check of the only finding that the leader adds: a second machine uses the node's identity."""
+"""The check of the finding that a second machine uses the node's identity."""
+ADDRESS_CHECK, KEY_CHECK = "address-conflict", "key-conflict"
+"""The checks of the findings that the node's address or tunnel key belongs to another node."""
+LEADER_CHECKS = (CLONE_CHECK, ADDRESS_CHECK, KEY_CHECK)
+"""The checks of the findings that the leader adds to a node's description."""
 
 
 class NodeState(IntEnum):
@@ -192,6 +196,10 @@ class Node(Message):
         """Return whether the node's tasks must move elsewhere, because the node is being drained or its machine is
         shutting down."""
         return self.spec.availability == "drain" or self.status.state == NodeState.DISCONNECTED
+
+    @property
+    def leader_findings(self) -> tuple[Finding, ...]:
+        return tuple(finding for finding in self.description.findings if finding.check in LEADER_CHECKS)
 
     @property
     def clone_finding(self) -> Finding | None:

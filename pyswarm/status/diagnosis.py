@@ -336,7 +336,7 @@ def node(found: Node, cluster: Cluster) -> Answer:
     sentences += [_sentence(each) for each in state.reasons if each.code == Code.MANAGER_UNREACHABLE]
     prefix = "" if status.state == NodeState.READY else "Earlier, it reported: "
     for finding in found.description.findings:
-        sentences.append(_sentence(prefix + finding.text))
+        sentences.append(_sentence(("" if finding in found.leader_findings else prefix) + finding.text))
         todo.append(finding.remedy)
     if found.spec.availability != "active":
         sentences.append(f"It takes no new tasks: its availability is {found.spec.availability}.")

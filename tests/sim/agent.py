@@ -10,8 +10,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import random
+import zlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from dataclasses import dataclass, field, replace
+from ipaddress import IPv4Address
 from typing import Literal, TypeVar
 
 from manager.dispatcher.service import Dispatcher
@@ -169,10 +171,11 @@ class Agent:
 
     async def _serve(self, dispatcher: Dispatcher) -> None:
         peer = Peer("worker", self.node_id)
+        address = str(IPv4Address("10.0.0.0") + zlib.crc32(self.node_id.encode()) % 2**24)
         request = SessionRequest(
             description=self.description,
-            addr="10.1.0.1",
-            data_path_addr="10.1.0.1",
+            addr=address,
+            data_path_addr=address,
             running_tasks=tuple(t.id for t in self.running() if t.desired_state < TaskState.SHUTDOWN),
         )
         messages = dispatcher.session(request, peer)

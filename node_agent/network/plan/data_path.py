@@ -54,8 +54,10 @@ def plan_data_path(table: PeerTable | None, node: Node) -> DataPath:
     if own is None:
         return DataPath(plain={}, senders=frozenset(), uses_plain=False)
     policy = table.policy
-    # A node that is Down may have left its address to another one, which then comes later and replaces it.
-    nodes = {peer.node_addr: peer for peer in (*sorted(table.peers, key=lambda peer: not peer.down), own)}
+    # An older leader may list an address twice. It then belongs to the live node with the lowest number.
+    nodes = {own.node_addr: own}
+    for peer in sorted(table.peers, key=lambda peer: (peer.down, peer.number)):
+        nodes.setdefault(peer.node_addr, peer)
     others = [peer for peer in nodes.values() if peer is not own and peer.node_addr]
     encrypted = frozenset(peer.node_addr for peer in others if encrypts(policy.send, own, peer))
     any_tunnel = any(needs_tunnel(policy.prepare, peer) for peer in table.peers)

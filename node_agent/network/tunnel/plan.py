@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import cached_property
 
-from pyswarm.data_path import is_private_address, tunnel_address, tunnel_prefix
+from pyswarm.data_path import canonical_key, is_private_address, tunnel_address, tunnel_prefix
 from pyswarm.objects import PeerEntry
 
 DIRECT = 0
@@ -81,8 +81,12 @@ class TunnelPlan:
 
     @cached_property
     def keyed_peers(self) -> tuple[TunnelNode, ...]:
-        """The peers that WireGuard can tell apart: one for each key other than this node's."""
-        return tuple({peer.key: peer for peer in self.peers if peer.key not in ("", self.own.key)}.values())
+        """The peers that WireGuard can tell apart: one for each key other than this node's. A key that is listed twice
+        belongs to the live node with the lowest number."""
+        owners = {"": self.own, canonical_key(self.own.key): self.own}
+        for peer in sorted(self.peers, key=lambda peer: (peer.down, peer.number)):
+            owners.setdefault(canonical_key(peer.key), peer)
+        return tuple(peer for peer in self.peers if owners[canonical_key(peer.key)] is peer)
 
     @cached_property
     def relays(self) -> dict[int, TunnelNode]:

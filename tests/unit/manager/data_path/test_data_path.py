@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 from dataclasses import replace
 from functools import partial
 from itertools import product
@@ -62,6 +63,10 @@ NETWORK = Network(
 )
 
 
+def key_of(name):
+    return base64.b64encode(name.encode().ljust(32)).decode()
+
+
 def settled(mode):
     return EncryptionPolicy(prepare=mode, send=mode, require=mode)
 
@@ -80,7 +85,8 @@ class Agent:
     def __init__(self, leader, name):
         self.leader, self.name = leader, name
 
-    async def register(self, local, source="", advertised="", more=(), *, old=False, key=KEY, boot_id=""):
+    async def register(self, local, source="", advertised="", more=(), *, old=False, key=None, boot_id=""):
+        key = key_of(self.name) if key is None else key
         request = SessionRequest(
             description=NodeDescription(hostname=self.name, wireguard_key=key, project_files=not old),
             data_path_addr=local,

@@ -58,8 +58,14 @@ async def until_down(leader: Leader, node_id: str) -> float:
     return time.monotonic() - begin
 
 
+def request_of(node_id: str):
+    """Return a registration with the node's own address: that of `REQUEST` for n1."""
+    address = f"10.0.0.{int(node_id[1:]) + 1}" if node_id[1:].isdecimal() else REQUEST.addr
+    return replace(REQUEST, addr=address, data_path_addr=address)
+
+
 async def register(leader: Leader, node_id: str) -> tuple[SessionMessage, AsyncIterator[SessionMessage]]:
-    messages = leader.dispatcher.session(REQUEST, peer(node_id))
+    messages = leader.dispatcher.session(request_of(node_id), peer(node_id))
     return await anext(messages), messages
 
 
@@ -333,7 +339,7 @@ async def test_a_node_that_returns_while_another_is_being_marked_down_stays_read
         watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
         down = asyncio.ensure_future(until_down(leader, "n1"))
         await asyncio.sleep(0.35)
-        messages = leader.dispatcher.session(REQUEST, peer("n2"))
+        messages = leader.dispatcher.session(request_of("n2"), peer("n2"))
         again = asyncio.ensure_future(anext(messages))
         await down
         session = await again
