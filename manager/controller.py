@@ -21,7 +21,9 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable, Mapping, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
@@ -64,10 +66,24 @@ Observer = Callable[[int, Sequence[Changed]], None]
 numbers. During the call, the in-memory state has no uncommitted changes. It must not block."""
 
 
+_requester: ContextVar[str] = ContextVar("requester", default="")
+
+
+@contextmanager
+def requested_by(name: str) -> Generator[None]:
+    """Attribute the changes that this asyncio task submits to a user, or with "" to the managers."""
+    token = _requester.set(name)
+    try:
+        yield
+    finally:
+        _requester.reset(token)
+
+
 @dataclass(slots=True)
 class _Request(Generic[T]):
     mutation: Mutation[T]
     done: asyncio.Future[T]
+    by: str
     result: T | None = None
     error: Exception | None = None
     """The error that the mutation raised. Like a result, it is reported only after the round has been committed,
@@ -131,8 +147,8 @@ class Controller:
         """The objects that the current round (iteration of the control loop) has created or updated so far."""
         self._committed = False
         """Whether the current round has committed a store transaction. One that only deletes objects counts too."""
-        self._requested_by: dict[tuple[Kind, str], str] = {}
-        """The user who requested each change in the control loop's current iteration."""
+        self._requested_by: dict[tuple[Kind, str], dict[str, None]] = {}
+        """The users who requested each change in the control loop's current iteration."""
         self.loaded = asyncio.Event()
         """Set once the state was read from the store for the first time."""
 
@@ -188,7 +204,9 @@ class Controller:
         The function may be run again if the transaction fails."""
         if self._closed:
             raise Deposed(NOT_LEADING)
-        request: _Request[T] = _Request(mutation, asyncio.get_running_loop().create_future())
+        request: _Request[T] = _Request(
+            mutation, asyncio.get_running_loop().create_future(), _requester.get()
+        )
         self._inbox.append(request)
         self._wakeup.set()
         return await request.done
@@ -386,8 +404,9 @@ class Controller:
             request.error = error
             return
         self._planner.note(transaction.changes)
-        if transaction.by:
-            self._requested_by |= {(kind_of(c.obj), c.obj.id): transaction.by for c in transaction.changes}
+        if by := transaction.by or request.by:
+            for changed in transaction.changes:
+                self._requested_by.setdefault((kind_of(changed.obj), changed.obj.id), {})[by] = None
 
     async def _commit(self, requested: int) -> None:
         """Commit the staged changes. The first `requested` of them come from users' requests, and are committed
@@ -449,7 +468,7 @@ def _untouched(staged: Iterable[_Staged], final: _Final) -> list[Object]:
     ]
 
 
-def _final(row: _Staged, final: _Final, by: Mapping[tuple[Kind, str], str]) -> Changed | None:
+def _final(row: _Staged, final: _Final, by: Mapping[tuple[Kind, str], Iterable[str]]) -> Changed | None:
     """Return the change notification for one object after a commit, or None if the commit did not write that object.
 
     `row` is the change as it was made in memory. `final` holds the objects as they were written to the store.
@@ -458,7 +477,7 @@ def _final(row: _Staged, final: _Final, by: Mapping[tuple[Kind, str], str]) -> C
     written = final.get((kind, id))
     if written is None and (after is not None or before is None):
         return None
-    return Changed(before, written, by.get((kind, id), ""))
+    return Changed(before, written, " and ".join(by.get((kind, id), ())))
 
 
 def _change(before: Object | None, after: Object | None) -> Change | None:

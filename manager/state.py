@@ -50,7 +50,8 @@ class Changed:
     before: Object | None
     after: Object | None
     by: str = ""
-    """The user who requested the change, or "" for the managers' own changes."""
+    """The user who requested the change, or "" for the managers' own changes. If one commit combines several users'
+    changes to the object, their names are joined with "and"."""
 
     @property
     def obj(self) -> Object:

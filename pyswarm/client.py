@@ -696,6 +696,7 @@ class Client:
         marked: bool = False,
         since: float = 0.0,
         until: float = 0.0,
+        records: bool = False,
     ) -> AsyncIterator[EventMessage]:
         """Stream changes to objects as they are committed. With `snapshot`, the stream starts with the existing
         objects, followed by a `synced` event. See EventsRequest for the other arguments."""
@@ -708,6 +709,7 @@ class Client:
             marked=marked,
             since=since,
             until=until,
+            records=records,
         )
         return self._stub.stream(methods.EVENTS, request)
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from pyswarm.abridged import abridged
-from pyswarm.api import EventMessage
+from pyswarm.api import EventMessage, ObjectBox
 from pyswarm.client import unbox
 from pyswarm.objects import (
     Cluster,
@@ -48,7 +48,8 @@ _STEPS = {
     TaskState.REJECTED: "was rejected",
     TaskState.ORPHANED: "was lost with its node",
 }
-_USER_ACTIONS: dict[str, Description] = {"create": ("was created", "good"), "remove": ("was removed", "idle")}
+_ACTIONS: dict[str, Description] = {"create": ("was created", "good"), "remove": ("was removed", "idle")}
+_PARTS_OF_A_DEPLOY = ("revision", "stackorder", "bundle", "imagewatch")
 _PARTS = {"task": "task template", "mode": "mode", "endpoint": "ports"}
 
 
@@ -65,8 +66,11 @@ class EventFormatter:
         """Return the entry for this event in the web UI's timeline, or None if the event is not worth showing."""
         if event.action in ("exists", "synced"):
             return None
-        if event.kind == "user":
-            return _line(event, event.id, _USER_ACTIONS.get(event.action, ("was changed", "busy")), [])
+        if event.kind in _PARTS_OF_A_DEPLOY:
+            return None
+        if event.kind == "user" or event.object == ObjectBox():
+            description = _ACTIONS.get(event.action, ("was changed", "busy"))
+            return _line(event, event.id, description, [event.stack] if event.stack else [])
         obj = unbox(event.object)
         before = self._known.get(obj.id)
         self._known[obj.id] = obj
@@ -77,7 +81,7 @@ class EventFormatter:
             self._abridged.add(obj.id)
         if event.action == "remove":
             del self._known[obj.id]
-            description: Description | None = None if isinstance(obj, Task) else ("was removed", "idle")
+            description = None if isinstance(obj, Task) else ("was removed", "idle")
         else:
             description = _describe(obj, before, created=event.action == "create")
             if partly_known and event.by and not isinstance(obj, Task):

@@ -33,7 +33,7 @@ async def follow(call: Call) -> web.StreamResponse:
 
 async def _lines(client: Client, since: float) -> AsyncGenerator[dict[str, Any]]:
     formatter = EventFormatter()
-    async for event in client.events(after=1, since=since):
+    async for event in client.events(after=1, since=since, records=True):
         if (entry := formatter.format(event)) is not None and event.time >= since:
             yield entry
 

@@ -1,6 +1,6 @@
 """Authorization: enforces role-based access control in front of the leader's Control service. Users may call only the
 methods that their role allows, and their open streams are closed as soon as their role changes. Administrators are not
-checked."""
+checked. Only unary calls write, and their writes are attributed to the caller here, not in each handler."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from typing import Any
 from manager import query
 from manager.auth import command_permissions
 from manager.auth.rbac import REQUIRED_ROLES, Access, access_of
-from manager.controller import Controller
+from manager.controller import Controller, requested_by
 from manager.state import Changed, View
-from pyswarm.api import ExecInputMessage, NodeCommand
+from pyswarm.api import ExecInputMessage, NodeCommand, methods
 from pyswarm.api.methods import AnyMethod, Duplex, RequestT, ResponseT, ServerStream, Unary
 from pyswarm.clock import Clock
 from pyswarm.concurrency import until_cut
@@ -25,6 +25,9 @@ from pyswarm.objects import Cluster, Task
 from pyswarm.transport.rpc import Peer, Servicer
 
 log = logging.getLogger(__name__)
+
+_SESSION_METHODS = (methods.SIGN_IN, methods.SIGN_OUT, methods.RENEW_SESSION)
+"""Sessions have no events. They are in the cluster's record, so their users would be named for other changes to it."""
 
 
 class Authorizer:
@@ -39,9 +42,9 @@ class Authorizer:
         controller.observe(self._observe)
 
     async def unary(self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer) -> ResponseT:
-        if peer.role == "user":
-            await self._admit(method, peer)
-        return await self._control.unary(method, request, peer)
+        name = (await self._admit(method, peer)).name if peer.role == "user" else peer.by
+        with requested_by("" if method in _SESSION_METHODS else name):
+            return await self._control.unary(method, request, peer)
 
     def stream(
         self, method: ServerStream[RequestT, ResponseT], request: RequestT, peer: Peer

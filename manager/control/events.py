@@ -13,7 +13,7 @@ from functools import partial
 from itertools import islice
 
 from manager import query
-from manager.auth.rbac import Access, access_of
+from manager.auth.rbac import Access, access_of, stack_of
 from manager.auth.redaction import box, redacted
 from manager.controller import Controller
 from manager.history.events import EventHistory
@@ -28,6 +28,7 @@ from pyswarm.client import unbox
 from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.objects import (
+    KINDS,
     Cluster,
     Config,
     Kind,
@@ -61,7 +62,9 @@ _EVENT_KINDS: tuple[Kind, ...] = (
     "config",
     "cluster",
 )
-"""The kinds of object that have events."""
+"""The kinds whose events include the object."""
+_RECORD_KINDS = frozenset(KINDS) - frozenset(_EVENT_KINDS)
+"""All other kinds. They have events only for users' changes, and without the object, which may hold credentials."""
 
 
 class Events:
@@ -81,7 +84,7 @@ class Events:
         entry = (revision, self._clock.now(), tuple(changes))
         self._history.append(entry)
         for changed in changes:
-            if kind_of(changed.obj) in _EVENT_KINDS:
+            if changed.by or kind_of(changed.obj) in _EVENT_KINDS:
                 self._stored.add(changed, revision, entry[1])
         for queue in tuple(self._subscribers):
             if queue.qsize() < EVENT_QUEUE:
@@ -95,8 +98,9 @@ class Events:
     async def stream(self, request: EventsRequest, peer: Peer) -> AsyncIterator[EventMessage]:
         filters = tuple(f for f in request.filters if f.key != "type")
         wanted = {f.value for f in request.filters if f.key == "type"}
-        include_users = "user" in wanted or not (wanted or filters)
-        kinds = event_kinds(wanted - {"user"}, filters) if wanted != {"user"} else []
+        offered: set[str] = {"user", *(_RECORD_KINDS if request.records else ())}
+        others = offered & wanted if wanted or filters else offered
+        kinds = event_kinds(wanted - others, filters) if not wanted or wanted - others else []
         queue: asyncio.Queue[Commit | None] = asyncio.Queue()
         replay: list[Commit] = []
         first_in_memory = 0
@@ -121,7 +125,7 @@ class Events:
                 reported: list[EventMessage] = []
                 for entry in entries:
                     reported += matching(entry, kinds, filters, view, access, request.brief)
-                    reported += user_events(entry) if include_users and access.everything else ()
+                    reported += (e for e in _other_events(entry) if e.kind in others and _may_see(access, e))
                 return reported
 
             return select
@@ -130,7 +134,7 @@ class Events:
             for message in await self._controller.read_latest(subscribe):
                 yield message
             if request.after and request.since:
-                select = partial(self._select_stored, kinds, filters, include_users, peer)
+                select = partial(self._select_stored, kinds, filters, others, peer)
                 async for message in self._replay_stored(request, first_in_memory, select):
                     yield message
             while replay:
@@ -167,7 +171,7 @@ class Events:
         self,
         kinds: Sequence[Kind],
         filters: Sequence[Filter],
-        include_users: bool,
+        others: Collection[str],
         peer: Peer,
         events: list[EventMessage],
         view: View,
@@ -177,8 +181,8 @@ class Events:
             event
             for event in events
             if (
-                include_users and access.everything
-                if event.kind == "user"
+                event.kind in others and _may_see(access, event)
+                if event.kind not in _EVENT_KINDS
                 else _passes(unbox(event.object), kinds, filters, view, access)
             )
         ]
@@ -274,8 +278,23 @@ def _passes(
 
 def events_of_change(changed: Changed, revision: int, time: float) -> list[EventMessage]:
     """Return all events of one change, as an administrator would see them."""
-    own = [] if _only_users_changed(changed) else [event_of(changed, revision, time)]
-    return own + user_events((revision, time, (changed,)))
+    has_object = kind_of(changed.obj) in _EVENT_KINDS and not _only_users_changed(changed)
+    own = [event_of(changed, revision, time)] if has_object else []
+    return own + _other_events((revision, time, (changed,)))
+
+
+def _other_events(entry: Commit) -> list[EventMessage]:
+    """Return a commit's events about user accounts and records."""
+    revision, time, changes = entry
+    records = (changed for changed in changes if changed.by and kind_of(changed.obj) in _RECORD_KINDS)
+    return user_events(entry) + [
+        replace(_without_object(changed, revision, time), stack=stack_of(changed.obj)) for changed in records
+    ]
+
+
+def _may_see(access: Access, event: EventMessage) -> bool:
+    """Return whether the user may see an event about an account or record. Outside stacks, only administrators may."""
+    return access.may("viewer", event.stack) if event.stack else access.everything
 
 
 def _only_users_changed(changed: Changed) -> bool:
@@ -313,6 +332,11 @@ def event_of(changed: Changed, revision: int, time: float, brief: View | None = 
     """Convert a committed change to an event that includes the changed object. If `brief` (a view of the cluster state)
     is given, large fields that the client can look up itself are left out of that object: a config's data, and a task's
     spec if it is the current spec of its service."""
+    obj = _brief(changed.obj, brief) if brief is not None else changed.obj
+    return replace(_without_object(changed, revision, time), object=box(obj))
+
+
+def _without_object(changed: Changed, revision: int, time: float) -> EventMessage:
     action = "create" if changed.before is None else "remove" if changed.after is None else "update"
     obj = changed.obj
     return EventMessage(
@@ -322,6 +346,5 @@ def event_of(changed: Changed, revision: int, time: float, brief: View | None = 
         kind=kind_of(obj),
         id=obj.id,
         name=query.display_name(obj),
-        object=box(_brief(obj, brief) if brief is not None else obj),
         by=changed.by,
     )

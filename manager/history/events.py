@@ -15,7 +15,7 @@ from manager.history.index import Record
 from manager.history.owners import owner_of
 from manager.state import Changed
 from pyswarm.abridged import abridged
-from pyswarm.api import EventMessage, StoredEvents
+from pyswarm.api import EventMessage, ObjectBox, StoredEvents
 from pyswarm.concurrency import within
 from pyswarm.objects import Task
 from pyswarm.transport.wire import from_bytes, to_bytes
@@ -86,17 +86,13 @@ class EventHistory:
         first_revision, first_time = min((entries[0][2:] for entries in batch.values()), default=(0, 0.0))
         for (series, owner), entries in batch.items():
             events = [
-                (position, replace(event, object=box(abridged(changed.obj)), abridged=True))
+                (position, _abridged(event, changed))
                 for position, changed, revision, time in entries
                 for event in self._describe(changed, revision, time)
             ]
             if events:
-                stored = StoredEvents(
-                    positions=tuple(position for position, _ in events),
-                    events=tuple(event for _, event in events),
-                )
                 name = f"{first_revision}_{int(first_time)}"
-                self._archive.add(series, events[-1][1].time, owner, name, to_bytes(stored))
+                self._archive.add(series, events[-1][1].time, owner, name, to_bytes(_stored(events)))
             await asyncio.sleep(0)
 
     async def read(self, since: float, until: float, before: float) -> AsyncIterator[list[EventMessage]]:
@@ -111,9 +107,27 @@ class EventHistory:
                 batch = []
             name, stored = record.name, from_bytes(StoredEvents, data)
             batch += zip(stored.positions, stored.events, strict=True)
+            batch += zip(stored.record_positions, stored.record_events, strict=True)
             await asyncio.sleep(0)
         if batch:
             yield _in_order(batch, before)
+
+
+def _abridged(event: EventMessage, changed: Changed) -> EventMessage:
+    if event.object == ObjectBox():
+        return event
+    return replace(event, object=box(abridged(changed.obj)), abridged=True)
+
+
+def _stored(events: list[tuple[int, EventMessage]]) -> StoredEvents:
+    objects = [(position, event) for position, event in events if event.abridged]
+    records = [(position, event) for position, event in events if not event.abridged]
+    return StoredEvents(
+        positions=tuple(position for position, _ in objects),
+        events=tuple(event for _, event in objects),
+        record_positions=tuple(position for position, _ in records),
+        record_events=tuple(event for _, event in records),
+    )
 
 
 def _start(record: Record) -> tuple[int, int]:

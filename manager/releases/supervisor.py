@@ -17,7 +17,7 @@ from functools import partial
 from manager.auth.rbac import access_of
 from manager.changes.desired import RemovalPending
 from manager.changes.factory import ObjectFactory
-from manager.controller import Controller
+from manager.controller import Controller, requested_by
 from manager.planner import Transaction
 from manager.release_images.inventory import Inventory
 from manager.releases import content, history, steps
@@ -131,7 +131,8 @@ class RevisionSupervisor:
             conclude = partial(self._conclude, revision, outcome, output)
             if outcome.failure is not None and self._inventory is not None:
                 conclude = partial(conclude, lost_images=await self._inventory.lost_images(conclude))
-            with suppress(RemovalPending):  # the next check tries again
+            # A request may get here first, but this step is not its caller's. After a refusal, the next check retries.
+            with requested_by(""), suppress(RemovalPending):
                 await self._controller.submit(conclude)
 
     def _decide(self, stack: str, view: View) -> tuple[StackRevision, Outcome] | None:

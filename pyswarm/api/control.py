@@ -306,6 +306,9 @@ class EventsRequest(Message):
     that the search continues. Managers before 0.4.0 ignore this field."""
     until: float = 0.0
     """The Unix time after which the stored history is not needed; 0 for none."""
+    records: bool = False
+    """Also send users' changes to the managers' other records, such as variables and git connections. These events have
+    no `object`. Managers before 0.5.0 ignore this field."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -325,6 +328,8 @@ class EventMessage(Message):
     """With `EventsRequest.brief`: a batch of existing objects, instead of `object`."""
     abridged: bool = False
     """Whether the event comes from the stored history, whose objects lack most of their specs."""
+    stack: str = ""
+    """In the event of a record (see `EventsRequest.records`): the record's stack, if it has one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

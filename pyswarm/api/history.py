@@ -54,6 +54,9 @@ class StoredEvents(Message):
     events: tuple[EventMessage, ...] = ()
     positions: tuple[int, ...] = ()
     """Each event's position in its batch, which spans several records."""
+    record_events: tuple[EventMessage, ...] = ()
+    """The events without an object. They are kept apart, because a leader before 0.5.0 cannot read them."""
+    record_positions: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -108,7 +108,9 @@ async def events(
     position, retries = _EventPosition(since), RetryWindow()
     opened = False
     while True:
-        source = client.events(filters, after=position.after, marked=True, since=position.since, until=until)
+        source = client.events(
+            filters, after=position.after, marked=True, since=position.since, until=until, records=True
+        )
         try:
             async with aclosing(cast("AsyncGenerator[EventMessage]", source)) as messages:
                 async for event in messages:

@@ -294,7 +294,7 @@ class RemoveStackRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ...) -> None: ...
 
 class EventsRequest(_message.Message):
-    __slots__ = ("filters", "after", "snapshot", "brief", "marked", "since", "until")
+    __slots__ = ("filters", "after", "snapshot", "brief", "marked", "since", "until", "records")
     FILTERS_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
@@ -302,6 +302,7 @@ class EventsRequest(_message.Message):
     MARKED_FIELD_NUMBER: _ClassVar[int]
     SINCE_FIELD_NUMBER: _ClassVar[int]
     UNTIL_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
     filters: _containers.RepeatedCompositeFieldContainer[Filter]
     after: int
     snapshot: bool
@@ -309,10 +310,11 @@ class EventsRequest(_message.Message):
     marked: bool
     since: float
     until: float
-    def __init__(self, filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., after: _Optional[int] = ..., snapshot: _Optional[bool] = ..., brief: _Optional[bool] = ..., marked: _Optional[bool] = ..., since: _Optional[float] = ..., until: _Optional[float] = ...) -> None: ...
+    records: bool
+    def __init__(self, filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., after: _Optional[int] = ..., snapshot: _Optional[bool] = ..., brief: _Optional[bool] = ..., marked: _Optional[bool] = ..., since: _Optional[float] = ..., until: _Optional[float] = ..., records: _Optional[bool] = ...) -> None: ...
 
 class EventMessage(_message.Message):
-    __slots__ = ("action", "time", "revision", "kind", "id", "name", "object", "by", "found", "abridged")
+    __slots__ = ("action", "time", "revision", "kind", "id", "name", "object", "by", "found", "abridged", "stack")
     ACTION_FIELD_NUMBER: _ClassVar[int]
     TIME_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -323,6 +325,7 @@ class EventMessage(_message.Message):
     BY_FIELD_NUMBER: _ClassVar[int]
     FOUND_FIELD_NUMBER: _ClassVar[int]
     ABRIDGED_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
     action: str
     time: float
     revision: int
@@ -333,7 +336,8 @@ class EventMessage(_message.Message):
     by: str
     found: ListResponse
     abridged: bool
-    def __init__(self, action: _Optional[str] = ..., time: _Optional[float] = ..., revision: _Optional[int] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., object: _Optional[_Union[ObjectBox, _Mapping]] = ..., by: _Optional[str] = ..., found: _Optional[_Union[ListResponse, _Mapping]] = ..., abridged: _Optional[bool] = ...) -> None: ...
+    stack: str
+    def __init__(self, action: _Optional[str] = ..., time: _Optional[float] = ..., revision: _Optional[int] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., object: _Optional[_Union[ObjectBox, _Mapping]] = ..., by: _Optional[str] = ..., found: _Optional[_Union[ListResponse, _Mapping]] = ..., abridged: _Optional[bool] = ..., stack: _Optional[str] = ...) -> None: ...
 
 class InfoResponse(_message.Message):
     __slots__ = ("cluster", "node_id", "node_addr", "is_leader", "version", "raft_version", "managers", "nodes", "services", "tasks_running", "tasks_paused", "tasks", "manager_addresses", "state_dir", "run_dir", "user")
@@ -1094,12 +1098,16 @@ class PastUsageResponse(_message.Message):
     def __init__(self, periods: _Optional[_Iterable[_Union[UsagePeriod, _Mapping]]] = ...) -> None: ...
 
 class StoredEvents(_message.Message):
-    __slots__ = ("events", "positions")
+    __slots__ = ("events", "positions", "record_events", "record_positions")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    RECORD_EVENTS_FIELD_NUMBER: _ClassVar[int]
+    RECORD_POSITIONS_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[EventMessage]
     positions: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, events: _Optional[_Iterable[_Union[EventMessage, _Mapping]]] = ..., positions: _Optional[_Iterable[int]] = ...) -> None: ...
+    record_events: _containers.RepeatedCompositeFieldContainer[EventMessage]
+    record_positions: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, events: _Optional[_Iterable[_Union[EventMessage, _Mapping]]] = ..., positions: _Optional[_Iterable[int]] = ..., record_events: _Optional[_Iterable[_Union[EventMessage, _Mapping]]] = ..., record_positions: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class StoredFailure(_message.Message):
     __slots__ = ("task", "lines")

@@ -11,7 +11,7 @@ import { View } from "./view.js";
 const MAX_EVENTS = 20_000; // events that are kept
 const STEP = 200; // rows shown initially, and added by each click
 const RETRY_DELAY = 1000; // milliseconds until a lost connection is retried
-const KINDS = { service: "Services", task: "Tasks", node: "Nodes", network: "Networks", volume: "Volumes", secret: "Secrets", config: "Configs", user: "Users" };
+const KINDS = { service: "Services", task: "Tasks", node: "Nodes", network: "Networks", volume: "Volumes", secret: "Secrets", config: "Configs", user: "Users", variables: "Variables", git: "Repositories", channel: "Notification channels" };
 const RENAMED = new Map([["trouble", "problems"], ["people", "users"]]);
 const TIME = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit", second: "2-digit", hourCycle: "h23" });
 const DAY = new Intl.DateTimeFormat(undefined, { weekday: "long", day: "numeric", month: "long" });
