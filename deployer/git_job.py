@@ -35,6 +35,7 @@ from pyswarm.api import (
 )
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
+from pyswarm.host import memory_cap
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import from_bytes, to_bytes
 
@@ -54,6 +55,15 @@ async def run(job: GitJob) -> GitJobResult:
     except PyswarmError as error:
         lines = (str(error), *_env_file_advice(error, job, checkout), *checkout.warnings())
         return GitJobResult(outcome="broken", error=_with_relative_paths("\n".join(lines), job))
+    except Exception as error:
+        if not memory_cap.is_reached(error):
+            raise
+    # Leaving the handler has freed the memory that the traceback held.
+    return GitJobResult(
+        outcome="broken",
+        error=f"preparing the commit takes more than {memory_cap.DESCRIPTION} of memory: split the project, or move "
+        "large files into images",
+    )
 
 
 def _with_relative_paths(text: object, job: GitJob) -> str:
@@ -171,4 +181,5 @@ async def _plan(client: Client, job: GitJob, checkout: Checkout, request: PlanGi
 
 
 if __name__ == "__main__":
+    memory_cap.apply()
     sys.stdout.buffer.write(to_bytes(asyncio.run(run(from_bytes(GitJob, sys.stdin.buffer.read())))))

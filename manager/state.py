@@ -35,6 +35,7 @@ from pyswarm.objects import (
 )
 from pyswarm.specs import ClusterSpec, FileReference, TaskSpec
 from pyswarm.status.tasks import slot_key
+from pyswarm.transport.wire import to_bytes
 
 ObjectT = TypeVar("ObjectT", bound=Object)
 
@@ -112,6 +113,8 @@ class Tables:
     def __init__(self) -> None:
         self.objects: dict[Kind, dict[str, Object]] = {kind: {} for kind in KINDS}
         self.names: dict[tuple[Kind, str], str] = {}
+        self.sizes: dict[tuple[Kind, str], tuple[int, int]] = {}
+        """The results of `View.sizes` for the current objects."""
         self._indexes: dict[Kind, list[Index[Any]]] = {kind: [] for kind in KINDS}  # `Any`: the kind's class
         self.tasks_by_service = self._index(Task, lambda task: (task.service_id,))
         self.tasks_by_node = self._index(Task, lambda task: (task.node_id,) if task.node_id else ())
@@ -149,6 +152,7 @@ class Tables:
         before = table.get(id)
         if before is None and after is None:
             return None
+        self.sizes.pop((kind, id), None)
         if after is None:
             del table[id]
         else:
@@ -179,6 +183,15 @@ class View:
     def objects(self) -> Iterator[Object]:
         """Iterate over the objects of all kinds."""
         return (obj for table in self._tables.objects.values() for obj in table.values())
+
+    def sizes(self, obj: Object) -> tuple[int, int]:
+        """Return the encoded bytes of an object, and of its spec if it is a service. A current object is encoded
+        only once."""
+        key = kind_of(obj), obj.id
+        known = self._tables.sizes if self.get(*key) is obj else {}
+        if key not in known:
+            known[key] = len(to_bytes(obj)), len(to_bytes(obj.spec)) if isinstance(obj, Service) else 0
+        return known[key]
 
     @property
     def cluster(self) -> Cluster | None:

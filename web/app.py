@@ -12,6 +12,7 @@ from aiohttp import web
 from engine_api.structs import http_status
 from pyswarm.clock import Clock
 from pyswarm.errors import PermissionDenied, PyswarmError
+from pyswarm.host import memory_cap
 from web import (
     assets,
     csrf,
@@ -46,6 +47,10 @@ log = logging.getLogger(__name__)
 
 MAX_SIGN_IN = 16 * 1024
 """The maximum size of a sign-in request, in bytes."""
+OUT_OF_MEMORY = (
+    f"the web UI's process ran out of memory, of which a manager gives it {memory_cap.DESCRIPTION}: try again, or use "
+    "the command line"
+)
 GRACE = 1.0
 """Seconds that running requests get to finish when the server stops."""
 
@@ -94,6 +99,8 @@ def application(auth: Authenticator, clock: Clock, hosts: csrf.Hosts = csrf.loop
             raise
         except Exception as error:
             log.exception("%s %s failed", request.method, request.path)
+            if memory_cap.is_reached(error):
+                return error_response(503, OUT_OF_MEMORY)
             return error_response(500, f"{type(error).__name__}: {error}")
 
     # A route that accepts more than the smallest limit passes its own to `read_body`.

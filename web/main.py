@@ -23,7 +23,7 @@ from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import until_terminated
 from pyswarm.errors import Fatal
-from pyswarm.host import nodeconfig, telemetry
+from pyswarm.host import memory_cap, nodeconfig, telemetry
 from pyswarm.host.limits import raise_file_limit
 from pyswarm.host.nodeconfig import NodeConfig
 from web import git_webhook
@@ -174,6 +174,7 @@ def main(arguments: Sequence[str]) -> int:
     state, control, page = arguments
     telemetry.setup("page", nodeconfig.log_format(Path(state)))
     raise_file_limit()
+    memory_cap.apply()
     kind, _, descriptor = page.partition("=")
     server = {"page": serve, "link": serve_proxies}.get(kind)
     if server is None:

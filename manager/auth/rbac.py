@@ -14,10 +14,10 @@ from __future__ import annotations
 
 import hashlib
 import hmac
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from manager.auth import privileges, reserved_secrets
+from manager.auth import privileges, quotas, reserved_secrets
 from manager.changes.desired import DEFAULT_NETWORK
 from manager.changes.domains import new_host_proxy_ports, services_at
 from manager.orchestrator.volume_replication import meant_for_backups
@@ -180,8 +180,8 @@ class Access:
         for found in filter(None, (view.by_name(Secret, spec.name) for spec in request.secrets)):
             self.authorize_owner(found)
 
-    def authorize(self, view: View, changes: Iterable[Changed]) -> None:
-        """Raise PermissionDenied unless the user may make all of these changes."""
+    def authorize(self, view: View, changes: Sequence[Changed]) -> None:
+        """Raise PermissionDenied unless the user may make all of these changes, or Invalid if they exceed a quota."""
         if self.grants is None:
             return
         for changed in changes:
@@ -210,6 +210,12 @@ class Access:
                 self._refuse(
                     f"secret {_name(changed.after)}", [f"the backups of {name}" for name in backup_volumes]
                 )
+        self.check_quota(view, changes)
+
+    def check_quota(self, view: View, changes: Iterable[Changed]) -> None:
+        """Raise Invalid if the changes exceed a quota. Administrators have none."""
+        if self.grants is not None:
+            quotas.check(view, changes)
 
     def authorize_secrets(self, view: View, names: Iterable[str]) -> None:
         """Raise PermissionDenied if one of these secrets is reserved and the user is not an administrator."""

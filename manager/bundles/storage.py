@@ -8,8 +8,9 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from manager.auth.rbac import access_of
+from manager.auth.rbac import Access, access_of
 from manager.bundles.references import check_limits, unused_bundles
+from manager.bundles.shares import OverShare, check_share
 from manager.controller import Controller
 from manager.planner import Transaction
 from manager.raft.log_settings import snapshot_count
@@ -19,7 +20,7 @@ from manager.store.layout import in_parts
 from pyswarm.api import BundleChunk, DeployRequest, UploadBundleRequest, UploadBundleResponse
 from pyswarm.bundle_format import DIGEST, MAX_CHUNKS, bundle_id, decode
 from pyswarm.clock import Clock
-from pyswarm.errors import Conflict, Invalid, PyswarmError
+from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import ChunkSummary, StoredBundle, StoredChunk
 from pyswarm.transport.rpc import Peer
 
@@ -38,12 +39,7 @@ of entries alone, so in a quiet cluster it would hold gigabytes of old uploads."
 _CATCH_UP_ENTRIES = 5000
 """The entries that etcd keeps after a snapshot, by default."""
 _MAX_PADDING = 200_000
-_SUMMARY_BYTES = 100
 _MAX_STACK_NAME = 255
-
-
-class _StoreFull(Conflict):
-    """An upload would exceed `CAPACITY`."""
 
 
 class BundleStorage:
@@ -67,27 +63,28 @@ class BundleStorage:
         self._logged_bytes = 0
 
     async def upload(self, request: UploadBundleRequest, peer: Peer) -> UploadBundleResponse:
-        def authorized(view: View) -> StoredBundle:
-            access_of(view, peer, self._clock.now()).authorize_stack(view, DeployRequest(stack=request.stack))
-            return _record(view, request)
+        def authorized(view: View) -> tuple[Access, StoredBundle]:
+            access = access_of(view, peer, self._clock.now())
+            access.authorize_stack(view, DeployRequest(stack=request.stack))
+            return access, _record(view, request)
 
         _check_request(request)
-        bundle = await self._controller.read_latest(authorized)
+        uploader, bundle = await self._controller.read_latest(authorized)
         if request.dry_run:
             return UploadBundleResponse(chunks=bundle.chunks)
         received = await asyncio.to_thread(lambda: {chunk.id: _verify(chunk) for chunk in request.chunks})
         try:
-            return await self._store(request, received)
-        except _StoreFull:
+            return await self._store(request, received, uploader)
+        except OverShare:
             await self._controller.submit(self._trim_histories)
             await self.collect()
-            return await self._store(request, received)
+            return await self._store(request, received, uploader)
 
     async def _store(
-        self, request: UploadBundleRequest, received: Mapping[str, ChunkSummary]
+        self, request: UploadBundleRequest, received: Mapping[str, ChunkSummary], uploader: Access
     ) -> UploadBundleResponse:
         async with self._writing:
-            bundle = await self._controller.submit(lambda tx: _reserve(tx, request, received))
+            bundle = await self._controller.submit(lambda tx: _reserve(tx, request, received, uploader))
             if received:
                 await self._write_chunks(bundle, request.chunks)
                 bundle = _with_chunks(bundle, received)
@@ -176,19 +173,15 @@ def _with_chunks(bundle: StoredBundle, stored: Mapping[str, ChunkSummary]) -> St
 
 
 def _reserve(
-    tx: Transaction, request: UploadBundleRequest, received: Mapping[str, ChunkSummary]
+    tx: Transaction, request: UploadBundleRequest, received: Mapping[str, ChunkSummary], uploader: Access
 ) -> StoredBundle:
-    """Write the bundle's record, if the stack's limits and the store have room for the received chunks."""
+    """Write the bundle's record, if the stack's limits and the shares have room for the received chunks."""
     bundle = _record(tx.view, request)
     grown = _with_chunks(bundle, received)
     check_limits(bundle.stack, grown.chunks)
-    bundles = [grown, *(other for other in tx.view.all(StoredBundle) if other.id != bundle.id)]
-    sizes = {(b.stack, chunk.id): chunk.stored for b in bundles for chunk in b.chunks if chunk.stored}
-    if sum(sizes.values()) + _SUMMARY_BYTES * sum(len(b.chunks) for b in bundles) > CAPACITY:
-        raise _StoreFull(
-            f"the project files of all stacks' revisions would exceed {CAPACITY >> 20} MiB: move large files into "
-            "images, remove a stack, or keep fewer revisions with `pyswarm swarm update --stack-history-limit`"
-        )
+    if grown != tx.view.get(StoredBundle, bundle.id):
+        bundle = replace(bundle, uploader_id="" if uploader.everything else uploader.user_id)
+        check_share(tx.view, _with_chunks(bundle, received), uploader, CAPACITY)
     if bundle.reserved_until < tx.now + RESERVATION - COLLECT_PERIOD:  # not rewritten for every request
         bundle = replace(bundle, reserved_until=tx.now + RESERVATION)
     tx.put(bundle)

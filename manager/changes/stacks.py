@@ -34,6 +34,7 @@ from pyswarm.objects import (
     Object,
     Secret,
     Service,
+    StoredBundle,
     Volume,
 )
 from pyswarm.specs import (
@@ -345,8 +346,8 @@ def remove_unused_networks(tx: Transaction, stack: str, keep: set[str]) -> list[
 
 
 def remove_stack(tx: Transaction, stack: str) -> DeployResponse:
-    """Remove the stack's objects and its deployment history, but keep its volumes. Raises NotFound if there is nothing
-    to remove."""
+    """Remove the stack's objects, deployment history and uploads, but keep its volumes. Raises NotFound if there is
+    nothing to remove."""
     history = [*tx.view.revisions(stack), *filter(None, [tx.view.get(GitSource, stack)])]
     for record in history:
         tx.delete(record)
@@ -356,6 +357,9 @@ def remove_stack(tx: Transaction, stack: str) -> DeployResponse:
         for kind in ("service", "secret", "config", "network")
         for action in _remove_stack_objects(tx, stack, kind, set(), warnings)
     ]
-    if not actions and not warnings and not history:
+    uploads = [b for b in tx.view.all(StoredBundle) if b.stack == stack and b.reserved_until > tx.now]
+    for bundle in uploads:
+        tx.put(replace(bundle, reserved_until=0.0))
+    if not actions and not warnings and not history and not uploads:
         raise NotFound(f"nothing found in stack: {stack}")
     return DeployResponse(actions=tuple(actions), warnings=tuple(warnings))

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
 from contextlib import aclosing
 from dataclasses import replace
@@ -20,7 +21,7 @@ from pyswarm.api import ExecInputMessage, NodeCommand, methods
 from pyswarm.api.methods import AnyMethod, Duplex, RequestT, ResponseT, ServerStream, Unary
 from pyswarm.clock import Clock
 from pyswarm.concurrency import until_cut
-from pyswarm.errors import PermissionDenied, PyswarmError
+from pyswarm.errors import Conflict, PermissionDenied, PyswarmError
 from pyswarm.objects import Cluster, Task
 from pyswarm.transport.rpc import Peer, Servicer
 
@@ -28,6 +29,8 @@ log = logging.getLogger(__name__)
 
 _SESSION_METHODS = (methods.SIGN_IN, methods.SIGN_OUT, methods.RENEW_SESSION)
 """Sessions have no events. They are in the cluster's record, so their users would be named for other changes to it."""
+MAX_STREAMS = 5_000
+"""The most streams, such as logs, events and exec, that one user may have open on all connections together."""
 
 
 class Authorizer:
@@ -39,6 +42,7 @@ class Authorizer:
         self._controller = controller
         self._clock = clock
         self._streams: dict[tuple[Peer, Access], set[asyncio.Task[None]]] = {}
+        self._stream_counts = Counter[str]()
         controller.observe(self._observe)
 
     async def unary(self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer) -> ResponseT:
@@ -116,6 +120,9 @@ class Authorizer:
     async def _while_allowed(
         self, stream: AsyncGenerator[ResponseT], peer: Peer, access: Access
     ) -> AsyncGenerator[ResponseT]:
+        if self._stream_counts[access.user_id] >= MAX_STREAMS:
+            raise Conflict(f"{access.name} already has {MAX_STREAMS:,} open streams: close some of them")
+        self._stream_counts[access.user_id] += 1
         tasks = self._streams.setdefault((peer, access), set())
         end: asyncio.TimerHandle | None = None
 
@@ -134,6 +141,7 @@ class Authorizer:
                 async for message in messages:
                     yield message
         finally:
+            self._stream_counts -= Counter([access.user_id])
             if end is not None:
                 end.cancel()
             if not tasks:

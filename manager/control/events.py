@@ -42,6 +42,8 @@ from pyswarm.transport.rpc import Peer
 
 EVENT_HISTORY = 2_000
 """The number of recent commits kept in memory, with their whole objects."""
+EVENT_HISTORY_BYTES = 64 << 20
+"""The most bytes of objects that users wrote which that history, and so any subscriber's queue, may hold."""
 EVENT_QUEUE = 2_000
 """The number of commits buffered for a slow subscriber. Beyond that, it is disconnected and must list the objects
 again."""
@@ -74,7 +76,9 @@ class Events:
         self._stored = stored
         self._controller = controller
         self._clock = clock
-        self._history: deque[Commit] = deque(maxlen=EVENT_HISTORY)
+        self._history: deque[Commit] = deque()
+        self._history_sizes: deque[int] = deque()
+        self._history_bytes = 0
         self._subscribers: set[asyncio.Queue[Commit | None]] = set()
         controller.observe(self._observe)
 
@@ -82,18 +86,28 @@ class Events:
         if not self._controller.loaded.is_set():
             return  # a new leader's initial load is not an event
         entry = (revision, self._clock.now(), tuple(changes))
-        self._history.append(entry)
+        self._remember(entry)
         for changed in changes:
             if changed.by or kind_of(changed.obj) in _EVENT_KINDS:
                 self._stored.add(changed, revision, entry[1])
         for queue in tuple(self._subscribers):
-            if queue.qsize() < EVENT_QUEUE:
+            if queue.qsize() < min(EVENT_QUEUE, len(self._history)):
                 queue.put_nowait(entry)
             else:
                 self._subscribers.discard(queue)
                 while not queue.empty():
                     queue.get_nowait()
                 queue.put_nowait(None)
+
+    def _remember(self, entry: Commit) -> None:
+        view = self._controller.state.view
+        size = sum(view.sizes(changed.obj)[0] for changed in entry[2] if changed.by)
+        self._history.append(entry)
+        self._history_sizes.append(size)
+        self._history_bytes += size
+        while len(self._history) > EVENT_HISTORY or self._history_bytes - size > EVENT_HISTORY_BYTES:
+            self._history.popleft()
+            self._history_bytes -= self._history_sizes.popleft()
 
     async def stream(self, request: EventsRequest, peer: Peer) -> AsyncIterator[EventMessage]:
         filters = tuple(f for f in request.filters if f.key != "type")

@@ -70,6 +70,7 @@ class GitService:
             # The stored inputs may have changed while the repository was read.
             latest = self._new_source(tx.view, request, peer)
             variables.attach(tx, self.factory, replace(latest, host_keys=host_keys))
+            access_of(tx.view, peer, tx.now).check_quota(tx.view, tx.changes)
 
         await self.controller.submit(write)
         self.follower.check_soon(request.stack)

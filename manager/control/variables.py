@@ -52,9 +52,10 @@ class VariableService:
             source = tx.view.get(GitSource, stack)
             if source is None:
                 _put_record(tx, self.factory, stack, inputs.variables)
-                return
-            sealed = self.factory.seal(to_bytes(inputs))
-            attach(tx, self.factory, replace(source, inputs=sealed, attempt="", preparing=""))
+            else:
+                sealed = self.factory.seal(to_bytes(inputs))
+                attach(tx, self.factory, replace(source, inputs=sealed, attempt="", preparing=""))
+            access_of(tx.view, peer, tx.now).check_quota(tx.view, tx.changes)
 
         await self.controller.submit(write)
         self.check_repository(stack)  # a commit that was being built with the old values starts over

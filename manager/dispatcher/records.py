@@ -142,7 +142,7 @@ def report(tx: Transaction, updates: Iterable[TaskStatusUpdate], peer: Peer) -> 
             continue
         if task.node_id != peer.node_id:
             raise PermissionDenied(f"task {task.id} is not assigned to node {peer.node_id}")
-        status = merged(task.status, registration.sanitized(update.status))
+        status = merged(task.status, registration.sanitized(update.status, len(task.endpoint.ports)))
         if status != task.status:
             reported = replace(task, status=status)
             tx.put(reported)

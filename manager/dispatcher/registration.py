@@ -25,6 +25,9 @@ MAX_AMOUNT = 2**62
 """The largest amount of a resource that a node may report."""
 MAX_MESSAGE_LENGTH = 8192
 """The length, in characters, to which a task's message and error are cut."""
+MAX_STATUS_BYTES = 256 * 1024
+"""The size limit of a task's status, which grows by `_PORT_BYTES` for each published port."""
+_PORT_BYTES = 64
 
 _WIREGUARD_KEY = re.compile(r"[A-Za-z0-9+/]{43}=")
 
@@ -141,9 +144,21 @@ def _sanitized_preflight(result: PreflightResult) -> PreflightResult:
     return PreflightResult(task_id=result.task_id[:MAX_NAME], error=error)
 
 
-def sanitized(status: TaskStatus) -> TaskStatus:
-    """Return an agent's task status, cut to a size that the store can keep. Raises Invalid for a time that is not
-    finite."""
+def sanitized(status: TaskStatus, ports: int = 0) -> TaskStatus:
+    """Return an agent's status of a task with this many `ports`, cut to a size that the store can keep. Raises Invalid
+    for a time that is not finite."""
+    status = _with_short_fields(status)
+    if len(to_bytes(status)) <= MAX_STATUS_BYTES + _PORT_BYTES * ports:
+        return status
+    return TaskStatus(
+        state=status.state,
+        timestamp=status.timestamp,
+        exit_code=status.exit_code,
+        message="the node's report was too large to keep",
+    )
+
+
+def _with_short_fields(status: TaskStatus) -> TaskStatus:
     times = (status.timestamp, status.started_at, status.finished_at, status.running_since)
     if not all(map(math.isfinite, times)):
         raise Invalid("invalid task status: a timestamp is not a finite number")

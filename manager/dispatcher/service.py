@@ -582,7 +582,7 @@ class Dispatcher:
             running = task is not None and task.status.state <= TaskState.RUNNING
             if task is not None and running and task.node_id == peer.node_id:
                 self.usage_history.record(task, self.stats.get(task.id), sample)
-                self.stats[sample.task_id] = sample
+                self.stats[sample.task_id] = replace(sample, unknown=b"") if sample.unknown else sample
 
     # ------------------------------------------------------------------------------ streams
 

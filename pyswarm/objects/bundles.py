@@ -29,6 +29,8 @@ class StoredBundle(Message):
     chunks: tuple[ChunkSummary, ...] = ()
     reserved_until: float = 0.0
     """Until when the bundle is kept for the deploy that uploads it."""
+    uploader_id: str = ""
+    """The operator whose share of the store the bundle counts towards, or "" for an administrator."""
 
     def chunk_key(self, chunk_id: str) -> str:
         """Return the id of a chunk's `StoredChunk`. Only bundles of the same stack share chunks."""

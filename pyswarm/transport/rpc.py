@@ -56,7 +56,7 @@ from pyswarm.errors import (
     Unreachable,
     Untrusted,
 )
-from pyswarm.transport import error_metadata, wire
+from pyswarm.transport import error_metadata, request_budget, wire
 from pyswarm.transport.error_metadata import CLASS_KEY
 
 T = TypeVar("T")
@@ -124,6 +124,9 @@ OPTIONS: Sequence[tuple[str, Any]] = (
 SERVER_OPTIONS: Sequence[tuple[str, Any]] = (
     *OPTIONS,
     ("grpc.so_reuseport", 0),
+    # Refuse compressed requests, which no client of ours sends: gzip expands a message up to a thousandfold.
+    ("grpc.compression_enabled_algorithms_bitset", 1 << grpc.Compression.NoCompression),
+    ("grpc.per_message_decompression", 0),
     ("grpc.http2.min_ping_interval_without_data_ms", 5_000),
     ("grpc.max_concurrent_streams", 10_000),
     # A client that connects and sends nothing holds a descriptor this long. TLS across an ocean takes one second.
@@ -299,7 +302,7 @@ def _check(method: AnyMethod, peer: Peer) -> None:
 def _unary(
     method: AnyMethod, call: Callable[..., Awaitable[Any]], identify: Identify
 ) -> grpc.RpcMethodHandler[Any, Any]:
-    decode = _decoder(method.request)
+    decode = _decoder(method.request, budgeted=True)
 
     async def handle(request: Any, context: grpc.aio.ServicerContext[Any, Any]) -> Any:
         try:
@@ -317,7 +320,7 @@ def _unary(
 def _stream(
     method: AnyMethod, call: Callable[..., AsyncIterator[Any]], identify: Identify
 ) -> grpc.RpcMethodHandler[Any, Any]:
-    decode = _decoder(method.request)
+    decode = _decoder(method.request, budgeted=True)
 
     async def handle(request: Any, context: grpc.aio.ServicerContext[Any, Any]) -> AsyncIterator[Any]:
         try:
@@ -345,9 +348,11 @@ check the caller's role before it parses anything. It can also report a malforme
 gRPC would log as a server error."""
 
 
-def _decoder(cls: type[T]) -> Callable[[bytes], T]:
+def _decoder(cls: type[T], *, budgeted: bool) -> Callable[[bytes], T]:
     def decode(data: bytes) -> T:
         try:
+            if budgeted:
+                request_budget.check(wire.descriptor_of(cls), data)
             return wire.from_bytes(cls, data)
         except DecodeError as error:
             raise Invalid(f"received a malformed {cls.__name__} message: {error}") from None
@@ -474,7 +479,9 @@ class Stub:
             )
             make = getattr(self._channel, kind)
             call = make(
-                method.path, request_serializer=wire.to_bytes, response_deserializer=_decoder(method.response)
+                method.path,
+                request_serializer=wire.to_bytes,
+                response_deserializer=_decoder(method.response, budgeted=False),
             )
             self._calls[method.path] = call
         return call

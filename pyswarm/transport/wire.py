@@ -467,6 +467,11 @@ def canonical_bytes(obj: Any) -> bytes:
     return message.SerializeToString(deterministic=True)
 
 
+def descriptor_of(cls: type) -> Any:
+    """Return the protobuf `Descriptor` of one of the API's dataclasses."""
+    return _message_class(cls).DESCRIPTOR
+
+
 def from_bytes(cls: type[T], data: bytes) -> T:
     """Reverse `to_bytes`. Raises protobuf's DecodeError if the bytes are not such a message."""
     return cast("T", _read_list(data)) if cls is ListResponse else _read(cls, data)

@@ -2636,18 +2636,20 @@ class ChunkSummary(_message.Message):
     def __init__(self, id: _Optional[str] = ..., entries: _Optional[int] = ..., size: _Optional[int] = ..., stored: _Optional[int] = ...) -> None: ...
 
 class StoredBundle(_message.Message):
-    __slots__ = ("id", "meta", "stack", "chunks", "reserved_until")
+    __slots__ = ("id", "meta", "stack", "chunks", "reserved_until", "uploader_id")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
     CHUNKS_FIELD_NUMBER: _ClassVar[int]
     RESERVED_UNTIL_FIELD_NUMBER: _ClassVar[int]
+    UPLOADER_ID_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     stack: str
     chunks: _containers.RepeatedCompositeFieldContainer[ChunkSummary]
     reserved_until: float
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., chunks: _Optional[_Iterable[_Union[ChunkSummary, _Mapping]]] = ..., reserved_until: _Optional[float] = ...) -> None: ...
+    uploader_id: str
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., chunks: _Optional[_Iterable[_Union[ChunkSummary, _Mapping]]] = ..., reserved_until: _Optional[float] = ..., uploader_id: _Optional[str] = ...) -> None: ...
 
 class StoredChunk(_message.Message):
     __slots__ = ("id", "meta", "data")

@@ -16,9 +16,16 @@ from manager.bundles import storage
 from manager.bundles.fetching import read_bundle
 from node_agent.bundles.cache import BundleCache
 from pyswarm import bundles as limits
-from pyswarm.api import CreateRequest, DeployRequest, FetchBundleRequest, SpecBox, UploadBundleRequest
+from pyswarm.api import (
+    CreateRequest,
+    DeployRequest,
+    FetchBundleRequest,
+    RemoveStackRequest,
+    SpecBox,
+    UploadBundleRequest,
+)
 from pyswarm.docker.gotemplate import to_json
-from pyswarm.errors import Conflict, Invalid, PermissionDenied
+from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import Grant, Service, StoredBundle, TaskState, User
 from pyswarm.specs import STACK_LABEL, ContainerSpec, Mount, ServiceSpec, TaskSpec
 from pyswarm.transport.rpc import Peer
@@ -265,3 +272,47 @@ def test_docker_service_update_keeps_the_mounts(changes) -> None:
     spec = mounting("0" * 64, **changes)
     updated = service_spec(json.loads(to_json(service_spec_json(spec))), spec)
     assert updated.task.container.mounts == spec.task.container.mounts
+
+
+async def fill(rig: Rig, stacks, *, deploy=False) -> str:
+    """Ship different files to each of `stacks` until that is refused, and return the refusal."""
+    with pytest.raises(Conflict) as refusal:
+        for seed, stack in enumerate(stacks):
+            id = await rig.ship({"content": noise(10_000, seed)}, stack)
+            if deploy:
+                await rig.deploy(mounting(id, stack))
+    return str(refusal.value)
+
+
+async def test_undeployed_uploads_leave_room_for_others_until_stack_rm_frees_them(
+    rig: Rig, monkeypatch
+) -> None:
+    monkeypatch.setattr(storage, "CAPACITY", 100_000)
+    assert "stack shop has uploaded" in await fill(rig, ["shop"] * 20)
+    blog = await rig.ship({"content": noise(40_000)}, "blog")
+    await rig.leader.control.remove_stack(RemoveStackRequest(stack="shop"), ADMIN)
+    assert await rig.collect() == {blog}
+    with pytest.raises(NotFound):
+        await rig.leader.control.remove_stack(RemoveStackRequest(stack="shop"), ADMIN)
+
+
+@pytest.mark.parametrize("deploy", [False, True])
+async def test_an_operator_gains_no_room_by_inventing_stacks(rig: Rig, monkeypatch, deploy: bool) -> None:
+    monkeypatch.setattr(storage, "CAPACITY", 200_000)
+    cluster = rig.leader.controller.state.view.cluster
+    users = tuple(User(id=name, name=name, grants=(Grant(role="operator"),)) for name in ("ann", "bob"))
+    await rig.leader.put(replace(cluster, users=users))
+    rig.peer = Peer("user", "ann")
+    assert "user ann" in await fill(rig, [f"s{number}" for number in range(30)], deploy=deploy)
+    rig.peer = Peer("user", "bob")
+    await rig.ship({"content": noise(12_000)}, "blog")
+
+
+async def test_one_stack_keeps_a_full_history_of_the_largest_bundles(rig: Rig, monkeypatch) -> None:
+    monkeypatch.setattr(storage, "CAPACITY", storage.CAPACITY // 2000)
+    largest = limits.MAX_STORED // 2000 - 500
+    for seed in range(13):
+        await rig.deploy(mounting(await rig.ship({"content": noise(largest, seed)})))
+    assert len(rig.leader.controller.state.view.revisions("shop")) == 10
+    monkeypatch.setattr(storage, "CAPACITY", largest)
+    await rig.ship({"content": noise(largest, 12)})  # it adds nothing, so the full store accepts it
