@@ -5,7 +5,7 @@ from __future__ import annotations
 import resource
 
 CAP = 1536 << 20
-"""The bytes of heap and thread stacks that such a process may allocate. A project of 3,000 services loads in 200 MiB."""
+"""The bytes of heap and thread stacks that such a process may allocate. Loading 3,000 services takes 200 MiB."""
 DESCRIPTION = f"{CAP >> 20:,} MiB"
 _USUAL_STACK = 8 << 20
 _THREADS = 64
