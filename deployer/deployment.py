@@ -140,13 +140,18 @@ class Deployment:
         planned = await requests.planned(
             self.client, self.stack.specs, self.options.prune, planner, self.request
         )
-        return replace(planned, refused=await variables.refusal(self.client, self.stack) or planned.refused)
+        return replace(planned, refused=await self._refusal() or planned.refused)
 
     async def check(self) -> None:
         """Raise the error with which the managers would refuse the deploy."""
-        if refusal := await variables.refusal(self.client, self.stack):
+        if refusal := await self._refusal():
             raise Invalid(refusal)
         await requests.check(self.client, self.request, self.stack.specs.external_volumes)
+
+    async def _refusal(self) -> str:
+        from_git = self.options.release.git_attempt  # such a deploy is confined to its checkout
+        overreach = "" if from_git else await variables.overreach(self.client, self.stack)
+        return overreach or await variables.refusal(self.client, self.stack)
 
     async def build(self) -> None:
         """Build the images, and pin the services to exactly these builds."""

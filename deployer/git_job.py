@@ -142,6 +142,7 @@ def _options(job: GitJob, attempt: str, notes: tuple[str, ...] = ()) -> Options:
         timeout=source.settings.timeout,
         git_attempt=attempt,
         git_notes=notes,
+        git_given=tuple(sorted(job.plan.connection.inputs.names())) if job.plan else (),
     )
     return Options(
         prune=source.settings.prune, with_registry_auth=True, logins=job.inputs.logins, release=release

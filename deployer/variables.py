@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import posixpath
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from compose import dotenv
+from compose.builds import in_order
 from compose.errors import ComposeErrors
 from compose.read import decode
 from deployer.loading import Stack
@@ -70,6 +73,52 @@ async def refusal(client: Client, stack: Stack) -> str:
         f"{revision.number}: store it with `pyswarm stack env set {stack.name} {lost[0]}=VALUE`, or pass --env-file. "
         f"To blank it on purpose, give it an empty value: `{lost[0]}=`"
     )
+
+
+async def overreach(client: Client, stack: Stack) -> str:
+    """Return an error message if another operator's variable may lead the deploy to this machine's files outside the
+    project, or reaches a build with access to its node. Otherwise return "".
+
+    The managers limit a deploy to its authors' rights (`manager.auth.authors`), but cannot see these two uses."""
+    project, sources = stack.project, stack.sources
+    if project is None or sources is None or not sources.stored_variables:
+        return ""
+    builds = list(in_order(stack.specs.builds))
+    paths = {
+        *(str(Path(sources.root, file.name)) for file in sources.files if file.name not in sources.env_files),
+        *project.relative_binds,
+        *(path for build in builds for path in (build.context, *build.additional_contexts.values())),
+        *(str(Path(build.context, build.dockerfile)) for build in builds),
+    }
+    outside = sorted(
+        path
+        for path in map(os.path.normpath, paths)
+        if Path(path).is_absolute() and not Path(path).is_relative_to(project.directory)
+    )
+    open_builds = [build for build in builds if build.ssh or build.network not in ("", "default", "none")]
+    if not outside and not open_builds:
+        return ""
+    operators = await client.variable_operators(stack.name)
+    for name in sorted(operators.keys() & set(sources.stored_variables)):
+        value = project.environment.get(name, "")
+        part = os.path.normpath(value).strip("./~")
+        uses = [
+            *(
+                f"may choose the path {path}, outside the project"
+                for path in outside
+                if ".." in value or part in path
+            ),
+            *(
+                f"may reach the build of {build.service}, which uses `ssh` or `network`"
+                for build in open_builds
+            ),
+        ]
+        if uses:
+            return (
+                f"stack {stack.name}: variable {name}, which {operators[name]} set, {uses[0]}. To approve that, an "
+                f"administrator sets it again with `pyswarm stack env set {stack.name} {name}=VALUE`"
+            )
+    return ""
 
 
 def _values_in(sources: StackSources) -> dict[str, str]:

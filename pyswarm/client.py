@@ -534,6 +534,10 @@ class Client:
         request = VariablesRequest(stack=stack, reveal=reveal)
         return (await self._stub.unary(methods.VARIABLES, request)).values
 
+    async def variable_operators(self, stack: str) -> Mapping[str, str]:
+        """Return the variables that other operators have set or removed, each with that operator's name."""
+        return (await self._stub.unary(methods.VARIABLES, VariablesRequest(stack=stack))).operators
+
     async def change_variables(
         self, stack: str, values: Mapping[str, str] | None = None, *, unset: Sequence[str] = ()
     ) -> None:

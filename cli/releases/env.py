@@ -82,7 +82,8 @@ async def unset(client: Client, stack: str, names: Sequence[str], everything: bo
     """Remove stored variables."""
     if bool(names) == everything:
         raise click.UsageError("either name the variables to remove, or pass --all")
-    await _change(client, stack, {}, names or sorted(await client.variables(stack)), deploy=deploy)
+    names = names or sorted({*await client.variables(stack), *await client.variable_operators(stack)})
+    await _change(client, stack, {}, names, deploy=deploy)
 
 
 async def _change(

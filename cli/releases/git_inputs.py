@@ -43,6 +43,15 @@ def with_kept_settings(settings: GitSettings, previous: GitSource | None) -> Git
     }
     if settings.files or kept.get("path", settings.path) != previous.settings.path:
         kept.pop("files", None)
+    by_admin = not previous.author_id or any(
+        author.grant.role == "admin" and "git connection" in author.inputs for author in previous.authors
+    )
+    chosen = sorted(kept.keys() - {"poll", "timeout"})
+    if chosen and settings.privileged and not (previous.settings.privileged or by_admin):
+        raise Invalid(
+            f"stack {previous.id}: --privileged does not keep the git settings that {previous.author} chose "
+            f"({', '.join(chosen)}): give them again, or first run `pyswarm stack git disconnect {previous.id}`"
+        )
     if kept:
         warn(f"note: stack {previous.id} keeps these git settings: {', '.join(kept)}")
     return replace(settings, **kept)

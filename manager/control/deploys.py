@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TypeVar
 
+from manager.auth import authors
 from manager.bundles.references import claim_bundles
 from manager.changes import stacks
 from manager.changes.factory import ObjectFactory
@@ -66,11 +67,14 @@ class DeployService:
     def _deploy(self, tx: Transaction, request: DeployRequest, peer: Peer) -> DeployResponse:
         access = self.permissions.access(tx.view, peer)
         access.authorize_stack(tx.view, request)
+        inputs = variables.inputs_of(tx.view, self.factory, request.stack)
+        access = authors.limited(tx.view, access, request, inputs)
         if request.release.git_attempt:
             return git_sources.deploy(tx, self.factory, request, access)
-        return git_sources.with_note(
-            tx.view, request.stack, deploys.deploy(tx, self.factory, request, access)
-        )
+        response = deploys.deploy(tx, self.factory, request, access)
+        if access.authors:
+            access.authorize(tx.view, tx.changes)
+        return git_sources.with_note(tx.view, request.stack, response)
 
     async def abandon_deploy(self, request: AbandonDeployRequest, peer: Peer) -> Empty:
         def abandon(tx: Transaction) -> None:

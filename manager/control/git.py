@@ -7,6 +7,7 @@ import secrets
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+from manager.auth import authors
 from manager.auth.rbac import access_of
 from manager.changes.factory import ObjectFactory
 from manager.control import variables
@@ -108,10 +109,14 @@ class GitService:
             access.need("admin", "give a repository access to the nodes")
         previous = view.get(GitSource, request.stack)
         stored = variables.inputs_of(view, self.factory, request.stack)
-        if previous and previous.settings.url != request.settings.url:
-            # An operator must not gain another user's logins for a repository of their own.
-            trusted = access.everything or access.user_id == previous.author_id
-            stored = stored if trusted else replace(stored, logins={})
+        recorded = authors.recorded(view, request.stack)
+        if previous and _chooses_files(request, previous):
+            kept = replace(stored, logins=authors.own_logins(recorded, access, stored))
+            stored, recorded = kept, authors.without(recorded, stored.names() - kept.names())
+        if previous:
+            recorded = authors.without(recorded, [f"git secret {previous.settings.secret}"])
+        given = request.inputs.names() | {"git connection"}
+        given |= {f"git secret {name}" for name in [request.settings.secret] if name}
         inputs = _merged(stored, request.inputs)
         _check_size(inputs)
         source = GitSource(
@@ -122,6 +127,7 @@ class GitService:
             inputs=self.factory.seal(to_bytes(inputs)),
             webhook_key=self._new_key(),
             requested=True,
+            authors=authors.credited(recorded, access, request.stack, given),
         )
         if previous is None or previous.settings.url != request.settings.url:
             return source
@@ -148,7 +154,8 @@ class GitService:
                 variables.detach(tx, self.factory, request.stack)
                 tx.delete(source)
             elif request.action == "deploy":
-                tx.put(replace(source, requested=True, trouble=""))
+                user = access_of(tx.view, peer, tx.now).name
+                tx.put(replace(source, requested=True, requested_by=user, trouble=""))
             elif not source.settings.follow:
                 raise Invalid(
                     f"stack {request.stack} does not follow its repository (new commits are not deployed "
@@ -189,6 +196,12 @@ class GitService:
 def _check(request: ConnectGitRequest) -> None:
     variables.check_stack_name(request.stack)
     check_settings(request.settings)
+
+
+def _chooses_files(request: ConnectGitRequest, previous: GitSource) -> bool:
+    """Return whether the request changes which files are deployed. An env file can stand in for a Compose file."""
+    old, new = ((s.url, s.ref, s.path, s.files, s.profiles) for s in (previous.settings, request.settings))
+    return old != new or bool(request.inputs.env_files)
 
 
 def _merged(stored: GitInputs, given: GitInputs) -> GitInputs:

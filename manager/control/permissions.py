@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from manager import query
-from manager.auth import reserved_secrets
+from manager.auth import authors, reserved_secrets
 from manager.auth.rbac import Access, access_of
 from manager.controller import Controller
 from manager.planner import Transaction
@@ -43,6 +43,7 @@ class Permissions:
             access.authorize(tx.view, tx.changes)
             if not access.everything:
                 reserved_secrets.record_operator(tx, access.name)
+            authors.credit_git_secrets(tx, access)
             return result
 
         return authorized

@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 
+from manager.auth import authors
 from manager.auth.rbac import Access, access_of
 from manager.changes.factory import ObjectFactory
 from manager.controller import Controller
@@ -38,8 +39,16 @@ class VariableService:
         def read(view: View) -> VariableValues:
             access = access_of(view, peer, self.clock.now())
             _require(access, "operator" if request.reveal else "viewer", "read", request.stack)
-            values = inputs_of(view, self.factory, request.stack).variables
-            return VariableValues(values=values if request.reveal else dict.fromkeys(values, ""))
+            inputs = inputs_of(view, self.factory, request.stack)
+            return VariableValues(
+                values=inputs.variables if request.reveal else dict.fromkeys(inputs.variables, ""),
+                operators={
+                    name: authors.display_name(author)
+                    for author in authors.operators(view, request.stack, inputs)
+                    if not author.user_id or author.user_id != access.user_id
+                    for name in authors.named((author,), "variable")
+                },
+            )
 
         return await self.controller.read_latest(read)
 
@@ -47,15 +56,20 @@ class VariableService:
         stack = request.stack
 
         def write(tx: Transaction) -> None:
-            _require(access_of(tx.view, peer, tx.now), "operator", "change", stack)
-            inputs = _changed(inputs_of(tx.view, self.factory, stack), request)
+            access = access_of(tx.view, peer, tx.now)
+            _require(access, "operator", "change", stack)
+            recorded = authors.recorded(tx.view, stack)
+            inputs = _changed(
+                inputs_of(tx.view, self.factory, stack), request, authors.named(recorded, "variable")
+            )
+            recorded = _credited(recorded, access, request)
             source = tx.view.get(GitSource, stack)
             if source is None:
-                _put_record(tx, self.factory, stack, inputs.variables)
+                _put_record(tx, self.factory, stack, inputs.variables, recorded)
             else:
-                sealed = self.factory.seal(to_bytes(inputs))
-                attach(tx, self.factory, replace(source, inputs=sealed, attempt="", preparing=""))
-            access_of(tx.view, peer, tx.now).check_quota(tx.view, tx.changes)
+                source = replace(source, inputs=self.factory.seal(to_bytes(inputs)), authors=recorded)
+                attach(tx, self.factory, replace(source, attempt="", preparing=""))
+            access.check_quota(tx.view, tx.changes)
 
         await self.controller.submit(write)
         self.check_repository(stack)  # a commit that was being built with the old values starts over
@@ -77,25 +91,37 @@ def inputs_of(view: View, factory: ObjectFactory, stack: str) -> GitInputs:
 def attach(tx: Transaction, factory: ObjectFactory, source: GitSource) -> None:
     """Store a git connection whose inputs hold all the stack's variables."""
     tx.put(source)
-    _put_record(tx, factory, source.id, {})
+    _put_record(tx, factory, source.id, {}, ())
 
 
 def detach(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
     """Save the variables of a git connection that this transaction is about to delete."""
-    if tx.view.get(GitSource, stack) is not None:
-        _put_record(tx, factory, stack, inputs_of(tx.view, factory, stack).variables)
+    if (source := tx.view.get(GitSource, stack)) is not None:
+        others = [name for each in source.authors for name in each.inputs if not name.startswith("variable ")]
+        values = inputs_of(tx.view, factory, stack).variables
+        _put_record(tx, factory, stack, values, authors.without(source.authors, others))
 
 
-def _put_record(tx: Transaction, factory: ObjectFactory, stack: str, values: Mapping[str, str]) -> None:
+def _put_record(
+    tx: Transaction, factory: ObjectFactory, stack: str, values: Mapping[str, str], recorded: authors.Authors
+) -> None:
     record = tx.view.get(StackVariables, stack)
-    if values:
+    if values or recorded:
         sealed = factory.seal(to_bytes(VariableValues(values=values)))
-        tx.put(replace(record or StackVariables(id=stack), values=sealed))
+        tx.put(replace(record or StackVariables(id=stack), values=sealed, authors=recorded))
     elif record is not None:
         tx.delete(record)
 
 
-def _changed(inputs: GitInputs, request: ChangeVariablesRequest) -> GitInputs:
+def _credited(recorded: authors.Authors, access: Access, request: ChangeVariablesRequest) -> authors.Authors:
+    """Record the change's author. A removal stays on record until an administrator sets or removes that variable."""
+    changed, removed = ([f"variable {name}" for name in names] for names in (request.values, request.unset))
+    if access.everything:
+        return authors.credited(authors.without(recorded, removed), access, request.stack, changed)
+    return authors.credited(recorded, access, request.stack, [*changed, *removed])
+
+
+def _changed(inputs: GitInputs, request: ChangeVariablesRequest, on_record: set[str]) -> GitInputs:
     check_stack_name(request.stack)
     for name, value in request.values.items():
         if not _NAME.fullmatch(name):
@@ -105,7 +131,7 @@ def _changed(inputs: GitInputs, request: ChangeVariablesRequest) -> GitInputs:
         if "\0" in value:
             raise Invalid(f"the value of {name} contains a NUL character: use a secret for binary data")
     unset = set(request.unset)
-    if unknown := sorted(unset - inputs.variables.keys()):
+    if unknown := sorted(unset - inputs.variables.keys() - on_record):
         raise NotFound(
             f"stack {request.stack} has no variable {', '.join(unknown)}: see `pyswarm stack env ls {request.stack}`"
         )

@@ -6,20 +6,23 @@ import hashlib
 import json
 from dataclasses import replace
 
+from manager.auth import authors
 from manager.auth.rbac import is_privileged, stack_of
+from manager.changes.factory import ObjectFactory
 from manager.state import View
-from pyswarm.api import NodeCommand
+from pyswarm.api import GitInputs, NodeCommand
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, BuildSubject, read
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.images.references import parse
 from pyswarm.objects import GitSource
+from pyswarm.transport.wire import from_bytes
 
 
-def confined(view: View, command: NodeCommand) -> NodeCommand:
+def confined(view: View, factory: ObjectFactory, command: NodeCommand) -> NodeCommand:
     """Rewrite an image build command to run in a sandbox, if the build is part of a deploy from git.
 
     Each stack has its own sandbox. Other builds are returned unchanged, and so are builds from a repository that was
-    connected with --privileged.
+    connected with --privileged, unless an operator has set one of its inputs.
 
     This handles only builds requested with administrator rights. `manager.auth.builds` sandboxes the builds of
     other users.
@@ -30,9 +33,17 @@ def confined(view: View, command: NodeCommand) -> NodeCommand:
     source = view.get(GitSource, stack)
     if source is None:
         raise Conflict(f"stack {stack} was disconnected from its repository")
-    if source.settings.privileged:
-        return command
     request = read(BuildImage, command.args)
+    if source.settings.privileged:
+        inputs = from_bytes(GitInputs, factory.unseal(source.inputs)) if source.inputs else GitInputs()
+        operators = authors.operators(view, stack, inputs)
+        if not operators:
+            return command
+        if request.privileged or request.network not in ("", "default", "none"):
+            raise PermissionDenied(
+                "a build with access to its node requires the admin role. "
+                + authors.explanation(stack, operators[0], inputs)
+            )
     if request.mirror:  # the client then sends an archive
         raise Invalid(
             "a build from a git repository runs in a sandbox, and needs its build context sent as an archive"

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from manager.auth.authors import InputDenied
 from manager.auth.rbac import Access, access_of
 from manager.changes.factory import ObjectFactory
 from manager.planner import Transaction
@@ -41,7 +42,7 @@ def idle(source: GitSource) -> GitSource:
     A running deploy is a child process, which may go on building images. If that process later submits the stack, the
     leader rejects the request.
     """
-    return replace(source, requested=False, attempt="", preparing="")
+    return replace(source, requested=False, requested_by="", attempt="", preparing="")
 
 
 def without_content(source: GitSource) -> GitSource:
@@ -88,6 +89,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, acce
     source = tx.view.get(GitSource, request.stack)
     if source is None or source.attempt != attempt:
         raise Conflict(f"stack {request.stack}: the deploy of this commit was cancelled")
+    tx.by = source.requested_by or access.name
     response = _deploy(tx, factory, request, access, privileged=source.settings.privileged)
     notes = tuple(line[:MAX_NOTE_LENGTH] for line in request.release.git_notes[:MAX_NOTES])
     number = response.stack_revision.number if response.stack_revision is not None else 0
@@ -113,8 +115,10 @@ def _deploy(
     if limited:
         access = replace(access, grants=(Grant(role="operator"),))
     try:
-        response = deploys.deploy(tx, factory, request, access)
+        response = deploys.deploy(tx, factory, request, access, author=tx.by)
         access.authorize(tx.view, tx.changes)
+    except InputDenied:
+        raise
     except PermissionDenied as error:
         hint = (
             ". To allow this, connect the repository with `pyswarm stack deploy --git URL --privileged`"

@@ -47,8 +47,10 @@ class _Staged:
     """The services whose `pre_deploy` command is due, in order."""
 
 
-def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, access: Access) -> DeployResponse:
-    """Deploy a stack, and record the deploy as a revision in the stack's history.
+def deploy(
+    tx: Transaction, factory: ObjectFactory, request: DeployRequest, access: Access, *, author: str = ""
+) -> DeployResponse:
+    """Deploy a stack, and record the deploy as a revision by `author`, or else by the caller.
 
     Some services may have `pre_deploy` commands that must run first. In that case the whole deploy is validated and
     authorized now, but the services change only after the commands have succeeded."""
@@ -68,6 +70,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, acce
     if request.dry_run:
         return staged.response
     revision = _new_revision(tx.view, factory, request, access, staged.content)
+    revision = replace(revision, author=author or revision.author)
     if (live := _repeated(factory, before, release, staged)) is not None:
         revision = _note_repetition(tx, live, revision, before)
     elif staged.commands:

@@ -30,6 +30,14 @@ class GitInputs(Message):
     edited: tuple[str, ...] = ()
     """The variables that `stack env` has set or removed. Their lines in those files may be out of date."""
 
+    def names(self) -> set[str]:
+        """Return the inputs' names, in the form of `InputAuthor.inputs`."""
+        return {
+            *(f"variable {name}" for name in self.variables),
+            *(f"registry login {host}" for host in self.logins),
+            *(f"env file {file.name}" for file in self.env_files),
+        }
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConnectGitRequest(Message):

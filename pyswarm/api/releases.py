@@ -83,6 +83,8 @@ class Release(Message):
     """`RevisionsResponse.start` from before the builds. Without it, the deploy starts when it is submitted."""
     build_node: str = ""
     """The id of the node on which the deploy built its images; "" if it built none."""
+    git_given: tuple[str, ...] = ()
+    """For the plan of a git connection: the `GitInputs.names` that the caller gave in place of the stored ones."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -18,6 +18,8 @@ class VariablesRequest(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VariableValues(Message):
     values: StrMap = field(default_factory=dict[str, str])
+    operators: StrMap = field(default_factory=dict[str, str])
+    """For each variable that an operator other than the caller has set or removed: that operator's name."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
+from pyswarm.objects.cluster import Grant
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.transport.message import Message, dataclass
 
@@ -211,6 +212,19 @@ class BrokenCommit(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class InputAuthor(Message):
+    """A user and the stored inputs of a stack that they were the last to set. See `manager.auth.authors`."""
+
+    name: str = ""
+    user_id: str = ""
+    grant: Grant = field(default_factory=Grant)
+    """The user's role for the stack at that time."""
+    inputs: tuple[str, ...] = ()
+    """Each input's kind and name: `variable NAME`, `env file PATH`, `registry login HOST`, `git secret NAME` or
+    `git connection`. A variable that an operator has removed stays in the list."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class GitSource(Message):
     """A stack's connection to a git repository. Its id is the stack's name. See `manager.git`."""
 
@@ -252,6 +266,9 @@ class GitSource(Message):
     """What the last deploy reported before its rollout: its Compose files, notices and relative binds."""
     cancellations: int = 0
     """How often a user has cancelled a fetch or build. The leader stops the running one when this changes."""
+    authors: tuple[InputAuthor, ...] = ()
+    requested_by: str = ""
+    """The user who asked for the requested deploy. The history names them in place of `author`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -262,6 +279,7 @@ class StackVariables(Message):
     meta: Meta = field(default_factory=Meta)
     values: bytes = b""
     """The `VariableValues`, encrypted."""
+    authors: tuple[InputAuthor, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
