@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from manager.state import View
-from pyswarm.docker.gotemplate import Template
+from pyswarm.docker.gotemplate.executor import Allowance, Template
 from pyswarm.docker.labels import stack_of
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
@@ -126,7 +126,7 @@ def _hostname(task: Task, node: Node) -> str:
     if "{{" not in text:
         return text
     try:
-        return Template(text).execute(task_context(task, node))
+        return Template(text).execute(task_context(task, node), Allowance())
     except Invalid:
         return ""
 

@@ -66,7 +66,10 @@ class Allowance:
         the budget is used up.
         """
         self._steps -= 1
-        self._characters -= sum(len(each) for each in values if isinstance(each, (str, list)))
+        for value in values:
+            self._characters -= _size(value)
+            if self._characters < 0:
+                break
         if self._steps < 0:
             raise TemplateError(
                 f"template: execution was stopped after {STEPS:,} evaluation steps: use fewer or shorter "
@@ -77,6 +80,15 @@ class Allowance:
                 f"template: execution was stopped after processing {LONGEST:,} characters: make the template "
                 "produce less text"
             )
+
+
+def _size(value: Value) -> int:
+    """Return the number of characters in a value. Each element of a list or map counts as 32 more, for its time."""
+    if isinstance(value, str):
+        return len(value)
+    if isinstance(value, Mapping):
+        return sum(32 + _size(key) + _size(each) for key, each in value.items())
+    return 32 * len(value) + sum(map(_size, value)) if isinstance(value, (list, tuple)) else 0
 
 
 class Template:
@@ -190,6 +202,7 @@ class _Executor:
 
     def _items(self, node: Branch, value: Value) -> Iterator[tuple[Value, Value]]:
         if isinstance(value, Mapping) and not isinstance(value, Struct):
+            self._step(list(value))  # the keys are sorted
             return iter(pairs(value))
         if isinstance(value, (list, tuple)):
             return iter(enumerate(value))
@@ -222,7 +235,7 @@ class _Executor:
         return value
 
     def _command(self, command: Command, final: Value, dot: Value, scope: Scope) -> Value:
-        self._step()
+        self._step(command.text)  # the work grows with the number of arguments and fields
         first, rest = command.args[0], command.args[1:]
         if isinstance(first, Function):
             return self._function(command, first, rest, final, dot, scope)
@@ -253,7 +266,7 @@ class _Executor:
         if isinstance(node, Field):
             value, names = dot, node.names
         elif isinstance(node, Variable):
-            value, names = _lookup(scope, node.name), node.names
+            value, names = self._variable(node, scope), node.names
         else:
             assert isinstance(node, Chain)
             if isinstance(node.base, Nil):
@@ -269,6 +282,12 @@ class _Executor:
                 self._fail(node, f"can't give argument to non-function {node.text}")
             return value
         return self._called(node, names[-1], self._field(node, value, names[-1]), given)
+
+    def _variable(self, node: Variable, scope: Scope) -> Value:
+        for name, value in reversed(scope):
+            if name == node.name:
+                return value
+        return self._fail(node, f"undefined variable: {node.name}")  # its declaration was not executed
 
     def _called(self, node: Node, name: str, value: Value, args: list[Value]) -> Value:
         if callable(value):
@@ -336,10 +355,6 @@ class _Executor:
             name = "and" if conjunction else "or"
             self._fail(node, f"wrong number of args for {name}: want at least 1 got 0")
         return value
-
-
-def _lookup(scope: Scope, name: str) -> Value:
-    return next(value for known, value in reversed(scope) if known == name)
 
 
 def _set(scope: Scope, name: str, value: Value, assign: bool) -> None:

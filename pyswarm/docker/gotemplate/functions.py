@@ -119,7 +119,7 @@ def _print(*values: Value) -> str:
     return out
 
 
-_VERB = re.compile(r"%([-+# 0]*)(\d+|\*)?(?:\.(\d+)?)?([a-zA-Z%])")
+_VERB = re.compile(r"%([-+# 0]*+)(\d+|\*)?(?:\.(\d+)?)?([a-zA-Z%])")
 
 
 def _printf(pattern: Value, *values: Value) -> str:
@@ -175,7 +175,7 @@ def _verb(verb: str, flags: str, precision: int | None, value: Value) -> str:
 
 def _integer(verb: str, flags: str, value: int) -> str:
     if verb == "c":
-        return chr(value)
+        return chr(value) if 0 <= value < 0xD800 or 0xDFFF < value <= 0x10FFFF else "\ufffd"
     if verb == "U":
         return f"U+{value:04X}"
     sign = "+" if "+" in flags else " " if " " in flags else ""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from typing import NoReturn
+from typing import NoReturn, TypeVar
 
 from pyswarm.docker.gotemplate.lexer import Lexer, Token
 from pyswarm.docker.gotemplate.tree import (
@@ -24,6 +24,10 @@ from pyswarm.docker.gotemplate.tree import (
     Text,
     Variable,
 )
+
+_N = TypeVar("_N", bound=Node)
+MAX_VARIABLES = 250
+"""The most variables in scope at once. Each use of a variable searches them."""
 
 
 class Parser:
@@ -145,17 +149,22 @@ class Parser:
         token = self._skip_space()
         if token.kind != "string":
             self.fail(f"unexpected {_shown(token)} in {context}")
-        self._next()
-        return _unquote(token.text)
+        return self._parse_token(token, Parser.string).value
+
+    def _body(self) -> tuple[list[Node], Node | None]:
+        """Parse the body of a named template, which sees neither the variables nor the loops around it."""
+        outer = self.variables, self.loops
+        self.variables, self.loops = ["$"], 0
+        body = self._list()
+        self.variables, self.loops = outer
+        return body
 
     def _define(self) -> None:
         name = self._name("define clause")
         self._close("define clause")
-        outer, self.variables = self.variables, ["$"]
-        body, stop = self._list()
+        body, stop = self._body()
         if stop is None or stop.text != "{{end}}":
             self.fail("unexpected {{else}} in define clause")
-        self.variables = outer
         self.templates[name] = body
 
     def _template(self, kind: str) -> Node:
@@ -168,10 +177,7 @@ class Parser:
         else:
             pipe = self._pipeline(context, "close")
         if kind == "block":
-            outer, self.variables = self.variables, ["$"]
-            body, _ = self._list()
-            self.variables = outer
-            self.templates[name] = body
+            self.templates[name], _ = self._body()
         shown = f'{{{{template "{name}"' + (f" {pipe.text}" if pipe else "") + "}}"
         return Call(pos, shown, name, pipe)
 
@@ -189,6 +195,8 @@ class Parser:
                 names = ", ".join(declared) + (" = " if assign else " := ") if declared else ""
                 pipe.text = names + " | ".join(command.text for command in pipe.commands)
                 self.variables.extend(name for name in declared if not assign)
+                if len(self.variables) > MAX_VARIABLES:
+                    self.fail(f"more than {MAX_VARIABLES} variables are in scope: reuse one with `=`")
                 return pipe
             if token.kind in ("=", "declare", ",", "|", "close", ")", "eof", "open"):
                 self.fail(f"unexpected {_shown(token)} in {context}")
@@ -262,8 +270,9 @@ class Parser:
     def _term(self) -> Node | None:
         token = self._peek()
         make = _TERMS.get(token.kind)
-        if make is None:
-            return None
+        return None if make is None else self._parse_token(token, make)
+
+    def _parse_token(self, token: Token, make: Callable[[Parser, Token], _N]) -> _N:
         self._next()
         try:
             return make(self, token)
@@ -296,7 +305,7 @@ class Parser:
         (character,) = _unquote(token.text)
         return Literal(token.pos, token.text, ord(character))
 
-    def string(self, token: Token) -> Node:
+    def string(self, token: Token) -> Literal:
         return Literal(token.pos, token.text, _unquote(token.text))
 
     def variable(self, token: Token) -> Node:
@@ -341,11 +350,12 @@ def _shown(token: Token) -> str:
 def _number(text: str) -> int | float:
     plain = text.replace("_", "")
     try:
-        if re.fullmatch(r"[+-]?0[0-7]+", plain):
-            return int(plain, 8)
-        return int(plain, 0)
+        number = int(plain, 8 if re.fullmatch(r"[+-]?0[0-7]+", plain) else 0)
     except ValueError:
         return float(plain)
+    if number.bit_length() > 64:
+        raise OverflowError
+    return number
 
 
 _ESCAPES = {"n": "\n", "t": "\t", "r": "\r", "a": "\a", "b": "\b", "f": "\f", "v": "\v"}
@@ -358,7 +368,10 @@ def _unquote(text: str) -> str:
     def replace(match: re.Match[str]) -> str:
         escape = match.group(1)
         if escape[0] in "xuU":
-            return chr(int(escape[1:], 16))
+            character = chr(int(escape[1:], 16))
+            if "\ud800" <= character <= "\udfff":  # Go refuses surrogates, and UTF-8 cannot hold them
+                raise ValueError
+            return character
         if escape[0].isdigit():
             return chr(int(escape, 8))
         return _ESCAPES.get(escape, escape)
