@@ -11,7 +11,6 @@ import contextlib
 import io
 import os
 import posixpath
-import re
 import signal
 import sys
 import tarfile
@@ -32,7 +31,7 @@ from cli.compose.session import ComposeCommand, Scope, in_project, note, specs_o
 from cli.compose.state import containers, desired_count, short_name, stage
 from cli.compose.wait import wait_until_started
 from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.images.dockerignore import excluded, ignored_by
+from pyswarm.images.dockerignore import Pattern, excluded, ignored_by
 from pyswarm.objects import Task
 
 if TYPE_CHECKING:
@@ -60,7 +59,7 @@ _TEMPORARY = (
 )
 """Temporary files that editors create next to the file being saved."""
 
-Patterns = Sequence[tuple[re.Pattern[str], bool]]
+Patterns = Sequence[tuple[Pattern, bool]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -8,6 +8,7 @@ import re
 from collections.abc import Mapping, Sequence
 from itertools import takewhile
 
+from pyswarm.images.budget import Budget
 from pyswarm.images.expansion import expand
 from pyswarm.images.instructions import Instruction, instructions
 
@@ -21,13 +22,15 @@ refers to each of them by its path in the archive, such as `.pyswarm-contexts/0`
 """
 
 
-def global_arguments(dockerfile: Sequence[Instruction], given: Mapping[str, str]) -> Mapping[str, str]:
+def global_arguments(
+    dockerfile: Sequence[Instruction], given: Mapping[str, str], budget: Budget
+) -> Mapping[str, str]:
     """Return the values of the arguments that are declared before the first FROM, and of all `given` ones."""
     values = dict(given)
     for each in takewhile(lambda each: each.keyword == "ARG", dockerfile):
         for name, equals, default in (word.partition("=") for word in each.words):
             if equals and name not in given:
-                values[name] = expand(default, values, each.escape)
+                values[name] = expand(default, values, each.escape, budget)
     return values
 
 
@@ -43,9 +46,9 @@ def sources(instruction: Instruction) -> Sequence[str]:
 
 def bases(dockerfile: str, arguments: Mapping[str, str]) -> Sequence[str]:
     """Return the images and stages that a Dockerfile reads from, with build arguments and their defaults expanded."""
-    parsed = list(instructions(dockerfile))
-    values = global_arguments(parsed, arguments)
-    return [expand(name, values, each.escape) for each in parsed for name in sources(each)]
+    parsed, budget = list(instructions(dockerfile)), Budget()
+    values = global_arguments(parsed, arguments, budget)
+    return [expand(name, values, each.escape, budget) for each in parsed for name in sources(each)]
 
 
 def mount_fields(text: str) -> dict[str, str]:

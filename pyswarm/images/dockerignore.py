@@ -9,8 +9,12 @@ from pathlib import Path
 
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import ignored
+from pyswarm.images.wildcards import join_with_wildcards
 
 DOCKERFILES = ("Containerfile", "Dockerfile", "dockerfile")
+_MAX_PATTERN = 4096
+_TOKEN = re.compile(r"\*\*/?|\[[^\]]*\]|.", re.DOTALL)
+_SLASH = re.compile("/")
 
 
 def ignore_file_of(context: Path, dockerfile: str) -> Path | None:
@@ -33,33 +37,68 @@ def dockerfile_text(context: Path, dockerfile: str) -> str:
     raise Invalid(f"Cannot locate specified Dockerfile: {dockerfile or 'Dockerfile'}")
 
 
-def ignored_by(lines: Sequence[str]) -> list[tuple[re.Pattern[str], bool]]:
-    """Parse a `.dockerignore` into (pattern, whether it is an exception) pairs. Later patterns win."""
-    return [(re.compile(_regex(pattern)), exception) for pattern, exception in ignored("\n".join(lines))]
+class Pattern:
+    """Matches a path or anything below it, without exponential backtracking. The syntax
+    is Go's filepath.Match, plus `**` for any number of directories. Raises Invalid for a malformed pattern."""
+
+    def __init__(self, text: str) -> None:
+        if len(text) > _MAX_PATTERN:
+            raise Invalid(f"the pattern {text[:40]!r}... is longer than {_MAX_PATTERN} characters")
+        wildcards, runs = [""], [""]
+        for token in _TOKEN.findall(text):
+            if token[0] == "*":
+                wildcards.append(token)
+                runs.append("")
+            else:
+                runs[-1] += _character(token, text)
+        runs[-1] += r"(?=/|\Z)"
+        self._steps = list(zip(wildcards, map(re.compile, runs), strict=True))
+        self._may_match = re.compile(join_with_wildcards(runs)).match
+        """Lets every wildcard match any text, which rejects most paths quickly."""
+
+    def match(self, path: str) -> bool:
+        if not self._may_match(path):
+            return False
+        ends = [0]
+        for wildcard, run in self._steps:
+            matches = (run.match(path, start) for start in _wildcard_ends(wildcard, path, ends))
+            if not (ends := [match.end() for match in matches if match]):
+                return False
+        return True
 
 
-def _regex(pattern: str) -> str:
-    """Translate a pattern into a regular expression that matches a path or anything below it. The syntax is Go's
-    filepath.Match, plus `**` for any number of directories."""
-    out, at = "", 0
-    while at < len(pattern):
-        char = pattern[at]
-        if pattern.startswith("**/", at):
-            out, at = out + "(?:.*/)?", at + 3
-            continue
-        if pattern.startswith("**", at):
-            out, at = out + ".*", at + 2
-            continue
-        if char == "[" and "]" in pattern[at + 1 :]:
-            end = pattern.index("]", at + 1)
-            out, at = out + pattern[at : end + 1].replace("[!", "[^"), end + 1
-            continue
-        out += "[^/]*" if char == "*" else "[^/]" if char == "?" else re.escape(char)
-        at += 1
-    return f"{out}(?:/.*)?\\Z"
+def _character(token: str, pattern: str) -> str:
+    """Return the regular expression for one character of a pattern: a literal, `?` or a class such as `[a-z]`."""
+    if len(token) == 1:
+        return "[^/]" if token == "?" else re.escape(token)
+    try:
+        return re.compile(token.replace("[!", "[^")).pattern
+    except re.error as error:
+        raise Invalid(
+            f"the pattern {pattern!r} has an invalid character class {token}: {error.msg}"
+        ) from None
 
 
-def excluded(path: str, patterns: Sequence[tuple[re.Pattern[str], bool]]) -> bool:
+def _wildcard_ends(wildcard: str, path: str, starts: Sequence[int]) -> Iterator[int]:
+    """Yield the positions at which a wildcard can end if it begins at one of `starts`. Both are in ascending order."""
+    if wildcard == "*":
+        end = -1
+        for start in starts:
+            if start > end:
+                end = f"{path}/".index("/", start)
+                yield from range(start, end + 1)
+    elif wildcard == "**/":
+        yield from sorted({*starts, *(slash.end() for slash in _SLASH.finditer(path, starts[0]))})
+    else:
+        yield from range(starts[0], len(path) + 1) if wildcard else starts
+
+
+def ignored_by(lines: Sequence[str]) -> list[tuple[Pattern, bool]]:
+    """Parse a `.dockerignore` into (pattern, whether it is an exception) pairs. Later patterns win. Raises Invalid."""
+    return [(Pattern(pattern), exception) for pattern, exception in ignored("\n".join(lines))]
+
+
+def excluded(path: str, patterns: Sequence[tuple[Pattern, bool]]) -> bool:
     """Return whether a path, relative to the context, is excluded."""
     out = False
     for pattern, exception in patterns:

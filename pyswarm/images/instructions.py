@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from pyswarm.errors import Invalid
 
+MAX_DOCKERFILE = 1024 * 1024
+"""The most characters in a Dockerfile."""
+_FLAG = re.compile(r"\s*(--\S+)")
+_HALF_PAIR = re.compile("[\ud800-\udc7f\udd00-\udfff]")
+"""The surrogates that do not stand for a byte of a file which is not UTF-8."""
 _LINE = re.compile(r"[^\n]*\n|[^\n]+")
 _ESCAPE = re.compile(r"#\s*escape\s*=\s*([\\`])\s*\Z", re.IGNORECASE)
 _DIRECTIVE = re.compile(r"#\s*\w+\s*=")
@@ -62,6 +69,10 @@ class Instruction:
 
 def instructions(text: str) -> Iterator[Instruction]:
     """Yield a Dockerfile's instructions. Raises Invalid for an unknown one and for an unterminated here-document."""
+    if len(text) > MAX_DOCKERFILE:
+        raise Invalid(
+            "the Dockerfile is larger than 1 MiB: move its here-documents into files, and COPY those"
+        )
     lines = enumerate(_LINE.findall(text.removeprefix("\ufeff")), 1)
     following = (line for _, line in lines)
     escape, directives = "\\", True
@@ -109,7 +120,17 @@ def _document(start: re.Match[str], lines: Iterator[str]) -> Document:
 
 def _split_flags(rest: str) -> tuple[list[str], str]:
     flags: list[str] = []
-    while found := re.match(r"\s*(--\S+)", rest):
+    at = 0
+    while found := _FLAG.match(rest, at):
         flags.append(found[1])
-        rest = rest[found.end() :]
-    return flags, rest.strip()
+        at = found.end()
+    return flags, rest[at:].strip()
+
+
+def exec_form(text: str) -> Sequence[str] | None:
+    """Return the words of an instruction in exec form; None for one in shell form."""
+    with suppress(ValueError, RecursionError):
+        if text.startswith("["):
+            # Go's JSON decoder replaces an escape that is half of a surrogate pair.
+            return [_HALF_PAIR.sub("\ufffd", str(word)) for word in json.loads(text)]
+    return None

@@ -18,7 +18,7 @@ from node_agent.images.builds.dockerfile.inputs import WILDCARD, CopyOptions
 from node_agent.images.builds.dockerfile.modes import apply_mode
 from node_agent.storage.confined import path_in_root
 from pyswarm.errors import Invalid
-from pyswarm.images.dockerignore import excluded, ignored_by
+from pyswarm.images.dockerignore import Pattern, excluded, ignored_by
 
 Layout = Mapping[PurePosixPath, Path]
 """Source files by their path in the copy. A directory comes before its contents."""
@@ -149,7 +149,7 @@ class SourceTree:
         return sorted(filter(self._is_visible, path.iterdir())) if path and _is_directory(path) else ()
 
     def _walk(
-        self, top: Path, include: str, exclude: Sequence[tuple[re.Pattern[str], bool]]
+        self, top: Path, include: str, exclude: Sequence[tuple[Pattern, bool]]
     ) -> Iterator[tuple[PurePosixPath, Path]]:
         """Yield the files below `top` that match `include` (if any) but not `exclude`, after their parents."""
         wanted = ignored_by([f"/{include}"])

@@ -11,14 +11,13 @@ import posixpath
 import re
 import shlex
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 
 from node_agent.images.builds.dockerfile.output import CONTEXT
 from node_agent.images.builds.dockerfile.stage import Stage, short_digest
 from pyswarm.docker.units import parse_size
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import mount_fields
-from pyswarm.images.instructions import HEREDOC, Instruction
+from pyswarm.images.instructions import HEREDOC, Instruction, exec_form
 
 Source = Callable[[Mapping[str, str]], tuple[Mapping[str, str], str]]
 """Resolves a `RUN --mount=type=bind`. It takes the mount's fields, and returns those that must change for buildah and a
@@ -94,9 +93,8 @@ def _eval(script: str) -> str:
 
 def _with_prelude(prelude: str, command: str) -> str:
     """Put shell commands before a command in shell or exec form."""
-    if prelude and command.startswith("["):
-        with suppress(ValueError):
-            return json.dumps(["/bin/sh", "-c", f'{prelude}exec "$@"', "sh", *json.loads(command)])
+    if prelude and (words := exec_form(command)) is not None:
+        return json.dumps(["/bin/sh", "-c", f'{prelude}exec "$@"', "sh", *words])
     return prelude + command
 
 

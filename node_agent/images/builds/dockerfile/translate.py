@@ -12,7 +12,6 @@ import json
 import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from itertools import zip_longest
 from typing import Literal
@@ -38,12 +37,14 @@ from node_agent.images.builds.dockerfile.run import add_file, one_line_script, t
 from node_agent.images.builds.dockerfile.stage import Stage, short_digest
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
+from pyswarm.images.budget import Budget
 from pyswarm.images.dockerfiles import global_arguments, sources
 from pyswarm.images.expansion import expand, expand_document
-from pyswarm.images.instructions import HEREDOC, Instruction, instructions
+from pyswarm.images.instructions import HEREDOC, Instruction, exec_form, instructions
 
 _PORTS = re.compile(r"(\d{1,5})(?:-(\d{1,5}))?(/\w+)?")
 _GIT_URL = re.compile(r"git@[^/]+:|(git|ssh)://|https?://[^#]*\.git(#|\Z)")
+MAX_STAGES = 1000
 _NEWLINE = "PYSWARM_NEWLINE"
 _SCRIPT_SHOWN = 60
 """How many characters of a here-document are shown with its step."""
@@ -81,7 +82,8 @@ class _Translator:
         self._platform = next(iter(request.platforms), node)
         automatic = {**_platform_arguments("BUILD", node), **_platform_arguments("TARGET", self._platform)}
         self._arguments = {**automatic, **request.args}
-        self._globals = global_arguments(parsed, self._arguments)
+        self._budget = Budget()
+        self._globals = global_arguments(parsed, self._arguments, self._budget)
         self._blocks = _split(parsed)
         self._names = [_stage_name(block[0], number) for number, block in enumerate(self._blocks)]
         self._needed: set[int] = set()
@@ -109,17 +111,21 @@ class _Translator:
         self._mark_needed(target)
         for number, (start, *body) in enumerate(self._blocks[: target + 1]):
             if number not in self._needed:  # an empty stage keeps the numbering
-                self.stages.append(Stage(name=str(number), steps=[Step("FROM scratch")]))
+                self.stages.append(Stage(name=str(number), budget=self._budget, steps=[Step("FROM scratch")]))
                 continue
             stage = self._start_stage(start, self._names[number])
             triggers, stage.triggers = stage.triggers, []
             todo = [*(replace(each, onbuild=False) for each in triggers), *body]
             for instruction, following in zip(todo, [*todo[1:], None], strict=False):
                 stage.escape = instruction.escape
+                # An inherited trigger is translated once for each stage, and RUN looks at every argument.
+                written = len(instruction.text) + sum(len(each.text) for each in instruction.documents)
+                self._budget.spend(written + len(stage.arguments))
                 if instruction.onbuild:
                     stage.triggers.append(instruction)
                 else:
                     lines = list(self._translate(instruction, stage, following))
+                    self._budget.spend(sum(map(len, lines)))
                     stage.steps += [
                         Step(*pair)
                         for pair in zip_longest(lines, [_summary(instruction)][: len(lines)], fillvalue="")
@@ -134,6 +140,7 @@ class _Translator:
         """
         if name in self._request.additional_contexts:
             return None
+        self._budget.spend(before)
         return next((n for n in range(before) if name.lower() in (self._names[n], str(n))), None)
 
     def _mark_needed(self, target: int) -> None:
@@ -144,19 +151,22 @@ class _Translator:
                     if (
                         "$" in name and instruction.keyword != "FROM"
                     ):  # known only once the stage is translated
+                        self._budget.spend(number)
                         self._needed.update(range(number))
-                    elif (
-                        found := self._find(expand(name, self._globals, instruction.escape), number)
-                    ) is not None:
+                    elif (found := self._find(self._expand(name, instruction), number)) is not None:
                         self._needed.add(found)
 
+    def _expand(self, word: str, instruction: Instruction) -> str:
+        """Expand a word with the arguments that are declared before the first FROM."""
+        return expand(word, self._globals, instruction.escape, self._budget)
+
     def _start_stage(self, start: Instruction, name: str) -> Stage:
-        base = expand(start.words[0], self._globals, start.escape)
+        base = self._expand(start.words[0], start)
         if not base:
             raise Invalid(
                 f"{start.text}: the base image's name is empty: set the build argument that it uses"
             )
-        flags = [expand(flag, self._globals, start.escape) for flag in start.flags]
+        flags = [self._expand(flag, start) for flag in start.flags]
         platforms = [flag.removeprefix("--platform=") for flag in flags if flag.startswith("--platform=")]
         if len(platforms) < len(flags):
             raise Invalid(f"{start.text}: FROM only supports the --platform flag")
@@ -166,7 +176,7 @@ class _Translator:
             stage, reference = self.stages[parent].child(name), stage_name(parent)
         else:
             image = BaseImage() if base == "scratch" else self._image(base, platform, self._base_use)
-            stage, reference = Stage.from_image(name, image), image.id
+            stage, reference = Stage.from_image(name, image, self._budget), image.id
         stage.steps.append(Step(f"FROM {reference} AS {stage_name(len(self.stages))}", start.text))
         if self._platform != self._node and parent is None:  # the cache does not tell platforms apart
             stage.steps.append(Step(f"ARG {_identifier(self._platform)}=1"))
@@ -261,14 +271,15 @@ class _Translator:
             case "VOLUME":
                 stage.volumes += map(stage.expand, _paths(instruction))
             case "EXPOSE":
-                ports = [port for word in stage.expand(instruction.rest).split() for port in _each_port(word)]
+                words = stage.expand(instruction.rest).split()
+                ports = [port for word in words for port in _each_port(word, self._budget)]
                 stage.ports += ports
                 if ports and not self._ports_last:
                     yield f"EXPOSE {' '.join(ports)}"
             case "SHELL":
-                stage.shell = _json_list(instruction.rest) or ()
+                stage.shell = exec_form(instruction.rest) or ()
                 yield instruction.text
-            case "CMD" | "ENTRYPOINT" if stage.shell and _json_list(instruction.rest) is None:
+            case "CMD" | "ENTRYPOINT" if stage.shell and exec_form(instruction.rest) is None:
                 # buildah uses SHELL only for RUN
                 yield f"{instruction.keyword} {json.dumps([*stage.shell, instruction.rest])}"
             case "HEALTHCHECK":
@@ -288,6 +299,7 @@ class _Translator:
         return line
 
     def _declare(self, stage: Stage, name: str, value: str) -> str:
+        self._budget.spend(len(name))
         if name in self._arguments:
             self.passed[name] = value
             return f"ARG {name}"
@@ -326,7 +338,7 @@ class _Translator:
             yield _copy_line(instruction.keyword, flags, paths, stage)
         if instruction.documents:
             texts = [
-                (d.name, expand_document(d.text, stage.variables) if d.expand else d.text)
+                (d.name, expand_document(d.text, stage.variables, self._budget) if d.expand else d.text)
                 for d in instruction.documents
             ]
             mode = (
@@ -386,6 +398,8 @@ def _split(parsed: Sequence[Instruction]) -> Sequence[Sequence[Instruction]]:
             raise Invalid(f"{instruction.text}: only ARG may come before the Dockerfile's first FROM")
     if not blocks:
         raise Invalid("the Dockerfile cannot be empty: it needs a FROM instruction")
+    if len(blocks) > MAX_STAGES:
+        raise Invalid(f"the Dockerfile has more than {MAX_STAGES} stages: split it")
     return blocks
 
 
@@ -452,31 +466,24 @@ def _pairs(stage: Stage, pairs: Sequence[tuple[str, str]]) -> str:
     return " ".join(f"{stage.quote(key)}={stage.quote(value)}" for key, value in pairs)
 
 
-def _json_list(text: str) -> Sequence[str] | None:
-    """Return the words of an instruction in exec form; None for one in shell form."""
-    with suppress(ValueError):
-        if text.startswith("["):
-            return [str(word) for word in json.loads(text)]
-    return None
-
-
 def _paths(instruction: Instruction) -> Sequence[str]:
-    return _json_list(instruction.arguments) or instruction.words
+    return exec_form(instruction.arguments) or instruction.words
 
 
 def _copy_line(keyword: str, flags: Sequence[str], paths: Sequence[str], stage: Stage) -> str:
+    stage.budget.spend(sum(map(len, flags)))
     quoted = [stage.quote(path) for path in paths]
     return " ".join((keyword, *flags, " ".join(paths) if quoted == paths else json.dumps(quoted)))
 
 
-def _each_port(word: str) -> Sequence[str]:
+def _each_port(word: str, budget: Budget) -> Sequence[str]:
     """Expand a port range in EXPOSE into single ports, because buildah would treat the whole range as one port."""
     found = _PORTS.fullmatch(word.rpartition(":")[2])
     if found is None or not int(found[1]) <= int(found[2] or found[1]) <= 65535:
         raise Invalid(f"EXPOSE {word}: write PORT or FIRST-LAST, optionally with /tcp, /udp or /sctp")
-    return [
-        f"{port}{(found[3] or '').lower()}" for port in range(int(found[1]), int(found[2] or found[1]) + 1)
-    ]
+    ports, protocol = range(int(found[1]), int(found[2] or found[1]) + 1), (found[3] or "").lower()
+    budget.spend(len(ports) * (32 + len(protocol)))  # each port is a string of its own
+    return [f"{port}{protocol}" for port in ports]
 
 
 def _trigger(instruction: Instruction) -> str:
