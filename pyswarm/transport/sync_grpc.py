@@ -15,6 +15,8 @@ from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import unquote
 
+from google.protobuf.message import DecodeError
+
 from pyswarm.api.methods import Duplex, Method, RequestT, ResponseT, ServerStream, Unary, resolve
 from pyswarm.errors import DEADLINE_EXCEEDED, Unavailable, Unreachable, of_status
 from pyswarm.transport import error_metadata, wire
@@ -23,6 +25,9 @@ T = TypeVar("T")
 
 LARGEST_REQUEST = 48 * 1024
 """The maximum size of a request in bytes. A server accepts 64 KiB before flow control is needed."""
+_LARGEST_RESPONSE = 32 * 1024 * 1024
+"""The maximum size of one message in bytes, as in `rpc.MAX_MESSAGE`."""
+_LARGEST_HEADERS = 64 * 1024
 _FRAME = 16 * 1024
 _DATA, _HEADERS, _RESET, _SETTINGS, _PING, _GOAWAY, _CONTINUATION = 0, 1, 3, 4, 6, 7, 9
 _END_STREAM, _ACK, _END_HEADERS, _PADDED, _PRIORITY = 0x1, 0x1, 0x4, 0x8, 0x20
@@ -106,6 +111,8 @@ class LocalStub:
                     self._idle.append(connection)
                 else:
                     connection.close()
+        except DecodeError as error:
+            raise NotUnderstood(f"the manager's response is malformed: {error}") from None
         except TimeoutError:
             raise of_status(DEADLINE_EXCEEDED, "") from None
         except OSError as error:
@@ -143,20 +150,22 @@ class _Connection:
         self._stream, self.sent, self.finished = self._stream + 2, self.sent + len(data), False
         self._socket.settimeout(timeout)
         self._socket.sendall((_preface() if self._stream == 1 else b"") + _request(self._stream, path, data))
-        body, block, stream_ended = b"", b"", False
+        body, block, stream_ended = bytearray(), b"", False
         while len(head := self._file.read(9)) == 9:
             kind, flags = head[3], head[4]
             data = self._file.read(int.from_bytes(head[:3], "big"))
             if int.from_bytes(head[5:], "big") not in (0, self._stream):
                 continue  # the rest of an earlier call
             if kind == _DATA:
-                messages, body = _split(body + _unpadded(data, flags))
-                yield from messages
+                body += _unpadded(data, flags)
+                yield from _take_messages(body)
             elif kind in (_HEADERS, _CONTINUATION):
                 if kind == _HEADERS:
                     stream_ended = bool(flags & _END_STREAM)
                     data = _unpadded(data, flags)[5 if flags & _PRIORITY else 0 :]
                 block += data
+                if len(block) > _LARGEST_HEADERS:
+                    raise NotUnderstood("the manager's response has too many HTTP/2 headers")
                 if flags & _END_HEADERS:
                     if stream_ended:
                         self.finished = True
@@ -198,26 +207,33 @@ def _text(text: str) -> bytes:
     return bytes((len(text),)) + text.encode()
 
 
-def _split(body: bytes) -> tuple[list[bytes], bytes]:
-    """Split the data received so far into complete messages and the remainder."""
-    found: list[bytes] = []
-    while len(body) >= 5 and len(body) >= (end := 5 + int.from_bytes(body[1:5], "big")):
+def _take_messages(body: bytearray) -> Iterator[bytes]:
+    """Yield the complete messages of the data received so far, and remove them from it."""
+    while len(body) >= 5:
+        size = int.from_bytes(body[1:5], "big")
+        if size > _LARGEST_RESPONSE:
+            raise NotUnderstood(f"the response has a message of {size} bytes, which is too large")
+        if len(body) < 5 + size:
+            return
         if body[0]:
             raise NotUnderstood(
                 "the response has a compressed gRPC message, which this client does not support"
             )
-        found.append(body[5:end])
-        body = body[end:]
-    return found, body
+        yield bytes(body[5 : 5 + size])
+        del body[: 5 + size]
 
 
 def _unpadded(data: bytes, flags: int) -> bytes:
-    return data[1 : len(data) - data[0]] if flags & _PADDED else data
+    if not flags & _PADDED:
+        return data
+    if not data or data[0] >= len(data):
+        raise NotUnderstood("the manager's response has an HTTP/2 frame that is shorter than its padding")
+    return data[1 : len(data) - data[0]]
 
 
 def _check(trailers: dict[str, str]) -> None:
     status = trailers.get("grpc-status", "")
-    if not status.isdecimal():
+    if not status.isdecimal() or len(status) > 10:
         raise NotUnderstood(f"the response has no gRPC status: {trailers}")
     if int(status):
         raise error_metadata.decode(int(status), unquote(trailers.get("grpc-message", "")), trailers)
@@ -265,13 +281,12 @@ def _number(block: bytes, at: int, bits: int) -> tuple[int, int]:
     at += 1
     if value < prefix_max:
         return value, at
-    shift = 0
-    while True:
+    for shift in range(0, 35, 7):
         value += (block[at] & 0x7F) << shift
-        shift += 7
         at += 1
         if not block[at - 1] & 0x80:
             return value, at
+    raise NotUnderstood("the manager's response has HTTP/2 headers with a number that is too large")
 
 
 def _string(block: bytes, at: int) -> tuple[str, int]:

@@ -9,6 +9,7 @@ The library cronsim (2.9) is not used, because within a repeated hour it returns
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, tzinfo
 from functools import lru_cache
@@ -30,6 +31,8 @@ MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", 
 DAYS = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
 HORIZON = timedelta(days=9 * 366)
 """How far ahead to search for the next time. The longest gap, between two leap days, is 8 years."""
+_MAX_ZONE_NAME = 100
+"""`zoneinfo` recurses once for each directory in a name that it does not find."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,12 +159,12 @@ def parse(text: str, time_zone: str = "") -> Schedule:
 def _zone(name: str) -> tzinfo:
     if not name or name.upper() == "UTC":
         return UTC
-    try:
-        return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
-        raise Invalid(
-            f"time zone {name!r} is not known: use a name such as Europe/Berlin (from the package tzdata)"
-        ) from None
+    if len(name) <= _MAX_ZONE_NAME:
+        with suppress(ZoneInfoNotFoundError, ValueError, OSError):
+            return ZoneInfo(name)
+    raise Invalid(
+        f"time zone {name!r} is not known: use a name such as Europe/Berlin (from the package tzdata)"
+    )
 
 
 def _every(text: str, span: str) -> float:
@@ -198,6 +201,6 @@ def _number(text: str, word: str, spec: _Field, low: int, high: int) -> int:
     lower = word.lower()
     if lower in spec.names:
         return spec.names.index(lower) + spec.first_name
-    if not word.isdecimal() or not low <= int(word) <= high:
+    if not word.isdecimal() or len(word) > 20 or not low <= int(word) <= high:
         raise Invalid(f"schedule {text!r}: {spec.name} {word!r} is not from {low} to {high}")
     return int(word)
