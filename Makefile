@@ -188,6 +188,13 @@ sim: .venv/installed-dev ## Simulate clusters and releases under random commands
 	$(BIN)/python -m tests.sim.stacks --seeds $(or $(SEEDS),2000)
 	$(BIN)/python -m tests.sim.releases --seeds $(or $(SEEDS),2000)
 
+.venv/installed-fuzz: .venv/installed
+	@$(BIN)/python -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[fuzz]'
+	@touch $@
+
+fuzz: .venv/installed-fuzz ## Fuzz each parser for three minutes (ARGS="cron dns --seconds 60")
+	$(BIN)/python -m tests.fuzz $(ARGS)
+
 # Check that no request to a domain fails while services and nodes change (FOR=10m; as root)
 test-ingress: deps-dev .venv/installed-dev
 	PYSWARM_TRAFFIC_FOR=$(or $(FOR),10m) $(BIN)/python -m pytest -s tests/e2e/test_ingress.py -k no_request_fails

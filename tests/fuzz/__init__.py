@@ -1,0 +1,1 @@
+"""Fuzzing of the parsers, and the inputs that it found."""
