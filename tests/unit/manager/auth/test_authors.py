@@ -16,16 +16,19 @@ from pyswarm.api import (
     GitInputs,
     SaveUserRequest,
     SourceFile,
+    VariableValues,
 )
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox
 from pyswarm.client import Client
 from pyswarm.errors import PermissionDenied
-from pyswarm.objects import GitSettings, Grant, StackVariables
+from pyswarm.objects import GitSettings, Grant, InputAuthor, StackVariables
 from pyswarm.specs import STACK_LABEL, SecretSpec
 from pyswarm.transport.rpc import Peer
+from pyswarm.transport.wire import to_bytes
 from tests.unit.leader_parts import call, eventually, part
 from tests.unit.manager.git.test_git_deploys import connect, manager, repository, source  # noqa: F401
 from tests.unit.stack_releases import history, pinned, project, service, specs, write  # noqa: F401
+from tests.unit.web_client import web_client_over
 
 # ruff: noqa: F811
 
@@ -216,3 +219,25 @@ def test_privileged_does_not_keep_an_operators_settings(manager, repository):
     repository.push("First", {"a": ""})
     connect_as(manager, operator(manager), GitSettings(url=repository.url, follow=True, path="mine"))
     assert "that ann chose (path)" in connect(manager, repository, "--privileged", "--detach", code=1).stderr
+
+
+@pytest.mark.needs("git")
+def test_an_operators_env_file_limits_a_plan_until_an_administrator_gives_it_again(
+    manager, repository, project
+):
+    agent = service(cap_add=["SYS_ADMIN"], env_file="agent.env")
+    repository.push("First", {"compose.yml": json.dumps({"services": {"agent": agent}})})
+    files = (SourceFile(name="agent.env", data=b"A=ann\n"),)
+    connect_as(manager, operator(manager), GitSettings(url=repository.url), env_files=files)
+    plan = ("stack", "plan", "--git", repository.url, "--privileged", "shop")
+    assert "env file agent.env" in manager(*plan, code=None).output
+    (project / "agent.env").write_text("A=admin\n")
+    assert "rights of" not in manager(*plan, "--env-file", "agent.env").output
+
+
+async def test_the_web_ui_applies_the_same_limit(tmp_path):
+    ann = InputAuthor(name="ann", grant=Grant(role="operator", stack="shop"), inputs=("variable DIRECTORY",))
+    values = to_bytes(VariableValues(values={"DIRECTORY": "/other"}))
+    async with web_client_over(tmp_path, StackVariables(id="shop", values=values, authors=(ann,))) as ui:
+        body = {"stack": "shop", "files": {"compose.yml": json.dumps({"services": {"agent": AGENT}})}}
+        assert "rights of ann" in str(await ui("POST", "/api/compose/deploy", body, status=403))
