@@ -9,6 +9,7 @@ from collections.abc import Generator, Iterator, Mapping
 from pathlib import Path
 
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.host import listed_files
 from pyswarm.remote.node_client import CHUNK
 
 
@@ -41,10 +42,12 @@ def _entries(headers: tarfile.TarFile, path: Path, name: str, versions: dict[str
     header = headers.gettarinfo(path, name)
     yield header.tobuf(tarfile.PAX_FORMAT)
     if header.isdir():
-        for child in sorted(path.iterdir()):
-            yield from _entries(headers, child, f"{name}/{child.name}", versions)
+        with listed_files.scandir(path) as entries:
+            children = sorted(entry.name for entry in entries)
+        for child in children:
+            yield from _entries(headers, path / child, f"{name}/{child}", versions)
     elif header.isreg():
-        with path.open("rb") as file:
+        with listed_files.open_file(path) as file:
             while remaining := header.size - file.tell():
                 if not (data := file.read(min(remaining, CHUNK))):
                     raise _changed(str(path))

@@ -16,12 +16,14 @@ from pyswarm.api import BundleChunk, UploadBundleRequest
 from pyswarm.bundle_format import BLOCK, Part, bundle_id, check_name, chunk_id, digest_of, encode, split
 from pyswarm.bundles import exceeded_limit
 from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.host import listed_files
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
 Source = Path | bytes | None
-"""An entry on disk, which is neither followed nor searched; a file's content; or an empty directory."""
+"""An entry on disk, which is neither followed nor searched, and whose parents are no symlinks; a file's content; or an
+empty directory."""
 _BATCH_BYTES = 2 << 20
 
 
@@ -154,7 +156,7 @@ def _file_parts(name: str, mode: int, size: int, digests: Sequence[str]) -> list
 
 def _hash_blocks(path: str, status: os.stat_result) -> str:
     size = status.st_size
-    with open(path, "rb") as file:
+    with listed_files.open_file(path) as file:
         return " ".join(digest_of(file.read(min(BLOCK, size - offset))) for offset in _offsets(size))
 
 
@@ -162,7 +164,7 @@ def _read(source: Source, part: Part) -> bytes:
     if not isinstance(source, Path):
         return (source or b"")[part.offset : part.offset + part.size]
     try:
-        with source.open("rb", buffering=0) as file:
+        with listed_files.open_file(source) as file:
             block = os.pread(file.fileno(), part.size, part.offset)
     except OSError as error:
         raise _unreadable(error) from error

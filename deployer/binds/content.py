@@ -16,6 +16,7 @@ from deployer.checkout import Checkout
 from pyswarm.api import KEPT_SECRET
 from pyswarm.bundles import MAX_FILES
 from pyswarm.errors import Invalid
+from pyswarm.host import listed_files
 from pyswarm.host.path_status import PLACEHOLDERS
 
 _SERVER_FILES = frozenset(
@@ -148,12 +149,13 @@ def _walk(top: str, without: Collection[str], closed: Collection[str]) -> Iterat
     while pending:
         yield (current := pending.pop())
         if current[1] and current[0] not in closed:
-            with os.scandir(current[0]) as entries:
+            with listed_files.scandir(current[0]) as entries:
                 for entry in sorted(entries, key=lambda entry: entry.name, reverse=True):
                     is_directory = entry.is_dir(follow_symlinks=False)
                     regular = is_directory or entry.is_symlink() or entry.is_file()
-                    if regular and entry.name != ".git" and not (is_directory and entry.path in without):
-                        pending.append((entry.path, is_directory))
+                    path = f"{current[0].rstrip('/')}/{entry.name}"
+                    if regular and entry.name != ".git" and not (is_directory and path in without):
+                        pending.append((path, is_directory))
 
 
 def _is_database(name: str, may_be_data: bool) -> bool:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import IO
 
 from pyswarm.errors import Invalid
+from pyswarm.host.listed_files import add_to_archive
 from pyswarm.images.dockerignore import ignore_file_of, included
 from pyswarm.remote.node_client import CHUNK
 
@@ -38,16 +39,18 @@ def pack(
     additional contexts as (folder in the archive, path on disk).
     """
     require_directories(context, extra_contexts)
+    context = context.resolve()
     file = tempfile.TemporaryFile()  # noqa: SIM115 - the caller closes it
     try:
         with tarfile.open(fileobj=file, mode="w", format=tarfile.PAX_FORMAT) as tar:
             for path in members(context, dockerfile):
-                tar.add(path, arcname=path.relative_to(context).as_posix(), recursive=False)
+                add_to_archive(tar, path, path.relative_to(context).as_posix())
             if extra is not None:
                 tar.add(extra, arcname=dockerfile)
-            for folder, source in extra_contexts:
+            for folder, given in extra_contexts:
+                source = given.resolve()
                 for path in (source, *members(source, "")):
-                    tar.add(path, arcname=(folder / path.relative_to(source)).as_posix(), recursive=False)
+                    add_to_archive(tar, path, (folder / path.relative_to(source)).as_posix())
         file.seek(0)
     except BaseException:
         file.close()

@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from pyswarm.errors import Invalid
-from pyswarm.host import durable, json_records
+from pyswarm.host import durable, json_records, listed_files
 from pyswarm.images.context_listing import (
     FRAME,
     MAIN,
@@ -136,7 +136,7 @@ class LocalContext:
         for name in wanted:
             if name not in self._listing or self._listing[name].kind != "file":
                 raise Invalid(f"the node asked for {name!r}, which is not a file of the build context")
-            with open(self._paths[name], "rb", buffering=0) as file:
+            with listed_files.open_file(self._paths[name]) as file:
                 while data := file.read(CHUNK):
                     message += FRAME.pack(len(data))
                     message += data

@@ -6,7 +6,7 @@ Only administrators may send them.
 from __future__ import annotations
 
 import asyncio
-import filecmp
+import hashlib
 import json
 import os
 import stat
@@ -117,12 +117,20 @@ def compare_bind(pid: int, source: str, target: str) -> ask.BindState:
                 return "other-file"
             if not mounted.is_file() or not mounted.stat().st_size:
                 return "same"
-            filecmp.clear_cache()  # it is keyed by path, and descriptor numbers are reused
-            return "same" if filecmp.cmp(mounted, source, shallow=False) else "other-file"
+            with confined.holding(os.open(source, os.O_PATH)) as current:
+                return "same" if _has_same_content(mounted, current) else "other-file"
     except FileNotFoundError:  # the container has exited, or no longer has the mount
         return "same"
     except OSError as error:
         raise Invalid(f"cannot compare {source} with {target}: {os.strerror(error.errno or 0)}") from None
+
+
+def _has_same_content(first: Path, second: Path) -> bool:
+    """Compare a pinned regular file with another pinned path."""
+    if not second.is_file() or first.stat().st_size != second.stat().st_size:
+        return False
+    with confined.open_regular(first) as one, confined.open_regular(second) as other:
+        return hashlib.file_digest(one, "sha256").digest() == hashlib.file_digest(other, "sha256").digest()
 
 
 def read_secret(pid: int, path: str) -> bytes:

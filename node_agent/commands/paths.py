@@ -8,7 +8,9 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.storage import confined
 from node_agent.storage.project import record
+from node_agent.storage.tree_copy import copy_into
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.copy import TAR, digest
@@ -16,6 +18,7 @@ from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.programs import output
 from pyswarm.api import node_commands as ask
 from pyswarm.bundles import CONTENT
+from pyswarm.concurrency import unbroken
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host.path_status import path_status
 
@@ -42,9 +45,8 @@ class PathCommands:
         )
         async with self._moves.receive_locally(request.name) as directory:
             for subpath, source in sources.items():
-                target, before = directory / subpath, await digest(source)
-                await in_thread(target.parent.mkdir, parents=True, exist_ok=True)
-                await output("cp", "--archive", "--reflink=auto", "-T", str(source), str(target))
+                before = await digest(source)
+                await unbroken(asyncio.to_thread(_copy_path, source, directory, subpath))
                 if await digest(source) != before:
                     raise Conflict(f"{source} changed during the copy: stop the program that writes to it")
         await self._moves.settle(request.name, request.labels)
@@ -64,6 +66,15 @@ class PathCommands:
         except NotFound:
             return
         raise Conflict(f"volume {name} already exists on this node")
+
+
+def _copy_path(source: Path, volume: Path, subpath: Path) -> None:
+    """Copy the resolved path `source`, which a container may mount and be changing, to a subpath of a new volume."""
+    try:
+        with confined.path_in_root("/", str(source), symlinks=False) as pinned:
+            copy_into(pinned, volume, str(subpath))
+    except OSError as error:
+        raise Invalid(f"cannot copy {source}: {error.strerror} ({error.filename or subpath})") from None
 
 
 async def _record_uploader(root: Path, uid: int, gid: int) -> None:

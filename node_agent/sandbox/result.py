@@ -6,12 +6,12 @@ import hashlib
 import io
 import json
 import os
-import stat
 import tarfile
 from pathlib import Path
 from typing import IO
 
 from node_agent.images.transfer.archive import INDEX
+from node_agent.storage import confined
 from pyswarm.errors import Invalid
 
 _MAX_INDEX_SIZE, _MAX_CONFIG_SIZE = 1024 * 1024, 4 * 1024 * 1024
@@ -25,10 +25,9 @@ def copy_image(source: Path, target: Path) -> str:
     from the copy's. This call blocks. Raises Invalid.
     """
     try:
-        if not stat.S_ISREG(source.lstat().st_mode):
-            raise OSError("the image archive is not a regular file")
         with (
-            open(os.open(source, os.O_RDONLY | os.O_NOFOLLOW), "rb") as file,
+            confined.entry(source) as entry,
+            confined.open_regular(entry) as file,
             tarfile.open(fileobj=file, mode="r:") as given,
             tarfile.open(target, "w") as clean,
         ):

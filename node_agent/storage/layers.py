@@ -20,6 +20,7 @@ from weakref import WeakValueDictionary
 from node_agent.interfaces import Paths
 from node_agent.storage import confined, mounts
 from node_agent.volumes import tree_size
+from node_agent.volumes.store import remove_tree
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
 from pyswarm.objects import Task
@@ -133,7 +134,11 @@ class Layers:
     def remove(self, owner: str) -> None:
         """Delete a layer. It must not be mounted."""
         for name in ("merged", "upper", "work"):
-            shutil.rmtree(self._paths.task_state(owner) / name, ignore_errors=True)
+            directory = self._paths.task_state(owner) / name
+            try:
+                shutil.rmtree(directory, ignore_errors=True)
+            except RecursionError:  # the container chose the depth
+                remove_tree(directory)
 
     def unused(self) -> Mapping[str, float]:
         """Return the containers that have a writable layer but were never started, as happens with `docker cp` on a

@@ -2,25 +2,44 @@
 
 from __future__ import annotations
 
+import errno
+import fcntl
 import os
-import shutil
+import posixpath
 import stat
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
+from typing import BinaryIO
 
 from node_agent.storage import confined
 
 _CHUNK = 1 << 20
+_FICLONE = 0x40049409
+"""See ioctl_ficlone(2)."""
 
 
 def copy_tree(source: Path, target: Path, *, overlay_attributes: bool = False) -> None:
     """Copy a directory's content and attributes into an existing directory. Blocks, and raises OSError.
 
-    Symlinks and hard links are preserved, devices and pipes are recreated, and sockets are left out. So is a name that
-    a container removes from the source, or takes in the target. overlayfs's own extended attributes are copied only
-    with `overlay_attributes`."""
+    Symlinks, hard links and holes are preserved, devices and pipes are recreated, and sockets are left out. So is a
+    name that a container removes from the source, or takes in the target. overlayfs's own extended attributes are
+    copied only with `overlay_attributes`."""
     _TreeCopy(source, target, overlay_attributes=overlay_attributes).run()
+
+
+def copy_into(source: Path, root: Path, name: str) -> None:
+    """Like `copy_tree`, but copy the pinned file or directory `source` to `name` in `root`, and create its parents."""
+    is_directory, (parent, base) = source.is_dir(), posixpath.split(name)
+    directory = name if is_directory else parent
+    confined.make_directories(root, directory)
+    with confined.path_in_root(root, directory, directory=True) as target:
+        copying = _TreeCopy(source, target, overlay_attributes=True)
+        if is_directory:
+            copying.run()
+        else:
+            (target / base).unlink(missing_ok=True)
+            copying.copy(base, source, target / base)
 
 
 def link_tree(source: Path, target: Path) -> None:
@@ -62,12 +81,12 @@ class _TreeCopy:
                 os.link(child.path, f"{directory}/{child.name}", follow_symlinks=False)
                 return
             with confined.entry(child.path) as original:
-                self._copy(name, original, directory / child.name)
+                self.copy(name, original, directory / child.name)
         except OSError as error:
             if not isinstance(error, FileExistsError) and error.errno not in confined.REPLACED:
                 raise OSError(error.errno, error.strerror, name) from error
 
-    def _copy(self, name: str, original: Path, target: Path) -> None:
+    def copy(self, name: str, original: Path, target: Path) -> None:
         status = original.stat()
         inode = (status.st_dev, status.st_ino)
         if stat.S_ISDIR(status.st_mode):
@@ -84,8 +103,7 @@ class _TreeCopy:
 
     def _copy_file(self, original: Path, status: os.stat_result, target: Path) -> None:
         with confined.open_regular(original) as content, confined.create_file(target) as (file, copy):
-            shutil.copyfileobj(content, file, _CHUNK)
-            file.flush()
+            _copy_content(content, file, status.st_size)
             self._copy_attributes(original, status, copy)
 
     def _recreate(self, original: Path, status: os.stat_result, target: Path) -> None:
@@ -104,3 +122,27 @@ class _TreeCopy:
                 with suppress(OSError):
                     os.setxattr(copy, name, os.getxattr(original, name))
         os.utime(copy, ns=(status.st_atime_ns, status.st_mtime_ns))
+
+
+def _copy_content(source: BinaryIO, target: BinaryIO, size: int) -> None:
+    """Reflink a file into an empty one, or else copy the data in its first `size` bytes without filling its holes."""
+    with suppress(OSError):
+        fcntl.ioctl(target, _FICLONE, source.fileno())
+        return
+    offset = 0
+    while (offset := _seek(source, offset, os.SEEK_DATA, size)) < size:
+        end = min(_seek(source, offset, os.SEEK_HOLE, size), size)
+        target.seek(offset)
+        for start in range(offset, end, _CHUNK):
+            target.write(os.pread(source.fileno(), min(_CHUNK, end - start), start))
+        offset = max(end, offset + 1)
+    target.truncate(size)  # also flushes
+
+
+def _seek(file: BinaryIO, offset: int, whence: int, size: int) -> int:
+    try:
+        return os.lseek(file.fileno(), offset, whence)
+    except OSError as error:
+        if error.errno != errno.ENXIO:
+            raise
+        return size

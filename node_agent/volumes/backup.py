@@ -183,7 +183,7 @@ class VolumeBackups:
             await self._run(
                 repository, directory, "restore", "--no-lock", backup["id"], "--target", ".", "--verify"
             )
-            if not await in_thread((directory / MIRROR).is_dir):
+            if not await in_thread(_is_real_directory, directory / MIRROR):
                 raise NotFound(f"backup {snapshot!r} does not contain volume {repository.volume}")
             yield backup, directory / MIRROR, size
 
@@ -210,6 +210,11 @@ class VolumeBackups:
 
     async def _run(self, repository: Repository, directory: Path, *arguments: str) -> str:
         return await run_restic(repository, self._root.parent / "restic", directory, *arguments)
+
+
+def _is_real_directory(path: Path) -> bool:
+    """Whoever can write to the repository can put a symlink in the volume's place, which a container would mount."""
+    return not path.is_symlink() and path.is_dir()
 
 
 def _selection(volume: str, series: Sequence[str]) -> tuple[str, ...]:

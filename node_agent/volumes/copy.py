@@ -31,6 +31,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
+from node_agent.storage import confined
 from node_agent.storage.tree_copy import link_tree
 from node_agent.threads import entered, in_thread
 from node_agent.volumes import disk
@@ -132,6 +133,8 @@ _UNREADABLE_FILE = re.compile(
     rb"tar: (.*): (?:File shrank by .*|Warning: (?:Read error|Cannot (?:open|readlink|savedir|seek|stat)).*: (.*))\n"
 )
 """Matches tar's warning for a file that it could not read, and replaced with zeros or skipped. The name is escaped."""
+_REPLACED = (b"Too many levels of symbolic links", b"Not a directory")
+"""The reasons in such a warning which show that the file, or a directory on the way to it, was replaced."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -406,10 +409,13 @@ def _unreadable_error(prepared: Pass, line: bytes) -> str:
         return ""
     name, reason = ((part or b"").decode("unicode_escape").encode("latin-1") for part in found.groups())
     if prepared.began is not None:
+        if reason in _REPLACED:
+            return ""
         try:
-            if (prepared.source / os.fsdecode(name)).lstat().st_ctime_ns > prepared.began:
-                return ""
-        except (FileNotFoundError, NotADirectoryError):
+            with confined.located(prepared.source, os.fsdecode(name)) as path:
+                if path is None or path.lstat().st_ctime_ns > prepared.began:
+                    return ""
+        except FileNotFoundError:
             return ""
         except OSError:
             pass

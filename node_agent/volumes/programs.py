@@ -2,7 +2,7 @@
 
 A container may replace a directory with a symlink while its file names are being read. So subprocesses that open such
 names run in a chroot that contains only the volume and, read-only, the system's binaries. It may also replace a
-file with a device, so the volume is mounted there with `nodev`."""
+file with a device. The volume is mounted there with `nodev` and `nosymfollow`, so no name leads to those binaries."""
 
 from __future__ import annotations
 
@@ -32,7 +32,8 @@ for each in usr bin sbin lib lib32 lib64; do
     elif [ -d "/$each" ]; then mkdir "$root/$each"; mount --bind -o ro "/$each" "$root/$each"; fi
 done
 mkdir "$root/volume"
-mount --bind -o nodev "$data" "$root/volume"
+mount --bind "$data" "$root/volume"
+mount -o remount,bind,nodev,nosymfollow "$root/volume"
 exec chroot "$root" env --chdir=/volume "$@"
 """
 _ENVIRONMENT = {"LC_ALL": "C", "PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}

@@ -26,6 +26,8 @@ import zlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Literal, NamedTuple
 
+from pyswarm.host import listed_files
+
 PARTS = 256
 PART_DIGEST_SIZE = 16
 MAX_ENTRIES = 200_000
@@ -61,7 +63,7 @@ Hasher = Callable[[str, os.stat_result], str]
 def hash_file(path: str, status: os.stat_result) -> str:
     """Return the digest of a file's content."""
     digest = hashlib.sha256()
-    with open(path, "rb", buffering=0) as file:
+    with listed_files.open_file(path) as file:
         while data := file.read(min(status.st_size + 1, _READ)):
             digest.update(data)
     return digest.hexdigest()
@@ -70,8 +72,8 @@ def hash_file(path: str, status: os.stat_result) -> str:
 def scan(files: Iterable[tuple[str, str]], hasher: Hasher = hash_file) -> dict[str, Entry]:
     """Build a build context's listing: the type, mode, modification time and content digest of each file.
 
-    `files` gives each file as (name in the context, path on disk). Sockets are skipped. This call blocks, and may raise
-    OSError.
+    `files` gives each file as (name in the context, absolute path whose parents are no symlinks). Sockets are skipped.
+    This call blocks, and may raise OSError.
     """
     listing: dict[str, Entry] = {}
     linked: dict[tuple[int, int], str] = {}

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
 from pyswarm.errors import Invalid
+from pyswarm.host import listed_files
 from pyswarm.images.dockerfiles import ignored
 from pyswarm.images.wildcards import join_with_wildcards
 
@@ -21,8 +21,13 @@ def ignore_file_of(context: Path, dockerfile: str) -> Path | None:
     """Return the ignore file that applies: `<Dockerfile name>.dockerignore`, or else `.dockerignore`; None if neither
     exists.
     """
-    candidates = (context / f"{dockerfile or 'Dockerfile'}.dockerignore", context / ".dockerignore")
-    return next((file for file in candidates if file.is_file()), None)
+    return next(
+        (context / name for name in ignore_file_names(dockerfile) if (context / name).is_file()), None
+    )
+
+
+def ignore_file_names(dockerfile: str) -> Sequence[str]:
+    return (f"{dockerfile or 'Dockerfile'}.dockerignore", ".dockerignore")
 
 
 def dockerfile_text(context: Path, dockerfile: str) -> str:
@@ -116,9 +121,10 @@ def included_names(context: Path, ignore_file: Path | None, always: Collection[s
     """Yield the files and directories of a build context like `included`, but as paths relative to the context."""
     patterns = ignored_by(ignore_file.read_text(errors="surrogateescape").split("\n")) if ignore_file else []
     exceptions = any(exception for _, exception in patterns)
+    root = context.resolve()
 
     def below(prefix: str) -> Iterator[str]:
-        with os.scandir(context / prefix) as listing:
+        with listed_files.scandir(root / prefix) as listing:
             entries = sorted((entry.name, entry.is_dir(follow_symlinks=False)) for entry in listing)
         for name, is_directory in entries:
             path = prefix + name

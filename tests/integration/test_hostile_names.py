@@ -1,4 +1,4 @@
-"""The agent works in a container's directories while another process swaps their names for links and devices.
+"""pyswarm works in a container's directories while another process swaps their names for links and devices.
 
 The markers lie outside: a directory, of which inotify reports every use, and the file behind a loop device."""
 
@@ -8,36 +8,60 @@ import ctypes
 import hashlib
 import io
 import os
+import shutil
 import stat
 import subprocess
 import sys
 import tarfile
-from contextlib import ExitStack, contextmanager, nullcontext, suppress
+import tempfile
+from contextlib import ExitStack, asynccontextmanager, contextmanager, nullcontext, suppress
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
+from deployer.binds import bundles
+from deployer.binds.archive import archive as archive_of_paths
+from deployer.binds.content import DiskReader
+from deployer.builds import context_archive
+from deployer.builds.context_sync import LocalContext
 from node_agent.archive import archive_helper
 from node_agent.archive.archive_helper import HelperError
 from node_agent.archive.container_rootfs import Target
 from node_agent.archive.files import Files
 from node_agent.bundles.cache import UnpackedBundle
-from node_agent.interfaces import BindMount
+from node_agent.commands.dockerd import compare_bind, read_secret
+from node_agent.commands.paths import PathCommands
+from node_agent.images.builds import builder
+from node_agent.interfaces import BindMount, Paths
 from node_agent.runtime import users
+from node_agent.sandbox.result import copy_image
+from node_agent.storage import confined
+from node_agent.storage.layers import Layers
 from node_agent.storage.project.volume import ProjectVolume
-from node_agent.storage.tree_copy import link_tree
+from node_agent.storage.tree_copy import copy_into, link_tree
 from node_agent.task.containers import differences
 from node_agent.volumes import LocalVolume, VolumeStore, copy_tree, empty_directory, tree_size
+from node_agent.volumes.backup import BackupJob
+from node_agent.volumes.copy import VolumeReceiver, VolumeSender
+from node_agent.volumes.disk import usage
+from node_agent.volumes.docker_volumes import DockerVolumes
 from node_agent.volumes.programs import jailed, wait_for_success
+from node_agent.volumes.trash import Trash
+from pyswarm.api import node_commands as ask
 from pyswarm.bundle_format import Entry
-from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.clock import SystemClock
+from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.host import durable
+from pyswarm.host.restic import Repository, run_restic
 from pyswarm.specs import Mount
+from tests.recorded_docker import serving
+from tests.volume_moves import volume_moves
 
 pytestmark = pytest.mark.root
 
 ROUNDS = 15
+TRANSFERS = 2
 NAMES = [f"{directory}/{number}" for directory in "abc" for number in range(5)]
 SECRET = b"root:x:4242:4242:the node's secret"
 UPLOADED = b"new" * len(SECRET)
@@ -88,6 +112,7 @@ class Node:
         self.store = VolumeStore(directory / "volumes")
         self.store.create(LocalVolume(name="data"))
         self.data = self.store.data("data")
+        self.moves = volume_moves(directory / "volumes")
         self.outside = populate(directory / "outside", SECRET * 1000)
         (self.outside / "a/secret-name").touch()
         self.device = Path(device).stat().st_rdev
@@ -98,13 +123,14 @@ class Node:
 
     @contextmanager
     def swapping(self):
-        decoys = [self.directory / name for name in ("file-link", "directory-link", "device", "pipe")]
+        home = Path(tempfile.mkdtemp(dir=self.directory))
+        decoys = [home / name for name in ("file-link", "directory-link", "device", "pipe")]
         decoys[0].symlink_to(self.outside / "a/0")
         decoys[1].symlink_to(self.outside / "a")
         self.make_device(decoys[2])
         os.mkfifo(decoys[3])
-        (self.directory / "spare").mkdir()
-        argv = [sys.executable, "-S", "-c", SWAPPER, self.data, self.directory / "spare", *decoys]
+        (home / "spare").mkdir()
+        argv = [sys.executable, "-S", "-c", SWAPPER, self.data, home / "spare", *decoys]
         with subprocess.Popen(argv, stdout=subprocess.PIPE) as swapper:
             try:
                 swapper.stdout.readline()
@@ -132,6 +158,20 @@ def node(tmp_path: Path):
         yield node
         assert events.read(4096) is None, "a marker was opened or changed"
         assert Path(device).read_bytes() == content, "the device was written to"
+
+
+def assert_no_secret(root: Path) -> None:
+    for parent, _, names in os.walk(root):
+        assert "secret-name" not in names
+        for path in (Path(parent, name) for name in names):
+            assert not stat.S_ISREG(path.lstat().st_mode) or SECRET not in path.read_bytes()
+
+
+def populate_with_large_files(root: Path) -> None:
+    """A transfer sends a large file as blocks, and the others with tar."""
+    populate(root, b"own")
+    for directory in "abc":
+        (root / directory / "0").write_bytes(b"own" * 50_000)
 
 
 def archive_of(names: list[str]) -> bytes:
@@ -267,3 +307,218 @@ async def test_the_programs_of_a_volume_transfer_cannot_open_a_device(node: Node
     async with jailed(node.data, node.directory, "head", "-c1", "disk") as process:
         with pytest.raises(Invalid, match="Permission denied"):
             await wait_for_success(process)
+
+
+async def test_the_programs_of_a_volume_transfer_follow_no_link_to_the_nodes_programs(node: Node) -> None:
+    (node.data / "a").symlink_to("/usr/bin")
+    async with jailed(node.data, node.directory, "head", "-c1", "a/env") as process:
+        with pytest.raises(Invalid, match="symbolic links"):
+            await wait_for_success(process)
+
+
+async def test_moving_a_volume(node: Node) -> None:
+    populate_with_large_files(node.data)
+    other = volume_moves(node.directory / "other")
+    with node.swapping():
+        for number in map(str, range(TRANSFERS)):
+            with suppress(Invalid):
+                await other.receive(
+                    "data", number, "", node.moves.send("data", number, "", blocks=True), blocks=True
+                )
+            assert_no_secret(node.directory / "other")
+
+
+async def test_receiving_into_a_volume(node: Node) -> None:
+    """Only `migrate --back` receives into a directory that a container can mount: a volume of Docker."""
+    populate_with_large_files(source := node.directory / "source")
+    pieces = [piece async for piece in VolumeSender(source, node.directory / "sent", blocks=True).send("1")]
+
+    async def replay():
+        yield "gone", "".join(f"{name}\0" for name in NAMES).encode()
+        for piece in pieces:
+            yield piece
+
+    populate(node.data, b"old")
+    with node.swapping():
+        for _ in range(TRANSFERS):
+            with suppress(Invalid):
+                await VolumeReceiver(node.data, node.directory / "notes", blocks=True).receive(
+                    replay(), whole=False
+                )
+
+
+async def test_exporting_a_volume(node: Node) -> None:
+    populate_with_large_files(node.data)
+    with node.swapping(), suppress(PyswarmError):
+        async for _, piece in node.moves.backups.archive({"data": node.data}, nullcontext):
+            assert SECRET not in piece
+
+
+@pytest.mark.skipif(shutil.which("restic") is None, reason="the package restic is needed")
+async def test_backing_up_and_restoring_a_volume(node: Node) -> None:
+    repository = Repository(
+        to=str(node.directory / "backups"), secret="RESTIC_PASSWORD=secret", volume="data"
+    )
+    populate_with_large_files(node.data)
+    (node.data / "link").symlink_to(node.outside / "a")
+    node.make_device(node.data / "disk")
+
+    @asynccontextmanager
+    async def freeze():
+        container.close()  # a frozen container swaps nothing
+        yield
+
+    with ExitStack() as container:
+        container.enter_context(node.swapping())
+        job = BackupJob(repository=repository, data=node.data, expects_repository=False)
+        (backup,) = await node.moves.backups.save([job], freeze)
+    with node.swapping():
+        await node.moves.restore(repository, backup)
+        await node.moves.settle("data", {})
+    assert_no_secret(node.directory / "volumes")
+
+    (forged := node.directory / "forged").mkdir()
+    (forged / "volume").symlink_to(node.outside)
+    await run_restic(
+        repository, node.directory / "restic", forged, "backup", "--host=pyswarm", "--tag=data", "volume"
+    )
+    with pytest.raises(NotFound, match="does not contain volume data"):
+        await node.moves.restore(repository, "latest")
+
+
+async def test_trashing_measuring_and_deleting_a_volume(node: Node) -> None:
+    trash = Trash(node.directory / "volumes", SystemClock())
+    populate(node.data, b"own")
+    node.store.note_origin("data", "web.1:/data")
+    with node.swapping():
+        for _ in range(ROUNDS):
+            node.store.holds_data("data")
+            assert await usage(node.data) < 10**6
+            trash.put("data", "unused")
+            (entry,) = trash.entries()
+            trash.restore(entry.id, "data")
+        trash.put("data", "unused")
+        trash.delete(trash.entries()[0].id)
+    assert not trash.entries()
+
+
+def test_removing_a_layer_that_is_nested_too_deeply_for_recursion(tmp_path: Path) -> None:
+    paths = Paths(state=tmp_path, run=tmp_path / "run")
+    (upper := paths.task_state("task") / "upper").mkdir(parents=True)
+    subprocess.run(["mkdir", "-p", "deep/" * 1100], cwd=upper, check=True)
+    try:
+        Layers(paths).remove("task")
+        assert not upper.exists()
+    finally:
+        subprocess.run(["rm", "-rf", upper], check=True)
+
+
+async def copy_paths(node: Node, name: str, sources: dict[str, str]) -> None:
+    await PathCommands(node.moves)._copy(ask.CopyPaths(name=name, sources=sources), None)
+
+
+async def test_copying_a_bind_mounts_source_into_a_volume(node: Node) -> None:
+    populate(node.data, b"own")
+    with node.swapping():
+        for number in range(3 * TRANSFERS):
+            with suppress(PyswarmError):
+                await copy_paths(node, f"copy{number}", {"content": str(node.data)})
+
+
+async def test_a_copied_link_does_not_redirect_the_next_source(node: Node) -> None:
+    (node.data / "a").symlink_to(node.outside / "a")
+    (file := node.directory / "file").write_text("own")
+    with pytest.raises(Invalid, match="cannot copy"):
+        await copy_paths(node, "copy", {"content": str(node.data), "content/a/0": str(file)})
+
+
+def test_a_copy_keeps_holes(tmp_path: Path) -> None:
+    with (tmp_path / "sparse").open("wb") as file:
+        file.seek(5 << 20)
+        file.write(b"data" * 400_000)
+        file.truncate(10 << 20)
+    with confined.entry(tmp_path / "sparse") as source:
+        copy_into(source, tmp_path, "new/copy")
+    assert (tmp_path / "new/copy").read_bytes() == (tmp_path / "sparse").read_bytes()
+    assert (tmp_path / "new/copy").stat().st_blocks * 512 < 2 << 20
+
+
+async def test_migrating_a_volume_of_docker(node: Node) -> None:
+    populate_with_large_files(node.data)
+    volumes = DockerVolumes(node.directory / "volumes", node.moves, None)
+    with serving(lambda *_: {"Driver": "local", "Mountpoint": str(node.data)}) as socket:
+        with node.swapping():
+            for number in map(str, range(TRANSFERS)):
+                with suppress(Invalid):
+                    await volumes.copy_in(
+                        ask.ImportDockerVolume(socket=socket, name="new", docker_name="data", number=number)
+                    )
+                assert_no_secret(node.directory / "volumes/new")
+
+
+def test_migration_reads_the_files_of_a_container(node: Node) -> None:
+    (source := node.directory / "source").write_bytes(b"own")
+    populate(node.data, b"own")
+    script = "import os, sys; os.chroot(sys.argv[1]); print(flush=True); sys.stdin.read()"
+    argv = [sys.executable, "-S", "-c", script, node.data]
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as container, node.swapping():
+        container.stdout.readline()
+        for name in NAMES * ROUNDS:
+            with suppress(Invalid):
+                assert read_secret(container.pid, name) == b"own"
+            with suppress(Invalid):
+                compare_bind(container.pid, str(source), name)
+            assert SECRET.decode() not in users.read_inside(str(node.data), name)
+
+
+def test_taking_the_result_of_a_sandboxed_build(node: Node) -> None:
+    (node.data / "image.tar").write_bytes(archive_of(["other"]))
+    with node.swapping():
+        for _ in range(20 * ROUNDS):
+            with pytest.raises(Invalid, match="no usable image"):
+                copy_image(node.data / "image.tar", node.directory / "image.tar")
+
+
+def test_links_in_an_uploaded_build_context_stay_inside_it(node: Node) -> None:
+    for name in ("Dockerfile", ".dockerignore"):
+        (node.data / name).symlink_to(node.outside / "a/0")
+    (node.data / "real").write_text("FROM scratch")
+    (node.data / "linked").symlink_to("real")
+    builder._remove_ignored(node.data, "")
+    assert builder._own_dockerfile(node.data, "linked") == "FROM scratch"
+    with pytest.raises(Invalid, match="Cannot locate"):
+        builder._own_dockerfile(node.data, "")
+
+
+def pack_build_context(directory: Path) -> bytes:
+    with context_archive.pack(directory, "") as file:
+        return file.read()
+
+
+def sync_build_context(directory: Path) -> bytes:
+    context = LocalContext(directory, "")
+    return b"".join(
+        context._contents([name for name, entry in context._listing.items() if entry.kind == "file"])
+    )
+
+
+def pack_bundle(directory: Path) -> bytes:
+    content = DiskReader(directory)._content("directory", directory, set(), False, True)
+    (bundle,) = bundles._scan(
+        "shop", {".": {name: path for name, path in content.entries.items() if name}}
+    ).values()
+    return b"".join(map(bundle.encoded, bundle.chunks))
+
+
+def pack_data(directory: Path) -> bytes:
+    return b"".join(archive_of_paths({"content": str(directory)}))
+
+
+@pytest.mark.parametrize("pack", [pack_build_context, sync_build_context, pack_bundle, pack_data])
+def test_the_client_packs_a_project_directory(node: Node, pack, monkeypatch) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(node.directory / "cache"))
+    assert pack(populate(node.data, b"own"))
+    with node.swapping():
+        for _ in range(6 * ROUNDS):
+            with suppress(OSError, PyswarmError):
+                assert SECRET not in pack(node.data)

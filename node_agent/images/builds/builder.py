@@ -19,6 +19,7 @@ from node_agent.images.builds.context_files import ContextFiles
 from node_agent.images.builds.dockerfile import mount_targets
 from node_agent.images.builds.flags import build_flags, default_ulimits
 from node_agent.images.builds.remote_context import fetch_context, is_remote
+from node_agent.images.builds.source_tree import SourceTree
 from node_agent.images.builds.stages import StageBuilder
 from node_agent.images.builds.step_cache import StepCache
 from node_agent.images.store.auth import auths_file
@@ -33,7 +34,13 @@ from pyswarm.api.node_commands import RED, BuildImage
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import bases, ignored
-from pyswarm.images.dockerignore import dockerfile_text, ignore_file_of, included
+from pyswarm.images.dockerignore import (
+    DOCKERFILES,
+    dockerfile_text,
+    ignore_file_names,
+    ignore_file_of,
+    included,
+)
 from pyswarm.images.instructions import instructions
 from pyswarm.images.references import insecure, parse
 
@@ -114,7 +121,7 @@ class Builder:
         own_context = own_context or is_remote(request.context)
         async with self._local_context(request) as request:
             text = request.dockerfile_inline or await in_thread(
-                dockerfile_text, Path(request.context), request.dockerfile
+                _own_dockerfile if own_context else dockerfile_text, Path(request.context), request.dockerfile
             )
             if own_context:
                 await asyncio.to_thread(_remove_ignored, Path(request.context), request.dockerfile)
@@ -361,13 +368,21 @@ def _ignore_file(request: BuildImage | None, work: Path) -> Path:
     return work / "ignored"
 
 
+def _own_dockerfile(context: Path, dockerfile: str) -> str:
+    """Like `dockerfile_text`, for an uploaded or fetched context, whose links must not lead to the node's files."""
+    root = context.resolve()
+    if (path := SourceTree(root).first_file((dockerfile,) if dockerfile else DOCKERFILES)) is None:
+        raise Invalid(f"Cannot locate specified Dockerfile: {dockerfile or 'Dockerfile'}")
+    return dockerfile_text(root, str(path.relative_to(root)))
+
+
 def _remove_ignored(context: Path, dockerfile_name: str) -> None:
     """Delete the files that `.dockerignore` excludes from the build context.
 
     buildah's own support for `.dockerignore` is not enough: it overlooks `!` exceptions that contain wildcards, and it
     leaves excluded files visible to a `RUN --mount` of the build context.
     """
-    ignore_file = ignore_file_of(context, dockerfile_name)
+    ignore_file = SourceTree(context).first_file(ignore_file_names(dockerfile_name))
     if ignore_file is None:
         return
     kept = set(included(context, ignore_file))

@@ -43,4 +43,5 @@ class ContextFiles:
 
 def read_listing(root: Path) -> dict[str, Entry]:
     """List everything below a directory. Blocking."""
+    root = root.resolve()
     return scan((name, f"{root}/{name}") for name in included_names(root, None))

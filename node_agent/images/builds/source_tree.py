@@ -10,6 +10,7 @@ import shutil
 import stat
 import tarfile
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path, PurePosixPath
@@ -27,7 +28,9 @@ _DIRECTORY = PurePosixPath("directory")
 
 @dataclass(frozen=True, slots=True)
 class SourceTree:
-    """A build context or a mounted image. Neither `..` nor a symbolic link leads out of it."""
+    """A build context or a mounted image. Neither `..` nor a symbolic link leads out of it.
+
+    No container can write to the tree, so the real paths that it returns stay valid."""
 
     root: Path
     keep_owners: bool = False
@@ -42,6 +45,14 @@ class SourceTree:
         except (FileNotFoundError, NotADirectoryError):
             return None
         return path if self._is_visible(path) else None
+
+    def first_file(self, names: Sequence[str]) -> Path | None:
+        """Return the real path of the first of the names that leads to a regular file."""
+        for name in names:
+            with suppress(OSError):  # a loop of links
+                if (path := self.find(name)) and path.is_file():
+                    return path
+        return None
 
     def get(self, name: str) -> Path:
         if (path := self.find(name)) is None:

@@ -123,5 +123,5 @@ def test_a_malformed_result_is_refused(tmp_path: Path, index: object) -> None:
 
 def test_a_link_out_of_the_sandbox_is_not_followed(tmp_path: Path) -> None:
     (tmp_path / "given").symlink_to(packed(tmp_path / "elsewhere", [{"Config": "c", "Layers": []}], c=b"{}"))
-    with pytest.raises(Invalid, match="not a regular file"):
+    with pytest.raises(Invalid, match="Not a regular file"):
         copy_image(tmp_path / "given", tmp_path / "clean")
