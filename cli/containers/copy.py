@@ -27,6 +27,7 @@ from engine_api.containers.logs_stats import find
 from engine_api.containers.view import Container
 from pyswarm.api.node_commands import ReadFiles, StatFile, WriteFiles
 from pyswarm.errors import Conflict, Invalid, NoSuchFile, NoSuchObject, NotFound
+from pyswarm.host import listed_files
 from pyswarm.remote import node_client
 from pyswarm.remote.terminal_session import running_task
 
@@ -118,12 +119,7 @@ class Copier:
             raise NoSuchObject("file or directory", source)
         directory, name = await self._destination(source, stat.S_ISDIR(os.lstat(path).st_mode), target)
         with tempfile.TemporaryFile() as file:
-            with tarfile.open(fileobj=file, mode="w") as tar:
-                if name:
-                    tar.add(path, arcname=name)
-                else:
-                    for entry in sorted(Path(path).iterdir()):
-                        tar.add(entry, arcname=entry.name)
+            pack(path, name, file)
             file.seek(0)
             await self._write(file, directory)
 
@@ -178,6 +174,16 @@ class Copier:
 
         request = WriteFiles(**self.container.reference(), path=directory, keep=self.keep_owners)
         await node_client.ask(self.client, request, node=self.container.node, data=chunks())
+
+
+def pack(path: str, name: str, file: IO[bytes]) -> None:
+    """Write an archive that has `path` under `name`, or without a name the directory's contents."""
+    is_link = stat.S_ISLNK(os.lstat(path).st_mode)
+    real = Path(path).parent.resolve() / Path(path).name if is_link else Path(path).resolve()
+    members = {name: real} if name else {child: real / child for child in listed_files.names_in(real)}
+    with tarfile.open(fileobj=file, mode="w") as tar:
+        for member, source in members.items():
+            listed_files.add_to_archive(tar, source, member, recursive=True)
 
 
 def _local_destination(source: str, is_directory: bool, target: str) -> Path:

@@ -1,4 +1,5 @@
-"""Unpacks an archive from a container, which may be hostile, on this machine."""
+"""Unpacks an archive from a container, which may be hostile, on this machine. A container may also mount the
+destination, so everything is written through descriptors."""
 
 from __future__ import annotations
 
@@ -10,6 +11,7 @@ from pathlib import Path, PurePosixPath
 
 from cli.app import warn
 from pyswarm.errors import Invalid, NoSuchObject
+from pyswarm.host import listed_files
 
 
 def extract(tar: tarfile.TarFile, name: str, destination: Path, *, keep: bool = False) -> None:
@@ -26,22 +28,30 @@ def extract(tar: tarfile.TarFile, name: str, destination: Path, *, keep: bool = 
         if member.isdev():
             warn(f"Skipping {member.name}, which is a device or a pipe")
             continue
-        _make_room(member, path)
-        if member.isdir():
-            if not path.exists():
-                path.mkdir(0o700)
+        _make_directories(path.parent)
+        with listed_files.directory(path.parent) as parent:
+            if not _make_room(member, path, parent):
+                continue
+            if member.isdir():
+                os.mkdir(path.name, 0o700, dir_fd=parent)
                 directories.append((member, path))
-        elif member.issym():
-            path.symlink_to(member.linkname)
-        elif member.islnk():
-            os.link(_place(member.linkname, name, root), path, follow_symlinks=False)
-        elif content := tar.extractfile(member):
-            path.touch(0o600, exist_ok=False)
-            with path.open("wb") as file:
-                shutil.copyfileobj(content, file)
-            _set_attributes(member, path, keep)
+            elif member.issym():
+                os.symlink(member.linkname, path.name, dir_fd=parent)
+            elif member.islnk():
+                original = _place(member.linkname, name, root)
+                with listed_files.directory(original.parent) as source:
+                    os.link(
+                        original.name, path.name, src_dir_fd=source, dst_dir_fd=parent, follow_symlinks=False
+                    )
+            elif content := tar.extractfile(member):
+                descriptor = os.open(path.name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600, dir_fd=parent)
+                with open(descriptor, "wb") as file:
+                    shutil.copyfileobj(content, file)
+                    file.flush()
+                    _set_attributes(member, descriptor, keep)
     for member, path in reversed(directories):  # last, because a directory may be read-only
-        _set_attributes(member, path, keep)
+        with listed_files.directory(path) as descriptor:
+            _set_attributes(member, descriptor, keep)
 
 
 def _place(entry: str, name: str, root: Path) -> Path:
@@ -54,26 +64,37 @@ def _place(entry: str, name: str, root: Path) -> Path:
     raise Invalid(f"rejected the archive from the container: {entry!r} could be written outside of {root}")
 
 
-def _make_room(member: tarfile.TarInfo, path: Path) -> None:
-    """Remove the file or link that the member replaces. Raises Invalid if something of another kind is there."""
-    path.parent.mkdir(parents=True, exist_ok=True)
+def _make_directories(path: Path) -> None:
     if not os.path.lexists(path):
-        return
+        _make_directories(path.parent)
+        with listed_files.directory(path.parent) as parent:
+            os.mkdir(path.name, dir_fd=parent)
+
+
+def _make_room(member: tarfile.TarInfo, path: Path, parent: int) -> bool:
+    """Remove the file or link that the member replaces, and return whether the name is free: a directory stays.
+
+    `parent` is a descriptor of the path's directory. Raises Invalid if something of another kind is there."""
+    try:
+        kind = stat.S_IFMT(os.lstat(path.name or ".", dir_fd=parent).st_mode)
+    except FileNotFoundError:
+        return True
     if member.isdir():
-        if path.is_symlink() or not path.is_dir():
+        if kind != stat.S_IFDIR:
             raise Invalid(f"cannot copy the directory {member.name} to the file {path}")
-    elif path.is_symlink() or path.is_file():
-        path.unlink()
-    else:
+        return False
+    if kind not in (stat.S_IFLNK, stat.S_IFREG):
         raise Invalid(f"cannot overwrite {path} with the file {member.name}: it is not a regular file")
+    os.unlink(path.name, dir_fd=parent)
+    return True
 
 
-def _set_attributes(member: tarfile.TarInfo, path: Path, keep: bool) -> None:
+def _set_attributes(member: tarfile.TarInfo, descriptor: int, keep: bool) -> None:
     if keep and os.geteuid() == 0:
-        os.chown(path, member.uid, member.gid)
+        os.fchown(descriptor, member.uid, member.gid)
     # A setuid or setgid program from a container would give its privileges to every user of this machine.
     dropped = 0 if member.isdir() else member.mode & (stat.S_ISUID | stat.S_ISGID)
     if dropped:
         warn(f"Not copying the setuid and setgid bits of {member.name}")
-    path.chmod(stat.S_IMODE(member.mode) & ~dropped)
-    os.utime(path, (member.mtime, member.mtime))
+    os.fchmod(descriptor, stat.S_IMODE(member.mode) & ~dropped)
+    os.utime(descriptor, (member.mtime, member.mtime))

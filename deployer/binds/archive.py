@@ -42,9 +42,7 @@ def _entries(headers: tarfile.TarFile, path: Path, name: str, versions: dict[str
     header = headers.gettarinfo(path, name)
     yield header.tobuf(tarfile.PAX_FORMAT)
     if header.isdir():
-        with listed_files.scandir(path) as entries:
-            children = sorted(entry.name for entry in entries)
-        for child in children:
+        for child in listed_files.names_in(path):
             yield from _entries(headers, path / child, f"{name}/{child}", versions)
     elif header.isreg():
         with listed_files.open_file(path) as file:

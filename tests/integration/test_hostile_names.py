@@ -14,12 +14,14 @@ import subprocess
 import sys
 import tarfile
 import tempfile
-from contextlib import ExitStack, asynccontextmanager, contextmanager, nullcontext, suppress
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
+from cli.containers import copy as cp
+from cli.containers import extraction
 from deployer.binds import bundles
 from deployer.binds.archive import archive as archive_of_paths
 from deployer.binds.content import DiskReader
@@ -363,15 +365,11 @@ async def test_backing_up_and_restoring_a_volume(node: Node) -> None:
     (node.data / "link").symlink_to(node.outside / "a")
     node.make_device(node.data / "disk")
 
-    @asynccontextmanager
-    async def freeze():
-        container.close()  # a frozen container swaps nothing
-        yield
-
-    with ExitStack() as container:
-        container.enter_context(node.swapping())
-        job = BackupJob(repository=repository, data=node.data, expects_repository=False)
-        (backup,) = await node.moves.backups.save([job], freeze)
+    job = BackupJob(repository=repository, data=node.data, expects_repository=False)
+    saved = ()
+    with node.swapping(), suppress(PyswarmError):  # a container can make its own backup fail
+        saved = await node.moves.backups.save([job], nullcontext)
+    (backup,) = saved or await node.moves.backups.save([job], nullcontext)
     with node.swapping():
         await node.moves.restore(repository, backup)
         await node.moves.settle("data", {})
@@ -514,7 +512,23 @@ def pack_data(directory: Path) -> bytes:
     return b"".join(archive_of_paths({"content": str(directory)}))
 
 
-@pytest.mark.parametrize("pack", [pack_build_context, sync_build_context, pack_bundle, pack_data])
+def pack_for_cp(directory: Path) -> bytes:
+    cp.pack(str(directory), "", file := io.BytesIO())
+    return file.getvalue()
+
+
+def test_the_client_unpacks_a_download_of_cp(node: Node) -> None:
+    archive = archive_of([f"top/{name}" for name in NAMES])
+    populate(node.data, b"own")
+    with node.swapping():
+        for _ in range(10 * ROUNDS):
+            with suppress(OSError, Invalid), tarfile.open(fileobj=io.BytesIO(archive)) as tar:
+                extraction.extract(tar, "top", node.data)
+
+
+@pytest.mark.parametrize(
+    "pack", [pack_build_context, sync_build_context, pack_bundle, pack_data, pack_for_cp]
+)
 def test_the_client_packs_a_project_directory(node: Node, pack, monkeypatch) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(node.directory / "cache"))
     assert pack(populate(node.data, b"own"))
