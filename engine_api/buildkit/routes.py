@@ -71,7 +71,7 @@ def _upgrade_connection(call: Call) -> Hijacked:
 
 
 async def serve(call: Call) -> web.StreamResponse:
-    await call.require_admin("build images")
+    await call.require("admin", "build images")
     path = await call.request.app[KEY].socket()
     connection = _upgrade_connection(call)
     try:
@@ -83,7 +83,7 @@ async def serve(call: Call) -> web.StreamResponse:
 
 async def serve_session(call: Call) -> web.StreamResponse:
     """Serve a session, through which the client provides files, logins and secrets until it disconnects."""
-    await call.require_admin("build images")
+    await call.require("admin", "build images")
     id = call.request.headers.get(SESSION, "")
     if not id:
         raise Invalid(f"the session has no id: set the header {SESSION}")

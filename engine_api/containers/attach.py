@@ -56,26 +56,30 @@ KEY = web.AppKey("attached", Attached)
 
 async def attach(call: Call) -> web.StreamResponse:
     """Attach to a container. If it is not running yet, attach as soon as it starts."""
-    container = await _attachable(call)
+    stream = call.flag("stream")
+    container = await _attachable(call, stream=stream)
     wanted = {name for name in ("stdout", "stderr") if call.flag(name)}
     connection = Connection(call.request, terminal=container.spec.container.tty, wanted=wanted)
-    await _join(call, container, connection, stream=call.flag("stream"))
+    await _join(call, container, connection, stream=stream)
     return connection.close()
 
 
 async def attach_socket(call: Call) -> web.StreamResponse:
     """Attach over a WebSocket, for browsers. The output is not framed."""
-    container = await _attachable(call)
+    stream = call.flag("stream", True)
+    container = await _attachable(call, stream=stream)
     socket = web.WebSocketResponse()
     await socket.prepare(call.request)
-    await _join(call, container, Socket(socket), stream=call.flag("stream", True))
+    await _join(call, container, Socket(socket), stream=stream)
     await socket.close()
     return socket
 
 
-async def _attachable(call: Call) -> Container:
+async def _attachable(call: Call, *, stream: bool) -> Container:
     """Return the container if it can be attached to. Raises NotFound or Conflict."""
     container = await find(call.client, call.part("id"))
+    if stream:  # otherwise the request only reads the logs
+        await call.require("operator", f"attach to {container.name}", container.stack)
     if not container.running and container.service is None:
         raise Conflict(f"container {container.name} is no longer running")
     Keys(call.text("detachKeys") or DETACH_KEYS)
@@ -191,6 +195,7 @@ async def wait_for_start(client: Client, container: Container) -> Task | None:
 
 async def resize(call: Call) -> web.Response:
     container, size = await find(call.client, call.part("id")), call.size()
+    await call.require("operator", f"resize the terminal of {container.name}", container.stack)
     if not call.request.app[KEY].sessions_of(
         container.id
     ):  # a waiting client's session remembers the size itself

@@ -98,6 +98,7 @@ KEY = web.AppKey("execs", Execs)
 
 async def create(call: Call) -> web.Response:
     container = await find_current(call.client, call.part("id"))
+    await call.require("operator", f"exec in {container.name}", container.stack)
     task = live(container)
     if task.status.paused:
         raise Conflict(f"container {container.name} is paused, unpause the container before exec")
@@ -148,8 +149,15 @@ def _size(value: object) -> tuple[int, int]:
     return (as_int(found[0], "ConsoleSize"), as_int(found[1], "ConsoleSize")) if len(found) == 2 else (0, 0)
 
 
-async def start(call: Call) -> web.StreamResponse:
+async def _requested(call: Call) -> Exec:
+    """Return the exec instance that the path names. Its id is no secret: `docker inspect` shows it to viewers."""
     instance = call.request.app[KEY].get(call.part("id"))
+    await call.require("operator", "use this exec instance", instance.container.stack)
+    return instance
+
+
+async def start(call: Call) -> web.StreamResponse:
+    instance = await _requested(call)
     body = as_object(await call.body(), "body")
     if instance.running or instance.exit_code is not None:
         text = f"exec {instance.id} has already run"
@@ -215,7 +223,7 @@ async def _run_detached(call: Call, instance: Exec, started: asyncio.Event) -> N
 
 
 async def resize(call: Call) -> web.Response:
-    instance = call.request.app[KEY].get(call.part("id"))
+    instance = await _requested(call)
     size = call.size()
     live(await find(call.client, instance.container.id))
     await instance.session.resize(*size)
@@ -223,7 +231,7 @@ async def resize(call: Call) -> web.Response:
 
 
 async def inspect(call: Call) -> web.Response:
-    instance = call.request.app[KEY].get(call.part("id"))
+    instance = await _requested(call)
     return json_response(_exec_json(instance))
 
 

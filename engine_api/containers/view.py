@@ -22,7 +22,7 @@ from pyswarm.docker.container_filters import Traits, meshed
 from pyswarm.docker.labels import of_container
 from pyswarm.objects import ContainerStats, Network, NetworkAttachment, Service, Task, TaskStatus, terminal
 from pyswarm.remote import node_client
-from pyswarm.specs import OWN_NETWORKS, Mount, NetworkAttachmentSpec, PortConfig, TaskSpec
+from pyswarm.specs import OWN_NETWORKS, STACK_LABEL, Mount, NetworkAttachmentSpec, PortConfig, TaskSpec
 from pyswarm.status import container_state
 from pyswarm.status.codes import Code
 from pyswarm.status.container_state import State
@@ -63,6 +63,12 @@ class Container:
     @property
     def name(self) -> str:
         return record.name if isinstance(record := self._record, Task) else record.spec.name
+
+    @property
+    def stack(self) -> str:
+        """Return the stack whose roles apply to the container, or ""."""
+        labels = record.service_labels if isinstance(record := self._record, Task) else record.spec.labels
+        return labels.get(STACK_LABEL, "")
 
     @property
     def spec(self) -> TaskSpec:

@@ -21,6 +21,7 @@ from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.images import registries
+from pyswarm.objects import PersonRole
 from pyswarm.transport.local_socket import account_of, peer_credentials
 from pyswarm.transport.pki import PEOPLE, identity
 from pyswarm.transport.rpc import Peer
@@ -67,12 +68,13 @@ class Call:
             )
         return self.request[CLIENT]
 
-    async def require_admin(self, action: str) -> None:
-        """Raise PermissionDenied if the calling user is not an administrator. Use this for actions that the Engine API
-        process performs itself, without a manager's permission check."""
-        user = (await self.client.info()).user
-        if user is not None and not any(grant.role == "admin" for grant in user.grants):
-            raise PermissionDenied(f"{user.name} is not allowed to {action}: the admin role is required")
+    async def require(self, role: PersonRole, action: str, stack: str = "") -> None:
+        """Raise PermissionDenied unless the caller has the role for the stack ("" for the whole cluster). Use this for
+        actions that the Engine API process performs itself, without a manager's permission check."""
+        sender = caller(self.request)
+        user = (await self.client.info()).user if sender is not None and sender.role == "user" else None
+        if user is not None and not any(grant.covers(role, stack) for grant in user.grants):
+            raise PermissionDenied(f"{user.name} is not allowed to {action}: the {role} role is required")
 
     def part(self, name: str) -> str:
         """Return a path parameter, such as `id` in `/services/{id}`."""

@@ -42,12 +42,11 @@ from pyswarm.objects import (
     kind_of,
     unique_name,
 )
+from pyswarm.objects.cluster import RANK
 from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.lan_networks import lan_of
 from pyswarm.workloads import RUN, workload_of
-
-RANK: Mapping[PersonRole, int] = {"viewer": 1, "operator": 2, "admin": 3}
 
 REQUIRED_ROLES: Mapping[methods.AnyMethod, PersonRole] = {
     methods.INFO: "viewer",
@@ -126,7 +125,7 @@ class Access:
         """Return whether the user has the role for the stack ("" for the whole cluster)."""
         if self.grants is None:
             return True
-        return any(grant.stack in ("", stack) and RANK[grant.role] >= RANK[role] for grant in self.grants)
+        return any(grant.covers(role, stack) for grant in self.grants)
 
     def may_in_any_stack(self, role: PersonRole) -> bool:
         return self.grants is None or any(RANK[grant.role] >= RANK[role] for grant in self.grants)

@@ -15,7 +15,7 @@ from typing import TypeVar
 
 from manager.auth import passwords
 from manager.auth.login_rate_limit import LoginRateLimiter, unmapped
-from manager.auth.rbac import RANK, access_of, session_digest
+from manager.auth.rbac import access_of, session_digest
 from manager.controller import Controller
 from manager.planner import Transaction
 from manager.state import View
@@ -32,6 +32,7 @@ from pyswarm.clock import Clock
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Cluster, Grant, SignedIn, User
+from pyswarm.objects.cluster import RANK
 from pyswarm.transport.rpc import Peer
 
 log = logging.getLogger(__name__)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import field
 from typing import Literal
 
@@ -62,6 +63,7 @@ class RootCA(Message):
 PersonRole = Literal["viewer", "operator", "admin"]
 """A viewer can read. An operator can also deploy, scale and restart. An admin can do everything, including managing
 nodes and users."""
+RANK: Mapping[PersonRole, int] = {"viewer": 1, "operator": 2, "admin": 3}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,6 +73,10 @@ class Grant(Message):
     role: PersonRole = "viewer"
     stack: str = ""
     """The stack that the role applies to; "" means the whole cluster."""
+
+    def covers(self, role: PersonRole, stack: str = "") -> bool:
+        """Return whether this grant includes the role for the stack ("" for the whole cluster)."""
+        return self.stack in ("", stack) and RANK[self.role] >= RANK[role]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
