@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 from pyswarm.api.node_commands import ListVolumes, Pruned, PruneVolumes, RemoveVolume
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.docker.pruning import Chosen
-from pyswarm.errors import Conflict, NotFound, PyswarmError
+from pyswarm.errors import Conflict, NotFound, PermissionDenied, PyswarmError
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import Copy, copy_from_row
@@ -158,10 +158,27 @@ async def carry_out(
         if only := sorted(each.delete.difference(needed)):
             # Agents of 0.2.0 ignore `only`, and delete everything that is not in `keep`.
             request = PruneVolumes(all=True, keep=tuple(sorted(each.keep.union(needed))), only=tuple(only))
-            done = await node_client.ask(client, request, node=each.node.id)
+            try:
+                done = await node_client.ask(client, request, node=each.node.id)
+            except PermissionDenied:
+                done = await _remove_one_by_one(client, only, each.node)
             deleted += done["deleted"]
             reclaimed += done["reclaimed"]
     return {"deleted": list(dict.fromkeys(deleted)), "reclaimed": reclaimed}
+
+
+async def _remove_one_by_one(client: Client, names: Sequence[str], node: Node) -> Pruned:
+    """Delete the data of pruned volumes for an operator of one stack, who may remove its volumes but not prune a
+    node."""
+    removed: list[Copy] = []
+    for name in names:
+        with suppress(Conflict, NotFound):  # in use, or gone
+            row = await node_client.ask(client, RemoveVolume(name=name), node=node.id)
+            removed.append(copy_from_row(node, {**(row or {}), "Name": name}))
+    return {
+        "deleted": [copy.volume for copy in removed],
+        "reclaimed": sum(copy.size or 0 for copy in removed),
+    }
 
 
 async def prune(
