@@ -1,10 +1,9 @@
-"""RBAC: every method, other stacks' objects, privileges on nodes, passwords and sessions."""
+"""RBAC: other stacks' objects, privileges on nodes, passwords and sessions."""
 
 from __future__ import annotations
 
 import asyncio
 import dataclasses
-import inspect
 import json
 from collections.abc import AsyncIterator
 from contextlib import aclosing, asynccontextmanager
@@ -14,7 +13,7 @@ import pytest
 
 from manager.auth import command_permissions, passwords, privileges
 from manager.auth.login_rate_limit import LoginRateLimiter
-from manager.auth.rbac import RANK, REQUIRED_ROLES, Access, access_of
+from manager.auth.rbac import Access, access_of
 from manager.control import users
 from manager.control.authorization import Authorizer
 from pyswarm.api import (
@@ -40,7 +39,6 @@ from pyswarm.api import (
     SpecBox,
     StatsRequest,
     UpdateRequest,
-    node_commands,
 )
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, PyswarmError, Unavailable
@@ -153,35 +151,6 @@ async def messages(*given) -> AsyncIterator:
 
 
 CONTROL = [method for method in METHODS if method.service == "Control"]
-
-
-def test_every_method_says_which_role_it_needs():
-    assert set(REQUIRED_ROLES) == set(CONTROL)
-
-
-def test_node_commands_need_an_administrator_unless_a_rule_allows_them():
-    classes = [cls for _, cls in inspect.getmembers(node_commands, inspect.isclass)]
-    known = {cls.verb for cls in classes if "verb" in vars(cls) and isinstance(cls.verb, str)}
-    assert set(command_permissions.RULES) <= known
-    operator = Access(name="bob", grants=(Grant(role="operator"),))
-    for verb in known - set(command_permissions.RULES):
-        with pytest.raises(PermissionDenied, match="requires the admin role"):
-            command_permissions.authorize(operator, None, NodeCommand(verb=verb))
-    makers = {"image.build", "image.load", "image.import", "image.tag", "task.commit"}
-    makers |= {verb for verb in known if verb.startswith("docker.")}  # access to Docker's socket equals root
-    assert not makers & set(command_permissions.RULES), (
-        "creating images gives root on a node, or control of image names that others use"
-    )
-
-
-async def test_each_role_calls_what_the_table_allows_and_nothing_else():
-    async with cluster() as c:
-        for role in RANK:
-            peer = await c.user(f"one-{role}", Grant(role=role))
-            for method in CONTROL:
-                error = await try_call(c.api, method, peer)
-                refused = isinstance(error, PermissionDenied) and "may not do this:" in str(error)
-                assert refused == (RANK[role] < RANK[REQUIRED_ROLES[method]]), (role, method.name, error)
 
 
 async def test_an_unknown_user_can_call_nothing():

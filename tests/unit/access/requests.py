@@ -1,0 +1,168 @@
+"""The kinds of rows in the access table: how each sends its request, and tells a refusal from other answers."""
+
+import dataclasses
+import json
+import re
+from contextlib import AsyncExitStack, aclosing
+from dataclasses import KW_ONLY, dataclass
+from string import Template
+from types import SimpleNamespace
+
+import aiohttp
+from yarl import URL
+
+from pyswarm import api
+from pyswarm.api import methods
+from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, Unreachable
+from pyswarm.transport.message import own_fields
+from tests.unit.access.cluster import NODE, REGISTRATION
+
+OK, REFUSED, NOT_FOUND, ERROR = "ok", "refused", "not found", "error"
+"""An answer is one of these, with its text."""
+REFUSAL = "may not|has no role|is not allowed"
+
+
+@dataclass
+class Row:
+    expected: str
+    _: KW_ONLY
+    fails: str = ""
+    """Text of the error with which the request ends for those who are allowed to make it."""
+    waits: bool = False
+    """Whether the answer waits for a container. The request then counts as allowed once it writes to the store."""
+
+
+def filled(value, values):
+    """Replace `$name` in all the texts of a request."""
+    if isinstance(value, str):
+        return Template(value).substitute(values)
+    if isinstance(value, dict):
+        return {key: filled(item, values) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return type(value)(filled(item, values) for item in value)
+    if dataclasses.is_dataclass(value):
+        fields = {field.name: filled(getattr(value, field.name), values) for field in own_fields(value)}
+        return dataclasses.replace(value, **fields)
+    return value
+
+
+@dataclass
+class Rpc(Row):
+    name: str
+    request: object = dataclasses.field(default_factory=api.Empty)
+
+    async def send(self, cluster, caller):
+        method = methods.METHOD[self.name]
+        async with AsyncExitStack() as stack:
+            values = {**cluster.values, "session": "of another node"}
+            if caller.name == "worker" and method.service == "Dispatcher":
+                session = caller.api.stream(methods.SESSION, REGISTRATION)
+                await stack.enter_async_context(aclosing(session))
+                values["session"] = (await anext(session)).session_id
+                cluster.forget_effects()
+            request = filled(self.request, values)
+            try:
+                return await _call(caller.api, method, request)
+            except Unreachable:  # the TLS handshake needs a certificate, except on the join port
+                assert caller.name == "nobody"
+                return await _call(caller.join, method, request)
+
+
+async def _call(stub, method, request):
+    async def requests():
+        yield request
+
+    try:
+        if not method.server_stream:
+            return OK, repr(await stub.unary(method, request))
+        stream = stub.duplex(method, requests()) if method.client_stream else stub.stream(method, request)
+        async with aclosing(stream):
+            return OK, repr(await anext(stream, None))
+    except Unreachable:
+        raise
+    except PermissionDenied as error:
+        return REFUSED, str(error)
+    except PyswarmError as error:
+        if "Method not found" in str(error):  # the port does not serve it
+            return REFUSED, str(error)
+        return NOT_FOUND if isinstance(error, NotFound) else ERROR, str(error)
+
+
+@dataclass
+class Verb(Row):
+    name: str
+    arguments: dict = dataclasses.field(default_factory=dict)
+
+    async def send(self, cluster, caller):
+        command = api.NodeCommand(node=NODE, verb=self.name, args=json.dumps(self.arguments), eof=True)
+        return await Rpc("", "Control.Command", command).send(cluster, caller)
+
+
+@dataclass
+class Http(Row):
+    """`name` is a method and a URL. The method `WS` opens a WebSocket."""
+
+    name: str
+    body: object = None
+    headers: dict = dataclasses.field(default_factory=dict)
+    to_the_end: bool = False
+    """Whether a WebSocket's last message is its answer, instead of its first."""
+
+    async def route(self, cluster):
+        method, url = filled(self.name, cluster.values).split()
+        request = SimpleNamespace(method={"WS": "GET"}.get(method, method), rel_url=URL(url))
+        return (await cluster.apps[self.server].router.resolve(request)).route
+
+    async def send(self, cluster, caller):
+        method, url = filled(self.name, cluster.values).split()
+        session, body = getattr(caller, self.server), filled(self.body, cluster.values)
+        try:
+            if method == "WS":
+                async with session.ws_connect(url) as socket:
+                    if self.to_the_end:
+                        return _of_stream([message.data async for message in socket][-1])
+                    return _of_stream(str((await socket.receive()).data))
+            content = {"data": body} if isinstance(body, bytes) else {"json": body}
+            async with session.request(method, url, headers=self.headers, **content) as response:
+                if response.status == 101:
+                    return OK, ""
+                return _of_status(response.status, await _read(response))
+        except aiohttp.WSServerHandshakeError as error:
+            return _of_status(error.status, "")
+        except aiohttp.ClientConnectionError as error:
+            if (caller.name, self.server) != ("nobody", "engine"):
+                raise
+            return REFUSED, repr(error)  # the TLS handshake needs a certificate
+
+
+async def _read(response):
+    try:
+        return (await response.read()).decode(errors="replace")
+    except aiohttp.ClientPayloadError:
+        return '{"error": "the stream was aborted"}'
+
+
+def _of_status(status, text):
+    if status < 400:
+        return _of_stream(text)
+    if re.search(REFUSAL, text):  # a refused pull is a 404, as in Docker
+        return REFUSED, text
+    return {401: REFUSED, 403: REFUSED, 404: NOT_FOUND}.get(status, ERROR), text
+
+
+def _of_stream(text):
+    """A stream that has begun reports an error as a message, which has only text."""
+    error = re.search(r'^\{"error(Detail)?":.*', text, re.MULTILINE)
+    if error is None:
+        return OK, text
+    if re.search(REFUSAL, error[0]):
+        return REFUSED, text
+    return NOT_FOUND if re.search("no such|not found", error[0], re.IGNORECASE) else ERROR, text
+
+
+class Engine(Http):
+    server = "engine"
+
+
+class Web(Http):
+    server = "ui"

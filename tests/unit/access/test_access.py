@@ -1,0 +1,97 @@
+"""Sends every request of the access table as every caller, and checks that the table is complete."""
+
+import asyncio
+import base64
+
+import pytest
+import pytest_asyncio
+
+from pyswarm.api import local_agent, methods, node_commands
+from pyswarm.concurrency import run_concurrently, until_first
+from tests.unit.access import table
+from tests.unit.access.cluster import SECRET, VARIABLE, Cluster, until
+from tests.unit.access.requests import ERROR, NOT_FOUND, OK, REFUSED
+
+pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.needs("git")]
+
+CONFIDENTIAL = (SECRET, base64.b64encode(SECRET.encode()).decode(), VARIABLE)
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def cluster(tmp_path_factory):
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        async with Cluster(tmp_path_factory.mktemp("a"), monkeypatch) as running:
+            yield running
+
+
+async def attempt(cluster, row, caller):
+    """Send a request to the sample objects, and return the kind of answer, its text, and whether it had an effect."""
+    await cluster.restore()
+    async with asyncio.timeout(60):
+        if row.waits:
+            async with run_concurrently(row.send(cluster, caller), until(cluster.store_written)) as (
+                answer,
+                effect,
+            ):
+                await until_first(answer, effect)
+                kind, text = answer.result() if answer.done() else (OK, "")
+        else:
+            kind, text = await row.send(cluster, caller)
+    if kind == ERROR and cluster.agent_reached():  # the scripted agent carries nothing out
+        kind = OK
+    return kind, text, cluster.store_written() or cluster.agent_reached()
+
+
+def symbol(cluster, row, answer, admins):
+    """Return the table's symbol for an answer, or `!` if it has none."""
+    kind, text, effect = answer
+
+    def reaches_shop(answer):
+        _, text, effect = answer
+        return effect or any(
+            name in text for name in ("shop", cluster.values["task"], cluster.values["service"])
+        )
+
+    if row.fails and row.fails in text:
+        return "+"
+    if kind == OK:
+        return "0" if reaches_shop(admins) and not reaches_shop(answer) else "+"
+    return "!" if effect else {REFUSED: "-", NOT_FOUND: "?", ERROR: "!"}[kind]
+
+
+@pytest.mark.parametrize("section", ["RPCS", "VERBS", "ENGINE", "WEB"])
+async def test_every_caller_gets_what_the_table_says(cluster, section):
+    wrong = []
+    for row in getattr(table, section):
+        answers = {name: await attempt(cluster, row, cluster.callers[name]) for name in table.CALLERS}
+        for (name, answer), expected in zip(answers.items(), row.expected.split(), strict=True):
+            found = symbol(cluster, row, answer, answers["admin"])
+            if found != expected:
+                wrong.append(f"{row.name}: {name} got {found}, not {expected}: {answer}"[:300])
+            if name not in ("owner", "operator", "admin") and any(text in answer[1] for text in CONFIDENTIAL):
+                wrong.append(f"{row.name}: {name} read a secret or a variable")
+            if name in ("neighbour", "worker", "nobody") and "GREETING" in answer[1]:
+                wrong.append(f"{row.name}: {name} read the environment of shop")
+    assert not wrong, "\n".join(wrong)
+
+
+async def test_every_grpc_method_has_a_row():
+    assert {row.name for row in table.RPCS} == set(methods.METHOD)
+
+
+async def test_every_node_command_has_a_row():
+    classes = (*vars(node_commands).values(), *vars(local_agent).values())
+    verbs = {getattr(cls, "verb", None) for cls in classes if isinstance(cls, type)}
+    assert {row.name for row in table.VERBS} == {verb for verb in verbs if isinstance(verb, str)}
+
+
+@pytest.mark.parametrize(
+    ("server", "rows"), [("engine", table.ENGINE), ("ui", table.WEB)], ids=["engine", "web"]
+)
+async def test_every_route_has_a_row(cluster, server, rows):
+    """A handler is also served under a version prefix, or for HEAD as well as GET."""
+    routes = list(cluster.apps[server].router.routes())
+    covered = {(await row.route(cluster)).handler for row in rows}
+    assert [
+        f"{route.method} {route.resource.canonical}" for route in routes if route.handler not in covered
+    ] == []
