@@ -23,10 +23,10 @@ refers to each of them by its path in the archive, such as `.pyswarm-contexts/0`
 
 
 def global_arguments(
-    dockerfile: Sequence[Instruction], given: Mapping[str, str], budget: Budget
+    dockerfile: Sequence[Instruction], given: Mapping[str, str], budget: Budget | None = None
 ) -> Mapping[str, str]:
     """Return the values of the arguments that are declared before the first FROM, and of all `given` ones."""
-    values = dict(given)
+    values, budget = dict(given), budget or Budget()
     for each in takewhile(lambda each: each.keyword == "ARG", dockerfile):
         for name, equals, default in (word.partition("=") for word in each.words):
             if equals and name not in given:

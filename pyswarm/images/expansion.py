@@ -23,9 +23,9 @@ def expand(word: str, variables: Mapping[str, str], escape: str = "\\", budget: 
     return _Scanner(word, variables, escape, budget or Budget()).until("")
 
 
-def expand_document(text: str, variables: Mapping[str, str], budget: Budget) -> str:
+def expand_document(text: str, variables: Mapping[str, str], budget: Budget | None = None) -> str:
     """Return the text of a here-document with its variables replaced. Quotes are ordinary characters there."""
-    return _Scanner(text, variables, "\\", budget, quotes=False).until("")
+    return _Scanner(text, variables, "\\", budget or Budget(), quotes=False).until("")
 
 
 class _Scanner:
