@@ -34,7 +34,7 @@ from manager.store.layout import CommitTooLarge
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, Unavailable
-from pyswarm.objects import Kind, Object, kind_of
+from pyswarm.objects import Kind, Network, Object, Service, kind_of
 from pyswarm.transport.wire import with_version
 
 log = logging.getLogger(__name__)
@@ -147,6 +147,8 @@ class Controller:
         """The objects that the current round (iteration of the control loop) has created or updated so far."""
         self._committed = False
         """Whether the current round has committed a store transaction. One that only deletes objects counts too."""
+        self._removed_by: dict[tuple[Kind, str], str] = {}
+        """The users who requested the removals that are still under way."""
         self._requested_by: dict[tuple[Kind, str], dict[str, None]] = {}
         """The users who requested each change in the control loop's current iteration."""
         self.loaded = asyncio.Event()
@@ -421,7 +423,18 @@ class Controller:
         final = self._written
         self.state.settle([*_untouched(staged, final), *final.values()], revision)
         committed = [changed for row in staged if (changed := _final(row, final, self._requested_by))]
-        self._notify_observers(revision, committed)
+        self._notify_observers(revision, [self._with_remover(changed) for changed in committed])
+
+    def _with_remover(self, changed: Changed) -> Changed:
+        """Attribute a deferred deletion to the user who requested it. A new leader does not know that user."""
+        if _awaits_removal(changed.after):
+            if changed.by and not _awaits_removal(changed.before):
+                self._removed_by[kind_of(changed.obj), changed.obj.id] = changed.by
+        elif _awaits_removal(changed.before):
+            remover = self._removed_by.pop((kind_of(changed.obj), changed.obj.id), "")
+            if remover and changed.after is None:
+                return Changed(changed.before, None, remover)
+        return changed
 
     async def _write(self, changes: Sequence[Change], atomic_count: int) -> int:
         """Commit the changes in as few transactions as possible. The first transaction holds at least the first
@@ -466,6 +479,12 @@ def _untouched(staged: Iterable[_Staged], final: _Final) -> list[Object]:
         for kind, id, before, after in staged
         if before is not None and after is not None and (kind, id) not in final
     ]
+
+
+def _awaits_removal(obj: Object | None) -> bool:
+    if isinstance(obj, Service):
+        return obj.pending_delete or obj.retiring
+    return isinstance(obj, Network) and obj.pending_delete
 
 
 def _final(row: _Staged, final: _Final, by: Mapping[tuple[Kind, str], Iterable[str]]) -> Changed | None:

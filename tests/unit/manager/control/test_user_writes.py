@@ -11,7 +11,7 @@ from manager.control.authorization import Authorizer
 from manager.control.events import Events
 from pyswarm.api import ChangeVariablesRequest, Empty, EventsRequest, Filter, methods
 from pyswarm.clock import SystemClock
-from pyswarm.objects import KINDS, Channel, Cluster, Grant, StackVariables
+from pyswarm.objects import KINDS, Channel, Cluster, Grant, Network, Service, StackVariables
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 from tests.unit.cli_manager import CliManager
@@ -82,6 +82,18 @@ async def test_writes_in_one_commit_name_all_users_but_not_a_session_that_was_re
             ),
         )
         assert [e.by for e in await past(c.api.events, ROOT) if e.by] == ["ann and bob"]
+
+
+@pytest.mark.parametrize("obj", [Service(id="web"), Network(id="net")], ids=["service", "network"])
+async def test_a_deferred_removal_names_the_user_who_requested_it(obj):
+    async with cluster() as c:
+        await c.leader.put(obj)
+        await write_as(c, Peer("admin", by="ann"), dataclasses.replace(obj, pending_delete=True))
+        await c.leader.controller.submit(
+            lambda tx: (left := tx.view.get(type(obj), obj.id)) and tx.delete(left)
+        )
+        events = await past(c.api.events, ROOT)
+        assert [e.by for e in events if (e.id, e.action) == (obj.id, "remove")] == ["ann"]
 
 
 def test_the_events_command_shows_a_change_of_variables(tmp_path, monkeypatch):
