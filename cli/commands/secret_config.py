@@ -78,6 +78,16 @@ def group(noun: Noun[T]) -> LazyGroup:
     return commands
 
 
+def _validate(spec: SecretSpec | ConfigSpec) -> None:
+    """Check the spec here, because a very large one would not reach the manager."""
+    from pyswarm.validation import validate
+
+    if isinstance(spec, SecretSpec):
+        validate.secret(spec)
+    else:
+        validate.config(spec)
+
+
 def _create(noun: Noun[T]) -> click.Command:
     driver = click.option("-d", "--driver", default="", help="Secret driver.")
 
@@ -103,6 +113,7 @@ def _create(noun: Noun[T]) -> click.Command:
                 f"standard input is empty: specify a file, or run: printf TEXT | pyswarm {noun.kind} create {name} -"
             )
         spec = noun.spec(name, label, data, driver, template_driver)
+        _validate(spec)
         click.echo((await client.create(spec)).id)
 
     return driver(create) if noun.kind == "secret" else create

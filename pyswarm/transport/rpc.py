@@ -405,6 +405,11 @@ def snake(name: str) -> str:
     return re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
 
 
+_REQUEST_TOO_LARGE = re.compile(
+    r"(?:CLIENT: Sent|SERVER: Received) message larger than max \((\d{1,20}) vs\. (\d{1,20})\)"
+)
+
+
 def to_error(error: grpc.aio.AioRpcError) -> PyswarmError:
     """Convert a gRPC error back to the pyswarm exception that the server raised. An error from gRPC itself, such as a
     failed connection, becomes Unavailable or a plain PyswarmError."""
@@ -415,6 +420,10 @@ def to_error(error: grpc.aio.AioRpcError) -> PyswarmError:
         return Untrusted(text)
     if not name and text.startswith(NOT_CONNECTED):
         return Unreachable(text)
+    if not name and (sizes := _REQUEST_TOO_LARGE.search(text)):
+        return Invalid(
+            f"the request is too large: it has {int(sizes[1]):,} bytes, and the limit is {int(sizes[2]):,}"
+        )
     return error_metadata.decode(cast("int", error.code().value[0]), text, metadata)
 
 

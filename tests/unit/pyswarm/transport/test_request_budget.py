@@ -49,6 +49,11 @@ async def test_values_are_counted_before_decoding(send, monkeypatch):
             await send(malformed)
 
 
+async def test_a_request_that_is_too_large_is_told_the_limit(send):
+    with pytest.raises(Invalid, match="it has 33,554,433 bytes, and the limit is 33,554,432"):
+        await send(bytes(rpc.MAX_MESSAGE + 1))
+
+
 async def test_compressed_requests_are_refused(send):
     request = wire.to_bytes(DeployRequest(stack="s" * 100_000))
     assert await send(request) == 0
