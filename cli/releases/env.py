@@ -56,7 +56,12 @@ async def list_variables(client: Client, stack: str, reveal: bool, format: str, 
 @click.option(
     "--env-file", "files", multiple=True, metavar="FILE", help="Read variables from a file, or - for stdin."
 )
-@click.option("--stdin", "stdin_name", metavar="NAME", help="Read this variable's value from stdin.")
+@click.option(
+    "--stdin",
+    "stdin_name",
+    metavar="NAME",
+    help="Read this variable's value from stdin. Only a single-line value loses its final newline.",
+)
 @deploy_option
 def set_variables(
     stack: str, assignments: Sequence[str], files: Sequence[str], stdin_name: str | None, deploy: bool
@@ -132,7 +137,9 @@ def _read_files(paths: Sequence[str]) -> dict[str, str]:
 def _read_value(name: str) -> str:
     if sys.stdin.isatty():
         return click.prompt(name, hide_input=True, err=True)
-    value = _read_stdin().decode("utf-8-sig", "surrogateescape").removesuffix("\n").removesuffix("\r")
+    value = _read_stdin().decode("utf-8", "surrogateescape")
+    if "\n" not in (line := value.removesuffix("\n")):
+        value = line.removeprefix("\ufeff").removesuffix("\r")
     if not value:
         raise Invalid(f"standard input is empty: to store an empty value, write {name}=")
     return value

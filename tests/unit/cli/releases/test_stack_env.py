@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from dataclasses import replace
 
 import pytest
@@ -41,6 +42,13 @@ def test_variables_are_set_hidden_and_removed_and_bad_input_changes_nothing(swar
     assert "sesame" not in swarm("stack", "env", "ls", "shop", "--format", "json").stdout
     swarm("stack", "env", "unset", "shop", "--all")
     assert not stored(swarm)
+
+
+def test_stdin_keeps_several_lines_exactly_and_strips_a_single_line(swarm):
+    for given, kept in (("a\nb\n", "a\nb\n"), ("a\r\nb\r\n", "a\r\nb\r\n"), ("\ufeffa\r\n", "a")):
+        swarm("stack", "env", "set", "shop", "--stdin", "KEY", input=given.encode())
+        shown = swarm("stack", "env", "ls", "shop", "--reveal", "--format", "{{json .Value}}").stdout
+        assert json.loads(shown) == kept
 
 
 @pytest.mark.parametrize("form", [("-c", "-", "shop"), ()])
