@@ -64,8 +64,12 @@ async def check(managers: Managers, request: DeployRequest, volumes: Sequence[st
         for name in volumes
         if name not in existing
     ]
+    in_stack = await managers.services([("label", f"{STACK_LABEL}={request.stack}")])
+    deployed = {each.spec.name: each.spec for each in in_stack}
+    services = tuple(_with_deployed_digests(s, deployed.get(s.name, s)) for s in request.services)
+    trial = replace(request, services=services, dry_run=True, resolve_image="never", built_images=())
     try:
-        answer = await managers.deploy(replace(request, dry_run=True, resolve_image="never", built_images=()))
+        answer = await managers.deploy(trial)
     except Invalid as error:
         raise Invalid("\n".join((str(error), *problems))) from None
     if not supports(answer, Feature.RELEASE_OPTIONS) and _needs_revisions(request):
@@ -75,6 +79,24 @@ async def check(managers: Managers, request: DeployRequest, volumes: Sequence[st
         )
     if problems:
         raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
+
+
+def _with_deployed_digests(spec: ServiceSpec, deployed: ServiceSpec) -> ServiceSpec:
+    """Give the spec's image and mounted images the digests that the deployed service has for the same names.
+
+    The check comes before the builds, so it resolves no images. Without its digests, an unchanged service would count
+    as changed, and a privileged one would need the admin role. The deploy is authorized with the real digests."""
+
+    def pinned(image: str, current: str) -> str:
+        return current if current.startswith(f"{tagged(image)}@") else image
+
+    new, old = spec.task.container, deployed.task.container
+    sources = {mount.target: mount.source for mount in old.mounts if mount.type == "image"}
+    mounts = (
+        replace(m, source=pinned(m.source, sources.get(m.target, ""))) if m.type == "image" else m
+        for m in new.mounts
+    )
+    return with_container(spec, image=pinned(new.image, old.image), mounts=tuple(mounts))
 
 
 def _needs_revisions(request: DeployRequest) -> bool:

@@ -241,3 +241,72 @@ async def test_the_web_ui_applies_the_same_limit(tmp_path):
     async with web_client_over(tmp_path, StackVariables(id="shop", values=values, authors=(ann,))) as ui:
         body = {"stack": "shop", "files": {"compose.yml": json.dumps({"services": {"agent": AGENT}})}}
         assert "rights of ann" in str(await ui("POST", "/api/compose/deploy", body, status=403))
+
+
+TAGGED = {
+    "web": service(environment={"TAG": "${TAG:-0}"}),
+    "agent": {**AGENT, "image": "app", "cap_add": ["NET_ADMIN"]},
+}
+
+
+def move_tag(manager) -> None:
+    manager.played.answers["image.resolve"] = {"pinned": pinned(2), "created": 2.0}
+
+
+def test_an_unchanged_privileged_service_blocks_a_deploy_only_if_its_digest_would_change(manager, project):
+    ann = operator(manager)
+    write(project, TAGGED)
+    deploy(manager)
+    agent = specs(manager)["shop_agent"]
+    assert agent.task.container.image == pinned(1)
+    change(manager, ann, TAG="1")
+    deploy(manager)
+    assert specs(manager)["shop_web"].task.container.env == ("TAG=1",)
+
+    move_tag(manager)
+    change(manager, ann, TAG="2")
+    command = ("stack", "deploy", "-c", "compose.yml", "shop", "--resolve-image")
+    for resolve in ("always", "never"):
+        assert "service shop_agent needs more access" in manager(*command, resolve, code=1).stderr
+    manager(*command, "changed")
+    assert specs(manager)["shop_web"].task.container.env == ("TAG=2",)
+    assert specs(manager)["shop_agent"] == agent
+
+
+@pytest.mark.needs("git")
+def test_an_operator_deploys_from_git_beside_an_unchanged_privileged_service(manager, repository):
+    ann = operator(manager)
+    repository.push("First", {"compose.yml": json.dumps({"services": TAGGED})})
+
+    def deploy_as_ann(tag: str) -> str:
+        change(manager, ann, TAG=tag)
+        call(manager, manager.control.change_git(ChangeGitRequest(stack="shop", action="deploy"), ann))
+        eventually(lambda: not source(manager).requested)
+        return source(manager).failure
+
+    with part(manager, manager.parts.follower.run):
+        connect(manager, repository, "--privileged")
+        assert not deploy_as_ann("1")
+        move_tag(manager)
+        assert "service shop_agent needs more access" in deploy_as_ann("2")
+    assert specs(manager)["shop_web"].task.container.env == ("TAG=1",)
+    assert specs(manager)["shop_agent"].task.container.image == pinned(1)
+
+
+def test_an_unchanged_build_of_a_privileged_service_blocks_no_deploy(manager, project):
+    def build(digit: str) -> None:
+        digests = {"app:latest": f"sha256:{digit * 64}"}
+        manager.played.answers["image.build"] = {"id": "sha256:1", "digests": digests}
+
+    mount = {"type": "image", "source": "app", "target": "/tools"}
+    (project / "Dockerfile").write_text("FROM scratch\n")
+    write(project, {**TAGGED, "agent": {**TAGGED["agent"], "build": ".", "volumes": [mount]}})
+    build("1")
+    deploy(manager)
+    agent = specs(manager)["shop_agent"]
+    assert agent.task.container.mounts[0].source == pinned(1)
+    change(manager, operator(manager), TAG="1")
+    deploy(manager)
+    build("2")
+    assert "service shop_agent needs more access" in deploy(manager, code=1)
+    assert specs(manager)["shop_agent"] == agent
