@@ -28,7 +28,7 @@ _ENTRIES = {
     "upgrade": Entry("cli.commands.upgrade:upgrade", "Upgrade the cluster while it keeps running", _MAIN),
     "leave": Entry("cli.commands.cluster:leave", "Leave the cluster", _MAIN),
     "backup": Entry("cli.commands.backup:backup", "Save the cluster's state to a file", _MAIN),
-    "restore": Entry("cli.commands.backup:restore", "Restore a cluster from a backup", _MAIN),
+    "restore": Entry("cli.commands.restore:restore", "Restore a cluster from a backup", _MAIN),
     "migrate": Entry("cli.commands.migrate:migrate", "Move stacks from Docker Swarm or Compose", _MAIN),
     "join-token": Entry("cli.commands.cluster:join_token", "Show or rotate the join tokens", _MAIN),
     "ca": Entry("cli.commands.trust:ca", "Show or rotate the root CA", _MAIN),

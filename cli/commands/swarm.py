@@ -41,7 +41,7 @@ if TYPE_CHECKING:
         "unlock": Entry("cli.commands.trust:unlock", "Unlock this machine's manager"),
         "unlock-key": Entry("cli.commands.trust:unlock_key", "Show or rotate the unlock key"),
         "backup": Entry("cli.commands.backup:backup", "Save the cluster's state to a file"),
-        "restore": Entry("cli.commands.backup:restore", "Restore a cluster from a backup"),
+        "restore": Entry("cli.commands.restore:restore", "Restore a cluster from a backup"),
     },
 )
 def swarm() -> None:
