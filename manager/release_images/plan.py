@@ -9,17 +9,10 @@ from pyswarm.api.node_commands import CollectImages
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, Service, StackRevision, alive
 from pyswarm.specs import ServiceSpec
+from pyswarm.status.image_backups import images_of
 from pyswarm.status.revisions import current, in_progress, last_good, recorded_stack, rollback_target
 
 COPIES = 2
-
-
-def images_of(spec: ServiceSpec | None) -> set[str]:
-    """Return the images that a service runs or mounts."""
-    if spec is None:
-        return set()
-    container = spec.task.container
-    return {container.image, *(mount.source for mount in container.mounts if mount.type == "image")}
 
 
 def recorded_images(view: View) -> set[str]:

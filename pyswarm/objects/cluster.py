@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import field
 from typing import Literal
 
-from pyswarm.objects.meta import Meta
+from pyswarm.objects.meta import Meta, Reason
 from pyswarm.objects.peers import EncryptionState
 from pyswarm.objects.proxy import UiLink
 from pyswarm.specs import ClusterSpec
@@ -128,6 +128,22 @@ SCHEMA_VERSION = ENCRYPTED_SCHEMA
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ImageBackup(Message):
+    """How an image that services need is protected. Exactly one of `in_registry`, `snapshot` and `reason` is set."""
+
+    reference: str
+    """The image as the services name it, usually with its digest."""
+    in_registry: bool = False
+    """Whether the image can be pulled again, and so needs no backup."""
+    snapshot: str = ""
+    """restic's snapshot id of the image's backup."""
+    at: float = 0.0
+    """The Unix time of that backup."""
+    reason: Reason | None = None
+    """Why the image is not backed up. The leader keeps trying."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Cluster(Message):
     """The single record for the whole cluster. Its id is the cluster id."""
 
@@ -151,3 +167,6 @@ class Cluster(Message):
     """The series of the state's backups (see `pyswarm.status.backup_series`); "" stands for the cluster's id."""
     new_backup_repository: bool = False
     """Whether the state's next backup may create its repository: the destination has changed, or a user has asked."""
+    image_backups: tuple[ImageBackup, ...] = ()
+    """The images that services need, by reference, while the cluster's data is backed up. An image is missing here
+    until the leader has dealt with it (see `pyswarm.status.image_backups`)."""

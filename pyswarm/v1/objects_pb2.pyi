@@ -2341,8 +2341,22 @@ class User(_message.Message):
     contexts: _containers.RepeatedCompositeFieldContainer[IssuedContext]
     def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., grants: _Optional[_Iterable[_Union[Grant, _Mapping]]] = ..., password: _Optional[bytes] = ..., sessions: _Optional[_Iterable[_Union[SignedIn, _Mapping]]] = ..., created_at: _Optional[float] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ...) -> None: ...
 
+class ImageBackup(_message.Message):
+    __slots__ = ("reference", "in_registry", "snapshot", "at", "reason")
+    REFERENCE_FIELD_NUMBER: _ClassVar[int]
+    IN_REGISTRY_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
+    AT_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    reference: str
+    in_registry: bool
+    snapshot: str
+    at: float
+    reason: Reason
+    def __init__(self, reference: _Optional[str] = ..., in_registry: _Optional[bool] = ..., snapshot: _Optional[str] = ..., at: _Optional[float] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
+
 class Cluster(_message.Message):
-    __slots__ = ("id", "meta", "spec", "root_ca", "schema_version", "unlock_key", "users", "ui_link", "contexts", "encryption", "backup_series", "new_backup_repository")
+    __slots__ = ("id", "meta", "spec", "root_ca", "schema_version", "unlock_key", "users", "ui_link", "contexts", "encryption", "backup_series", "new_backup_repository", "image_backups")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -2355,6 +2369,7 @@ class Cluster(_message.Message):
     ENCRYPTION_FIELD_NUMBER: _ClassVar[int]
     BACKUP_SERIES_FIELD_NUMBER: _ClassVar[int]
     NEW_BACKUP_REPOSITORY_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_BACKUPS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: ClusterSpec
@@ -2367,7 +2382,8 @@ class Cluster(_message.Message):
     encryption: EncryptionState
     backup_series: str
     new_backup_repository: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ..., ui_link: _Optional[_Union[UiLink, _Mapping]] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ..., encryption: _Optional[_Union[EncryptionState, _Mapping]] = ..., backup_series: _Optional[str] = ..., new_backup_repository: _Optional[bool] = ...) -> None: ...
+    image_backups: _containers.RepeatedCompositeFieldContainer[ImageBackup]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ..., ui_link: _Optional[_Union[UiLink, _Mapping]] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ..., encryption: _Optional[_Union[EncryptionState, _Mapping]] = ..., backup_series: _Optional[str] = ..., new_backup_repository: _Optional[bool] = ..., image_backups: _Optional[_Iterable[_Union[ImageBackup, _Mapping]]] = ...) -> None: ...
 
 class CertificateSource(_message.Message):
     __slots__ = ("kind", "directory", "secrets")
