@@ -157,6 +157,7 @@ LANGUAGE = [
         "{{printf `%05.1f %x %X %o %b %c %U %+d` 3.14159 255 255 8 5 65 65 7}}",
         "003.1 ff FF 10 101 A U+0041 +7",
     ),
+    ("{{printf `%c` -1}}", "\ufffd"),
     ("{{not .none}} {{or .none `x`}} {{and .yes `y`}}", "true x y"),
     (
         "{{lt 1 2}} {{le 2 2}} {{gt 1 2}} {{ge `b` `a`}} {{ne 1 2}} {{eq 1 2 3 1}}",

@@ -276,9 +276,7 @@ def test_an_image_tag_must_be_ascii_as_on_nodes_and_in_compose_files() -> None:
         validate.service(container(image="nginx:größe"))
 
 
-@pytest.mark.parametrize(
-    "text", ["{{ 'jinja' }}", "{{''}}", "{{0x_}}", '{{"\\U99999999"}}', '{{printf "%c" -1}}']
-)
+@pytest.mark.parametrize("text", ["{{ 'jinja' }}", "{{''}}", "{{0x_}}", '{{"\\U99999999"}}'])
 def test_braces_that_are_not_a_valid_template_are_refused_with_a_hint(text: str) -> None:
     with pytest.raises(Invalid, match=r"env\[0\]: template: .*write literal braces as"):
         validate.service(container(env=(f"A={text}",)))
