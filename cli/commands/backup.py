@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.app import current_app, warn
+from cli.backups.rehearsal import warn_if_rehearsal
 from cli.lazy import GoCommand
 from pyswarm.errors import Conflict, Invalid, Locked, Unavailable
 from pyswarm.host import durable
@@ -91,6 +92,7 @@ async def request_state_backup(client: Client, take_over: bool, new_repository: 
         click.echo(
             "Took over the backups: a further recovery uses those that this cluster makes from now on."
         )
+        await warn_if_rehearsal(client)  # the cluster that it succeeds may have been a copy too
     if new_repository:
         click.echo("The state's next backup creates its repository if it is missing.")
 

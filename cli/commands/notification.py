@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, get_args
 import click
 
 from cli.app import connected, current_app, format_option, quiet_option, read_only
+from cli.backups.rehearsal import warn_if_rehearsal
 from cli.lazy import LazyGroup
 from cli.output.table import Layout, formatted, row
 from cli.parsing.parameters import DURATION
@@ -66,6 +67,7 @@ async def add(
         AddChannelRequest(name=name, url=url.strip(), topics=topics, stacks=stacks, heartbeat=heartbeat)
     )
     click.echo(name)
+    await warn_if_rehearsal(client)
 
 
 @notification.command("ls")
@@ -92,6 +94,7 @@ async def list_channels(client: Client, format: str, quiet: bool) -> None:
         for channel in await client.channels()
     ]
     click.echo(formatted(shown, LAYOUT, format, quiet), nl=False)
+    await warn_if_rehearsal(client)
 
 
 @notification.command()
@@ -101,6 +104,7 @@ async def test(client: Client, name: str) -> None:
     """Send a test message from the cluster."""
     await client.test_channel(name)
     click.echo(f"Sent a test message to {name}")
+    await warn_if_rehearsal(client)
 
 
 @notification.command("rm")

@@ -13,6 +13,7 @@ from cli.app import current_app, warn
 from cli.commands.backup import PASSPHRASE, read_passphrase, request_state_backup
 from cli.lazy import GoCommand
 from pyswarm.errors import Invalid
+from pyswarm.status import rehearsal
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -106,10 +107,7 @@ def restore(
     if take_over:
         app.run(lambda client: request_state_backup(client, take_over=True, new_repository=False))
     else:
-        warn(
-            "This cluster is a copy, whose backups stay apart from the original's. If the original is lost, run "
-            "`pyswarm backup --take-over`"
-        )
+        warn(f"warning: {rehearsal.WARNING}")
 
 
 def _download(source: str, secret_file: Path, snapshot: str) -> Path:

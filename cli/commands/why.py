@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.app import current_app
+from cli.backups.rehearsal import warn_if_rehearsal
 from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.output.wrap import paragraph
@@ -54,6 +55,7 @@ def why(names: tuple[str, ...]) -> int:
         if not names:
             for warning in plain_text_warnings((await client.info()).cluster, cluster.known.nodes.values()):
                 click.echo(paragraph(f"Warning: {warning}", rest="  "))
+        await warn_if_rehearsal(client)
         return answers
 
     return int(not all(answer.well for answer in app.run(diagnose_all)))

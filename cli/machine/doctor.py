@@ -22,7 +22,7 @@ from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Finding, Node, NodeState
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
-from pyswarm.status import domains
+from pyswarm.status import domains, rehearsal
 from pyswarm.status.domains import has_domains
 from pyswarm.status.encryption import plain_text_finding
 
@@ -124,6 +124,7 @@ async def _check_nodes(app: App, client: Client, names: Sequence[str], fix: bool
         **found,
         "between the nodes": (*cluster_findings(nodes), *filter(None, [plain_text]), *paths),
         **await _check_domains(app, client),
+        **({"cluster": paused} if (paused := rehearsal.findings(cluster)) else {}),
     }
 
 

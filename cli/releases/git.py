@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, current_app, format_option, quiet_option, read_only, show_warning, warn
+from cli.backups.rehearsal import warn_if_rehearsal
 from cli.commands.completion import complete_stacks
 from cli.lazy import LazyGroup
 from cli.output.activity import activity
@@ -151,6 +152,7 @@ async def _source(client: Client, name: str) -> GitSource | None:
 async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) -> None:
     """Show the deploy's progress until the requested commit is live. Raises an error if the commit cannot be deployed,
     or was rolled back."""
+    await warn_if_rehearsal(client)
     if options["detach"]:
         return
     quiet, timeout = options["quiet"], options.get("timeout") or None
@@ -249,6 +251,7 @@ async def list_sources(client: Client, format: str, no_trunc: bool, quiet: bool)
         for source in await client.git_sources()
     ]
     click.echo(formatted(rows, LAYOUT, format, quiet), nl=False)
+    await warn_if_rehearsal(client)
 
 
 def _row(source: GitSource, status: CommitStatus, full: bool) -> Row:
@@ -285,6 +288,7 @@ async def resume(client: Client, name: str) -> None:
     """Resume deploying new commits. A commit that was rolled back is not redeployed."""
     await client.change_git(ChangeGitRequest(stack=name, action="resume"))
     click.echo(name)
+    await warn_if_rehearsal(client)
 
 
 @git.command()
@@ -325,5 +329,6 @@ async def webhook(client: Client, name: str, rotate: bool) -> None:
     spec = info.cluster.spec if info.cluster is not None else ClusterSpec()
     origin, warning = webhook_origin(spec, info.node_addr, await client.domains() if spec.ui_domain else ())
     click.echo(f"URL:    {origin}/hooks/git/{name}\nSecret: {key}")
+    await warn_if_rehearsal(client)
     if warning:
         warn(f"warning: {warning}")

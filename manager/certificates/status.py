@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from manager.certificates import schedule
-from manager.orchestrator.certificates import due_at
+from manager.orchestrator.certificates import due_at, is_paused
 from manager.routing import certificate_sources, ui_domain
 from manager.routing.members import healthy
 from manager.routing.proxy_nodes import proxy_nodes
@@ -167,7 +167,7 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
     reach = proxies.reachability.of(service, route)
     previous = proxies.previous_owners.get(route.address)
     findings = [
-        *(_certificate_findings(record, now) if record is not None else ()),
+        *(_certificate_findings(view, record, now) if record is not None else ()),
         *proxies.findings(previous or service, route, record is not None and bool(record.chain)),
         *_reach_findings(service, reach, previous),
     ]
@@ -230,8 +230,10 @@ def _mean_latency(traffic: Sequence[RouteTraffic]) -> float:
     return sum(each.latency * each.requests for each in traffic) / requests if requests else 0.0
 
 
-def _certificate_findings(record: Certificate, now: float) -> Iterator[_Finding]:
-    left, cause = record.not_after - now, record.reason
+def _certificate_findings(view: View, record: Certificate, now: float) -> Iterator[_Finding]:
+    left, cause, due = record.not_after - now, record.reason, due_at(record)
+    if is_paused(view, record) and (record.order is not None or (due is not None and due <= now)):
+        cause = reason(Code.CERTIFICATE_PAUSED)
     if not record.chain:
         yield ("failed", cause) if cause else ("pending", reason(Code.CERTIFICATE_PENDING))
     elif left <= 0:

@@ -18,13 +18,14 @@ from manager.certificates import challenges, dns, pem, schedule
 from manager.certificates.acme_order import AcmeOrder
 from manager.certificates.schedule import AttemptFailed, Issued
 from manager.controller import Controller
+from manager.orchestrator.certificates import is_paused
 from manager.planner import Transaction
 from manager.routing.certificate_sources import LETS_ENCRYPT
 from manager.state import Changed, View
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, Unavailable
-from pyswarm.objects import Certificate, CertificateOrder, Issuer, ProxyReport, Reason, Secret
+from pyswarm.objects import Certificate, CertificateOrder, Cluster, Issuer, ProxyReport, Reason, Secret
 from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.domains import utc
@@ -76,7 +77,7 @@ class CertificateWorker:
             while True:
                 self._wake.clear()
                 used = await self.controller.read(
-                    lambda view: [c for c in view.all(Certificate) if not c.unused]
+                    lambda view: [c for c in view.all(Certificate) if not c.unused and not is_paused(view, c)]
                 )
                 now = self.clock.now()
                 due = {_job(each): each for each in used if each.order is not None or 0 < each.ask_at <= now}
@@ -90,7 +91,7 @@ class CertificateWorker:
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         del revision
-        if any(isinstance(change.obj, Certificate) for change in changes):
+        if any(isinstance(change.obj, (Certificate, Cluster)) for change in changes):
             self._wake.set()
             self._records_changed.set()
 

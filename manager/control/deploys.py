@@ -24,6 +24,7 @@ from manager.releases.supervisor import RevisionSupervisor
 from manager.volumes.backups import notes_on_existing_backups
 from pyswarm.api import AbandonDeployRequest, DeployRequest, DeployResponse, Empty, RemoveStackRequest
 from pyswarm.clock import Clock
+from pyswarm.status import rehearsal
 from pyswarm.transport.rpc import Peer
 
 T = TypeVar("T")
@@ -74,6 +75,10 @@ class DeployService:
         response = deploys.deploy(tx, self.factory, request, access)
         if access.authors:
             access.authorize(tx.view, tx.changes)
+        if rehearsal.is_rehearsal(tx.view.cluster) and any(
+            s.auto_update or s.domains for s in request.services
+        ):
+            response = replace(response, warnings=(*response.warnings, rehearsal.WARNING))
         return git_sources.with_note(tx.view, request.stack, response)
 
     async def abandon_deploy(self, request: AbandonDeployRequest, peer: Peer) -> Empty:

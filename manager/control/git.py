@@ -31,8 +31,9 @@ from pyswarm.api import (
     PlanReport,
 )
 from pyswarm.clock import Clock
-from pyswarm.errors import Invalid, NotFound, PermissionDenied
+from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import GitSource
+from pyswarm.status import rehearsal
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 from pyswarm.validation.git import check_settings
@@ -189,6 +190,8 @@ class GitService:
                 "the webhook's signature is wrong, or this stack has no repository: sign the request with the "
                 "secret that `pyswarm stack git webhook STACK` prints"
             )
+        if await self.controller.read(lambda view: rehearsal.is_rehearsal(view.cluster)):
+            raise Conflict(rehearsal.WARNING)
         self.follower.check_soon(request.stack)
         return Empty()
 

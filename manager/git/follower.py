@@ -35,7 +35,7 @@ from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
 from pyswarm.logs.bounded import BoundedLog
-from pyswarm.objects import BrokenCommit, GitSource, StackRevision
+from pyswarm.objects import BrokenCommit, Cluster, GitSource, StackRevision
 from pyswarm.transport.wire import from_bytes, to_bytes
 
 log = logging.getLogger(__name__)
@@ -141,7 +141,7 @@ class GitFollower:
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         del revision
-        if any(isinstance(change.obj, (GitSource, StackRevision)) for change in changes):
+        if any(isinstance(change.obj, (Cluster, GitSource, StackRevision)) for change in changes):
             self._changed.set()
 
     @asynccontextmanager

@@ -14,6 +14,7 @@ from manager.state import View
 from pyswarm.api import PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT, DeployRequest, DeployResponse
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
 from pyswarm.objects import GitSource, Grant, Secret
+from pyswarm.status.rehearsal import is_rehearsal
 from pyswarm.status.revisions import in_progress
 from pyswarm.transport.rpc import Peer
 
@@ -27,13 +28,13 @@ def following(source: GitSource) -> bool:
 def may_start(view: View, source: GitSource) -> bool:
     """Return whether the stack's git repository may be polled for a new commit now.
 
-    An automatic poll waits while any deploy or rollback of the stack is in progress. A poll that a user has requested
-    waits only while an earlier deploy is running its `pre_deploy` commands.
+    An automatic poll waits while any deploy or rollback of the stack is in progress, and in a rehearsal. A poll that a
+    user has requested waits only while an earlier deploy is running its `pre_deploy` commands.
     """
     revisions = view.revisions(source.id)
     if source.requested:
         return not any(each.state == "pre_deploy" for each in revisions)
-    return following(source) and not any(map(in_progress, revisions))
+    return following(source) and not is_rehearsal(view.cluster) and not any(map(in_progress, revisions))
 
 
 def idle(source: GitSource) -> GitSource:

@@ -1,6 +1,7 @@
 """Lists the leader's workers, which run beside the control loop.
 
-To add a worker, add it to `workers`. If the API needs it too, build it in `manager.leader.parts`."""
+To add a worker, add it to `workers`. If the API needs it too, build it in `manager.leader.parts`. A worker that
+contacts outside services by itself must respect `pyswarm.status.rehearsal`."""
 
 from __future__ import annotations
 
@@ -19,6 +20,7 @@ from manager.volumes.backups import BackupScheduler
 from manager.volumes.copy import Locks
 from manager.volumes.mover import VolumeMover
 from manager.volumes.replicator import VolumeReplicator
+from pyswarm.status.rehearsal import is_rehearsal
 
 Worker = Callable[[], Coroutine[None, None, None]]
 """Runs until it is cancelled at the end of the leader's term. If it raises Unavailable, the term ends; any
@@ -30,6 +32,16 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
     controller, dispatcher, factory, clock = parts.controller, parts.dispatcher, parts.factory, parts.clock
     broker, proxies, peers = dispatcher.broker, dispatcher.proxies, dispatcher.peers
     locks = Locks(asyncio.Lock)
+
+    def unless_rehearsal(worker: Worker) -> Worker:
+        """Delay a worker until the takeover. A running cluster never becomes a rehearsal."""
+
+        async def run() -> None:
+            await controller.until(lambda view: not is_rehearsal(view.cluster))
+            await worker()
+
+        return run
+
     return {
         "heartbeats": dispatcher.watch_heartbeats,
         "image prefetch": ImagePrefetch(controller, broker).run,
@@ -42,10 +54,12 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
         "certificates": CertificateWorker(controller, clock, proxies, factory.seal, factory.unseal).run,
         "releases": parts.supervisor.run,
         "git": parts.follower.run,
-        "image updates": ImageUpdater(controller, factory, clock, parts.images).run,
+        "image updates": unless_rehearsal(ImageUpdater(controller, factory, clock, parts.images).run),
         "release images": parts.image_keeper.run,
         "bundles": parts.bundles.run,
         "history": parts.history.run,
-        "notifications": Watcher(controller, clock, proxies, parts.supervisor.last_lines, peers.reports).run,
-        "notification delivery": Delivery(controller, clock, factory.unseal).run,
+        "notifications": unless_rehearsal(
+            Watcher(controller, clock, proxies, parts.supervisor.last_lines, peers.reports).run
+        ),
+        "notification delivery": unless_rehearsal(Delivery(controller, clock, factory.unseal).run),
     }

@@ -10,6 +10,7 @@ from manager.routing import certificate_sources
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Certificate, CertificateOrder, CertificateSource, Cluster, Secret, Service
 from pyswarm.specs import Route
+from pyswarm.status.rehearsal import is_rehearsal
 
 _KEY: Key = ("certificates", "")
 """This reconciler's only work key (the unit of work that the control loop queues). All hosts are reconciled together,
@@ -28,6 +29,11 @@ def due_at(certificate: Certificate) -> float | None:
     if certificate.issued_by != certificate.source or not certificate.renew_at:
         return certificate.retry_at
     return None if certificate.source.kind == "secret" else max(certificate.renew_at, certificate.retry_at)
+
+
+def is_paused(view: View, certificate: Certificate) -> bool:
+    """Return whether the certificate's CA must not be contacted. Its order then stays open until the takeover."""
+    return certificate.source.kind == "acme" and is_rehearsal(view.cluster)
 
 
 class CertificateReconciler:

@@ -187,6 +187,7 @@ class Code(StrEnum):
     RENEWAL_FAILED = auto()
 
     # Why an attempt to get a certificate failed.
+    CERTIFICATE_PAUSED = auto()
     CERTIFICATE_UNUSABLE = auto()
     SECRET_MISSING = auto()
     CA_UNREACHABLE = auto()

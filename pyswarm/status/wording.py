@@ -17,6 +17,7 @@ from collections.abc import Callable, Mapping
 
 from pyswarm.compatibility import Feature
 from pyswarm.objects import Reason
+from pyswarm.status import rehearsal
 from pyswarm.status.codes import Code
 
 
@@ -245,6 +246,7 @@ TEXT: dict[str, Template] = {
         "its certificate expired at {time}", "cause", ", and renewal failed: {cause}"
     ),
     Code.RENEWAL_FAILED: "its certificate could not be replaced: {cause}",
+    Code.CERTIFICATE_PAUSED: "this cluster is a restored copy, which orders no ACME certificates",
     Code.CERTIFICATE_UNUSABLE: "the certificate in secret {secret} cannot be used: {detail}",
     Code.SECRET_MISSING: "the secret {secret} does not exist",
     Code.CA_UNREACHABLE: "the CA at {url} cannot be reached: {detail}",
@@ -410,6 +412,7 @@ ADVICE: Mapping[str, Template] = {
     Code.TASK_PORT_SILENT: "Check whether the application is stuck or overloaded.",
     Code.ADDRESS_TAKEN: "Remove the domain from one of the two services.",
     Code.CANARY: "To end the canary now, run `pyswarm service promote {name}` or `pyswarm service rollback {name}`.",
+    Code.CERTIFICATE_PAUSED: f"{rehearsal.REMEDY}.",
     Code.DOMAIN_NOT_RESOLVED: "Add an A or AAAA record for {host} with the address of a node.",
     Code.DOMAIN_RESOLVES_ELSEWHERE: "Point {host} at the nodes. If {address} is your CDN, load balancer or router, "
     "check that it forwards ports 80 and 443 to them.",

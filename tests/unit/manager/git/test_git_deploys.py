@@ -25,6 +25,7 @@ from pyswarm.api import (
     DeployRequest,
     Empty,
     GitWebhookKeyRequest,
+    GitWebhookRequest,
     NodeReply,
     PlanGitRequest,
     Release,
@@ -418,6 +419,20 @@ def test_an_include_is_confined_to_its_checkout(tmp_path, include):
     (root / "compose.yml").write_text(json.dumps({"include": [include]}))
     with pytest.raises(ComposeErrors, match="outside the repository"):
         deployment.specs_of(load_project([root / "compose.yml"], environ={}, disk=Checkout(root)), "shop")
+
+
+def test_a_rehearsal_deploys_only_on_request_until_it_takes_over(swarm, repository):
+    swarm.note(swarm.objects(lambda view: view.cluster), backup_series="original/x")
+    repository.push("First", compose(1))
+    assert "automatic git deploys" in connect(swarm, repository).stderr
+    second = repository.push("Second", compose(2))
+    assert not swarm.objects(follower._wanted)[1]
+    hook = GitWebhookRequest(stack="shop", token=source(swarm).webhook_key.decode())
+    with pytest.raises(Conflict, match="backup --take-over"):
+        call(swarm, swarm.control.git_webhook(hook, ROOT))
+    announce(swarm)
+    swarm("backup", "--take-over")
+    wait_for_commit(swarm, second)
 
 
 def test_removing_the_last_service_pauses_following(swarm, repository):

@@ -1,0 +1,16 @@
+"""Warns the users of a restored cluster about the features that are paused until it takes over."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from cli.app import warn
+from pyswarm.status import rehearsal
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+async def warn_if_rehearsal(client: Client) -> None:
+    if rehearsal.is_rehearsal((await client.info()).cluster):
+        warn(f"warning: {rehearsal.WARNING}")

@@ -1,0 +1,24 @@
+"""Decides whether a cluster is a rehearsal, and says what that pauses. Does no I/O.
+
+A rehearsal was restored on a new machine and has not taken over. It has the original's channels, repositories and
+accounts, and the original may still run. So it uses none of them, except when a user's command asks for it."""
+
+from __future__ import annotations
+
+from pyswarm.objects import Cluster, Finding
+from pyswarm.status.backup_series import is_copy
+
+PAUSED = (
+    "this cluster is a restored copy, whose backups stay apart from the original's. Its notifications, heartbeats, "
+    "automatic git deploys, automatic image updates and ACME certificates are paused"
+)
+REMEDY = "If the original cluster is lost, run `pyswarm backup --take-over`"
+WARNING = f"{PAUSED}. {REMEDY}"
+
+
+def is_rehearsal(cluster: Cluster | None) -> bool:
+    return cluster is not None and is_copy(cluster.backup_series)
+
+
+def findings(cluster: Cluster | None) -> tuple[Finding, ...]:
+    return (Finding(check="restore", text=PAUSED, remedy=REMEDY),) if is_rehearsal(cluster) else ()
