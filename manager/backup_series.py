@@ -9,10 +9,17 @@ from manager.state import View
 from pyswarm.errors import Conflict
 from pyswarm.objects import Cluster, Object, Volume, VolumeBackups, VolumeMove
 from pyswarm.status.backup_series import copy_of, descends_from, is_copy, same_writer, taken_over
+from pyswarm.status.backups import backup_settings, in_data_repository
 
 
 def series_of(volume: Volume) -> str:
     return volume.backups.series or volume.id
+
+
+def destination_of(view: View, volume: Volume) -> str:
+    """Return the repository that the volume is backed up to, or "" if it has none."""
+    backup = backup_settings(volume, view.settings)
+    return backup.to if backup is not None else ""
 
 
 def as_copy(obj: Object, writer: str) -> Object:
@@ -36,7 +43,7 @@ def after_restore(volume: Volume, move: VolumeMove, writer: str, now: float) -> 
     related = descends_from(series, move.series) or descends_from(move.series, series)
     if is_new and not related and not same_writer(series, move.series):
         series = copy_of(move.series, writer)
-    destination = volume.spec.backup.to if volume.spec.backup is not None else ""
+    destination = volume.spec.backup.to if volume.spec.backup is not None else backups.destination
     return replace(backups, series=series, provisional_until=0.0, destination=destination)
 
 
@@ -73,7 +80,7 @@ def request_state_backup(
         for volume in list(tx.view.volumes()):
             if volume.backups.series.endswith(writer):
                 successor = take_over_volume(volume)
-                if volume.spec.backup is not None and volume.node_id:  # a backup records the takeover
+                if destination_of(tx.view, volume) and volume.node_id:  # a backup records the takeover
                     successor = replace(successor, backups=replace(successor.backups, asked=tx.now))
                 tx.put(successor)
         cluster = replace(cluster, backup_series=taken_over(cluster.backup_series))
@@ -92,7 +99,11 @@ def expects_repository(view: View, volume: Volume, to: str) -> bool:
     """Return whether the cluster has used the destination `to` before, so that a missing repository is an error.
 
     Other volumes and the state count too: a repository that a new volume created would hide the loss from them. A
-    directory may be local to each node, so it counts only for the same node."""
+    directory may be local to each node, so it counts only for the same node. No backup creates the cluster's data
+    repository."""
+    backup = backup_settings(volume, view.settings)
+    if backup is not None and in_data_repository(backup, view.settings):
+        return True
     if volume.backups.new_repository:
         return False
     remote = not to.startswith("/")

@@ -734,6 +734,16 @@ class BackupSpec(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class DataBackupSpec(Message):
+    """The schedule on which volumes and images are backed up to the cluster's destination."""
+
+    every: float = 0.0
+    """Seconds between backups. In an update, 0 turns these backups off."""
+    keep: StrMap = field(default_factory=_map)
+    """As in `BackupSpec`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeSpec(Message):
     """A named volume. Its data is stored on one node, called its home node. With `per_node`, each node has its own
     separate volume instead."""
@@ -903,6 +913,9 @@ class ClusterSpec(Message):
     `every` or `keep` selects the default. In an update, None keeps the current settings."""
     data_path_encryption: EncryptionMode | None = None
     """None acts as `off` with a warning, as in a cluster from before 0.4.0. In an update, None keeps the mode."""
+    data_backup: DataBackupSpec | None = None
+    """Set if volumes and images are backed up to the destination of `backup` too. In an update, None keeps the current
+    settings."""
 
 
 def update_config(config: UpdateConfig | None) -> UpdateConfig:

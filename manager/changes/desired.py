@@ -349,7 +349,9 @@ def update_cluster(
 ) -> Cluster:
     """Update the cluster's settings. The `locked` callback adds or removes the unlock key to match the spec's autolock
     setting."""
-    spec = replace(spec, backup=spec.backup or cluster.spec.backup)
+    backup, data = spec.backup or cluster.spec.backup, spec.data_backup or cluster.spec.data_backup
+    enabled = backup is not None and backup.to and data is not None and data.every
+    spec = replace(spec, backup=backup, data_backup=data if enabled else None)
     validate.cluster(spec)
     if spec.backup is not None and spec.backup.to and spec.backup != cluster.spec.backup:
         secret = tx.view.by_name(Secret, spec.backup.secret)

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from manager import query, replica_volumes
-from manager.backup_series import take_over_volume
+from manager.backup_series import destination_of, take_over_volume
 from manager.orchestrator.volume_migration import move_group, stranded_service, users, with_new_move
 from manager.orchestrator.volume_replication import (
     consistency_group,
@@ -118,12 +118,12 @@ def request_backup(
     """Request an immediate backup. Raises Conflict if no backup is configured or the home node is unreachable.
 
     `take_over` and `new_repository` apply to all volumes that are backed up together."""
-    if volume.spec.backup is None:
+    if not destination_of(tx.view, volume):
         raise _no_backup(volume)
     if not tx.view.is_ready(volume.node_id):
         raise Conflict(f"volume {volume.spec.name} cannot be backed up: no reachable node has its data")
     for each in consistency_group(tx.view, volume):
-        if each.id == volume.id or (each.spec.backup is not None and (take_over or new_repository)):
+        if each.id == volume.id or (destination_of(tx.view, each) and (take_over or new_repository)):
             if take_over and (each.id == volume.id or is_copy(each.backups.series)):
                 each = take_over_volume(each)
             tx.put(replace(each, backups=replace(each.backups, asked=tx.now, new_repository=new_repository)))
@@ -141,9 +141,11 @@ def restore_volume(
     Raises Conflict if the volume has no backup configured, or if there is no suitable node.
     """
     name = volume.spec.name
-    if volume.spec.backup is None:
+    if not destination_of(tx.view, volume):
         raise _no_backup(volume)
-    group = [volume] if only else [v for v in consistency_group(tx.view, volume) if v.spec.backup is not None]
+    group = (
+        [volume] if only else [v for v in consistency_group(tx.view, volume) if destination_of(tx.view, v)]
+    )
     if moving := next((each for each in group if each.move is not None and not each.move.snapshot), None):
         raise Conflict(
             f"volume {moving.spec.name} is moving to another node: restore it when the move has finished"

@@ -34,6 +34,7 @@ from pyswarm.objects import (
     VolumeCopy,
 )
 from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL, ServiceSpec
+from pyswarm.status.backups import backup_settings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure, copy_failure, reason, same, with_copy_failure
 from pyswarm.status.tasks import holds_resources
@@ -277,7 +278,7 @@ def backups_due(view: View, now: float) -> tuple[Sequence[Sequence[Volume]], flo
     the next group is due, or infinity if none will be. A group is due when any of its volumes is."""
     found: list[Sequence[Volume]] = []
     soonest = math.inf
-    for group in groups(view, lambda volume: volume.spec.backup is not None):
+    for group in groups(view, lambda volume: backup_settings(volume, view.settings) is not None):
         if not view.is_ready(group[0].node_id) or any(volume.move is not None for volume in group):
             continue
         when = min(_backup_time(view, volume, now) for volume in group)
@@ -289,13 +290,15 @@ def backups_due(view: View, now: float) -> tuple[Sequence[Sequence[Volume]], flo
 
 
 def _backup_time(view: View, volume: Volume, now: float) -> float:
-    backup, done = volume.spec.backup, volume.backups
+    backup, done = backup_settings(volume, view.settings), volume.backups
     if done.asked > done.tried:
         return now
     if backup is None or not backup.every:
         return math.inf
     if not done.tried and _still_starting(view, volume):
         return now + STARTUP_POLL
+    if volume.spec.backup is None and done.destination not in ("", backup.to) and not backup_failure(done):
+        return now  # the cluster has a new destination
     return done.tried + (min(backup.every, RETRY_BACKUP) if backup_failure(done) else backup.every)
 
 
@@ -321,7 +324,7 @@ def with_new_series(volume: Volume, series: str, now: float) -> Volume:
     A series is a sequence of backups of the same evolving data, and each backup stores the id of its series. A new
     series is needed when the volume no longer holds the data that its previous backups were made from.
     """
-    if volume.spec.backup is None:
+    if volume.spec.backup is None and not volume.backups.series:
         return volume
     return replace(
         volume, backups=replace(volume.backups, series=series, provisional_until=now + PROVISIONAL_PERIOD)
@@ -394,7 +397,7 @@ def with_copy(volume: Volume, copy: VolumeCopy) -> Volume:
 
 
 def backup_secret(view: View, volume: Volume) -> Secret | None:
-    """Return the secret that holds the credentials for a volume's backups. The backup settings may give its full name,
+    """Return the secret that holds the credentials in a volume's own backup settings. They may give its full name,
     or its key in the Compose file of the volume's stack. For the stack's own secrets, the newest version is used."""
     backup, stack = volume.spec.backup, volume.spec.labels.get(STACK_LABEL)
     if backup is None:

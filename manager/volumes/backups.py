@@ -12,7 +12,7 @@ from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequenc
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 
-from manager.backup_series import expects_repository, series_of, with_destination
+from manager.backup_series import destination_of, expects_repository, series_of, with_destination
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.orchestrator.volume_replication import backups_due, next_backup
@@ -66,15 +66,14 @@ class BackupScheduler(ScheduledWork):
     async def _back_up(self, volumes: Sequence[Volume]) -> None:
         started_at, requested = self._clock.now(), any(v.backups.asked > v.backups.tried for v in volumes)
         status = {volume.id: next_backup(volume, started_at, requested=requested) for volume in volumes}
+        repositories = await self._controller.read(lambda view: [destination_of(view, v) for v in volumes])
         # Two processes that create a repository at the same time corrupt it, and pruning needs exclusive access.
-        repositories = (volume.spec.backup.to for volume in volumes if volume.spec.backup is not None)
         try:
             async with self._locked(repositories), self._concurrency_slot():
                 at = self._clock.now()
                 done = await self._request_backup(volumes, status, at)
             failure = reason(Code.PRUNE_FAILED, detail=done["prune_error"]) if done["prune_error"] else None
-            for volume, snapshot in zip(volumes, done["snapshots"], strict=True):
-                to = volume.spec.backup.to if volume.spec.backup is not None else ""
+            for volume, snapshot, to in zip(volumes, done["snapshots"], repositories, strict=True):
                 status[volume.id] = replace(
                     status[volume.id], at=at, snapshot=snapshot, freeze=done["freeze"], destination=to
                 )
@@ -199,6 +198,10 @@ async def notes_on_existing_backups(
 
     if not (ids := list(created)):
         return ()
-    found = await controller.read(lambda view: [view.get(Volume, id) for id in ids])
-    notes = await asyncio.gather(*(note(each) for each in found if each and each.spec.backup is not None))
+    backed_up = await controller.read(
+        lambda view: [
+            volume for id in ids if (volume := view.get(Volume, id)) and destination_of(view, volume)
+        ]
+    )
+    notes = await asyncio.gather(*map(note, backed_up))
     return list(filter(None, notes))

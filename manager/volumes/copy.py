@@ -39,8 +39,10 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, Invalid, Unavailable
-from pyswarm.objects import Task, Volume
-from pyswarm.specs import STACK_LABEL, VolumeSpec
+from pyswarm.host.restic import Repository
+from pyswarm.objects import Secret, Task, Volume
+from pyswarm.specs import STACK_LABEL, BackupSpec, VolumeSpec
+from pyswarm.status.backups import backup_settings, data_location, data_secret, in_data_repository
 
 CAUSE_WAIT = 2.0
 """Seconds to wait, after a volume transfer broke, for the source node to report the cause."""
@@ -71,29 +73,46 @@ def freeze_hooks_of(spec: VolumeSpec) -> Still:
     return {"before": spec.before, "after": spec.after}
 
 
+def data_repository(view: View, unseal: Callable[[bytes], bytes]) -> Repository:
+    """Return the repository for volumes and images at the cluster's destination, with a secret that nodes may get.
+    Raises Invalid if the cluster has no destination."""
+    state = view.settings.backup
+    secret = view.by_name(Secret, state.secret) if state is not None and state.to else None
+    if state is None or secret is None:
+        raise Invalid("the cluster has no backup destination: set one with `pyswarm backup --to`")
+    text = unseal(secret.spec.data).decode(errors="replace")
+    return Repository(to=data_location(state.to), secret=data_secret(text))
+
+
 def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> BackUpVolume:
     """Return the command that makes an agent back up the volume. Raises Invalid if the secret with the backup
     repository's credentials is missing."""
-    backup = volume.spec.backup
+    backup = backup_settings(volume, view.settings)
+    if backup is None:
+        raise Invalid(f"cannot use the backups of volume {volume.spec.name}: it has no `backup` setting")
+    shared = in_data_repository(backup, view.settings)
+    return BackUpVolume(
+        name=volume.spec.name,
+        to=backup.to,
+        secret=data_repository(view, unseal).secret if shared else _own_secret(view, volume, backup, unseal),
+        keep=dict(backup.keep),
+        still=freeze_hooks_of(volume.spec),
+    )
+
+
+def _own_secret(view: View, volume: Volume, backup: BackupSpec, unseal: Callable[[bytes], bytes]) -> str:
     secret = backup_secret(view, volume)
-    if backup is None or secret is None:
-        cause = (
-            f"its backup secret {backup.secret} does not exist" if backup else "it has no `backup` setting"
+    if secret is None:
+        raise Invalid(
+            f"cannot use the backups of volume {volume.spec.name}: its backup secret {backup.secret} does not exist"
         )
-        raise Invalid(f"cannot use the backups of volume {volume.spec.name}: {cause}")
     text = unseal(secret.spec.data).decode(errors="replace")
     if STACK_LABEL in secret.spec.labels and (name := non_credential_variable(text)):
         raise Invalid(
             f"the variable {name} is not allowed in a backup secret that belongs to a stack, because the "
             "stack's operators can change that secret: use a secret made with `pyswarm secret create`"
         )
-    return BackUpVolume(
-        name=volume.spec.name,
-        to=backup.to,
-        secret=text,
-        keep=dict(backup.keep),
-        still=freeze_hooks_of(volume.spec),
-    )
+    return text
 
 
 def non_credential_variable(secret: str) -> str:

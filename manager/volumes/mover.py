@@ -14,7 +14,7 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
 
-from manager.backup_series import series_of
+from manager.backup_series import destination_of, series_of
 from manager.orchestrator.volume_migration import users
 from manager.orchestrator.volume_replication import copy_on
 from manager.planner import Transaction
@@ -134,7 +134,7 @@ class VolumeMover(VolumeWork):
 
         A restore takes this lock instead of the semaphore that limits how many volumes move at once (`_turns`), so that
         a hung restore cannot block the moves of other volumes."""
-        lock = self._locks[volume.spec.backup.to if volume.spec.backup is not None else ""]
+        lock = self._locks[await self._controller.read(lambda view: destination_of(view, volume))]
         held = await within(REPOSITORY_WAIT, lock.acquire())
         try:
             yield

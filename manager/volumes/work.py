@@ -16,7 +16,7 @@ from manager.volumes.copy import Locks, kept_volume
 from pyswarm.clock import Clock, IdSource
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
-from pyswarm.objects import Node, NodeState, Volume
+from pyswarm.objects import Cluster, Node, NodeState, Volume
 
 POLL = 60.0
 """Seconds between checks of what is due when nothing changes."""
@@ -93,6 +93,8 @@ class ScheduledWork(VolumeWork, ABC):
         del revision
         for change in changes:
             if isinstance(change.obj, Node) and _ready(change.after) != _ready(change.before):
+                self._wakeup.set()
+            if isinstance(change.obj, Cluster):  # it has the default backup settings
                 self._wakeup.set()
             if isinstance(change.obj, Volume):
                 self._wakeup.set()

@@ -12,6 +12,8 @@ ANONYMOUS = "com.docker.volume.anonymous"
 LENT_TO = "pyswarm.lent-to"
 """Label that shares a network, volume, secret or config with other stacks. Its value is a comma-separated list of the
 stacks whose operators may use the object, or `*` for all."""
+BACKUP_LABEL = "pyswarm.backup"
+"""With the value `false`, keeps a volume out of the cluster's backups."""
 KEPT_OF = "pyswarm.kept-of"
 """Label for a volume that was created to preserve a node's old data when a copy from another node replaced that data.
 Its value is the name of the original volume.

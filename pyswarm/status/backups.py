@@ -1,15 +1,92 @@
-"""Choose the backup to restore, for one volume or for a group of volumes that are backed up together. Does no I/O."""
+"""Decides where a volume is backed up, and which of its backups to restore. Does no I/O."""
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Mapping, Sequence
+from functools import lru_cache
+from typing import Literal
 
 from pyswarm.api.node_commands import Backup
+from pyswarm.changed_files import holds_changed_file
 from pyswarm.clock import rfc3339
-from pyswarm.errors import NotFound
+from pyswarm.docker.labels import BACKUP_LABEL, KEPT_OF
+from pyswarm.errors import Invalid, NotFound
+from pyswarm.objects import Volume
+from pyswarm.specs import BackupSpec, ClusterSpec
 from pyswarm.status.backup_series import is_copy, latest_series, same_writer, times_by_series
 
 LATEST = "latest"
+Exclusion = Literal["opted-out", "per-node", "external", "kept"]
+"""Why the cluster's backups leave a volume out. An `external` volume has the driver option `type` or `device`."""
+
+
+def backup_settings(volume: Volume, cluster: ClusterSpec) -> BackupSpec | None:
+    """Return a volume's effective backup settings: its own, else the cluster's, else None.
+
+    A volume without a home node has no data to back up yet, but can be restored."""
+    if volume.spec.backup is not None:
+        return volume.spec.backup
+    return None if exclusion(volume) else data_settings(cluster)
+
+
+def exclusion(volume: Volume) -> Exclusion | None:
+    """Return why the cluster's settings do not apply to a volume that has none of its own, or None if they do."""
+    spec = volume.spec
+    if spec.labels.get(BACKUP_LABEL) == "false":
+        return "opted-out"
+    if spec.driver.options.get("type") or spec.driver.options.get("device"):
+        return "external"
+    if (spec.per_node and not holds_changed_file(volume)) or (volume.scattered and not volume.node_id):
+        return "per-node"
+    return "kept" if KEPT_OF in spec.labels else None
+
+
+def data_settings(cluster: ClusterSpec) -> BackupSpec | None:
+    """Return the settings of the data repository, which holds volumes and images, or None if the cluster has none.
+
+    The secret that they name is the state's. Nodes must get only `data_secret` of its content."""
+    state, data = cluster.backup, cluster.data_backup
+    if state is None or not state.to or data is None:
+        return None
+    return BackupSpec(to=data_location(state.to), secret=state.secret, every=data.every, keep=data.keep)
+
+
+def in_data_repository(backup: BackupSpec, cluster: ClusterSpec) -> bool:
+    """Return whether a volume's settings name the cluster's data repository."""
+    state = cluster.backup
+    return state is not None and (backup.to, backup.secret) == (data_location(state.to), state.secret)
+
+
+def data_location(destination: str) -> str:
+    """Return the location of the data repository at a cluster's destination."""
+    scheme, _, rest = destination.partition(":")
+    if scheme in ("b2", "azure", "gs", "swift") and ":" not in rest:  # only a bucket
+        return f"{destination}:volumes"
+    return f"{destination}volumes" if destination.endswith((":", "/")) else f"{destination}/volumes"
+
+
+def data_secret(secret: str) -> str:
+    """Return restic's variables for the data repository, given those for the state's.
+
+    Its password is derived one-way, because the state's password gives control of the cluster. Raises Invalid unless
+    the password is given as RESTIC_PASSWORD alone."""
+    lines = (line.strip() for line in secret.removeprefix("\ufeff").splitlines())
+    assignments = (line.partition("=") for line in lines if line and not line.startswith("#"))
+    variables = {name: value for name, _, value in assignments}
+    password = variables.pop("RESTIC_PASSWORD", "")
+    if not password or any(name.startswith("RESTIC_PASSWORD") for name in variables):
+        raise Invalid(
+            "the secret of the cluster's backups needs a line RESTIC_PASSWORD=..., and no password file or command"
+        )
+    variables["RESTIC_PASSWORD"] = _data_password(password)
+    return "".join(f"{name}={value}\n" for name, value in variables.items())
+
+
+@lru_cache(maxsize=4)
+def _data_password(password: str) -> str:
+    """Derive the password slowly, so that a worker cannot test guesses quickly. Backups depend on these parameters."""
+    return hashlib.scrypt(password.encode(), salt=b"pyswarm-volumes", n=16384, r=8, p=1, dklen=32).hex()
 
 
 def latest_candidates(backups: Sequence[Backup], series: str) -> Sequence[Backup]:

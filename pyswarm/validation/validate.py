@@ -8,7 +8,7 @@ from __future__ import annotations
 import ipaddress
 import posixpath
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import PurePosixPath
 
 from pyswarm.bundle_format import DIGEST
@@ -190,9 +190,13 @@ def _backup(backup: BackupSpec) -> Problems:
         )
     if not backup.secret:
         yield FieldProblem(("backup", "secret"), "specify the secret that contains RESTIC_PASSWORD")
-    if backup.every and backup.every < LEAST_BACKUP_EVERY:
+    yield from _backup_schedule(backup.every, backup.keep)
+
+
+def _backup_schedule(every: float, keep: Mapping[str, str]) -> Problems:
+    if every and not every >= LEAST_BACKUP_EVERY:  # so that NaN is refused too
         yield FieldProblem(("backup", "every"), f"must be {LEAST_BACKUP_EVERY:.0f}s or more")
-    for span, count in backup.keep.items():
+    for span, count in keep.items():
         if span not in KEEP or not count.isdecimal() or int(count) < 1:
             yield FieldProblem(
                 ("backup", "keep"), f"{span}: {count}: use a count of 1 or more, for one of {', '.join(KEEP)}"
@@ -227,6 +231,8 @@ def _cluster(spec: ClusterSpec) -> Problems:
         )
     if spec.backup is not None and spec.backup.to:
         yield from _backup(spec.backup)
+    if spec.data_backup is not None:
+        yield from _backup_schedule(spec.data_backup.every, spec.data_backup.keep)
     if not 2 <= spec.stack_history_limit <= 100:
         yield FieldProblem(("stack_history_limit",), "must be from 2 to 100")
     if not spec.node_cert_expiry >= 3600:
