@@ -364,15 +364,26 @@ def join(
 @click.command(cls=GoCommand)
 @click.option("-f", "--force", is_flag=True, help="Force this node to leave the swarm, ignoring warnings.")
 @click.option("--purge", is_flag=True, help="Also delete this node's volumes and images.")
+@click.option(
+    "--abandon-volumes",
+    is_flag=True,
+    help="Do not wait for volumes to move, or refuse because of them. --force implies this, except on a manager "
+    "that is drained or whose volumes are moving.",
+)
 @on_selected_machine
-def leave(force: bool, purge: bool) -> None:
-    """Leave the cluster. This stops the node's containers and deletes its cluster state."""
+def leave(force: bool, purge: bool, abandon_volumes: bool) -> None:
+    """Leave the cluster. This stops the node's containers and deletes its cluster state.
+
+    Waits while volumes that services need are moving off the node, and refuses if it has the only copy of one.
+    """
     from cli.machine import leaving
     from cli.pruning import confirm_loss
 
     app = current_app()
     announce = partial(confirm_loss, force=force)
-    for warning in leaving.leave(app.state_dir, app.run_dir, force=force, purge=purge, announce=announce):
+    for warning in leaving.leave(
+        app.state_dir, app.run_dir, force=force, purge=purge, abandon=abandon_volumes, announce=announce
+    ):
         warn(warning)
     click.echo("Node left the swarm.")
 

@@ -34,6 +34,7 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Node, NodeState
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.status import data_loss
+from pyswarm.status.held_volumes import check_removal, held_volumes
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -134,6 +135,11 @@ async def ps(
 @click.option(
     "--availability", type=click.Choice(("active", "pause", "drain")), help="Availability of the node."
 )
+@click.option(
+    "--wait",
+    is_flag=True,
+    help="Wait until the drain is complete. Exit with code 1 if a volume that a service needs cannot move.",
+)
 @click.option("--role", type=click.Choice(("worker", "manager")), help="Role of the node.")
 @click.option("--label-add", multiple=True, help="Add or update a node label (key=value).")
 @click.option("--label-rm", multiple=True, help="Remove a node label if exists.")
@@ -148,6 +154,7 @@ async def update(
     client: Client,
     name: str,
     availability: str | None,
+    wait: bool,
     role: str | None,
     label_add: Sequence[str],
     label_rm: Sequence[str],
@@ -156,6 +163,8 @@ async def update(
 ) -> None:
     """Update a node. Its settings take effect without a restart."""
     found = await client.get(Node, name)
+    if wait and (availability or found.spec.availability) != "drain":
+        raise Invalid("--wait waits for a drain: use it with `--availability drain`")
     if external_addr:
         await require_new_leader(client, "--external-addr")
     missing = [key for key in label_rm if key not in found.spec.labels]
@@ -176,6 +185,15 @@ async def update(
         nodes, volumes, services = await client.nodes(), await client.volumes(), await client.services()
         for text in data_loss.drain_notices(found, nodes, volumes, services, tasks):
             warn(text)
+        if not wait and any(volume.node_id == found.id and volume.move for volume in volumes):
+            warn(
+                "Keep the machine running until its volumes have moved. To wait for that, run "
+                f"`pyswarm node update --availability drain --wait {name}`"
+            )
+    if wait:
+        from cli.draining import wait_until_drained
+
+        await wait_until_drained(client, found.id)
 
 
 async def _roles(client: Client, names: Sequence[str], role: Literal["worker", "manager"]) -> None:
@@ -226,14 +244,17 @@ async def demote(client: Client, nodes: tuple[str, ...]) -> None:
 async def remove(client: Client, nodes: tuple[str, ...], force: bool) -> None:
     """Remove one or more nodes from the cluster.
 
-    If a node holds volumes, they are listed first, and at a terminal you are asked to confirm. If a machine
-    has left and joined again, its hostname selects the old node, which is down.
+    A node with the only copy of a volume that a service needs is removed only with --force. Its other volumes
+    are listed first, and at a terminal you are asked to confirm. If a machine has left and joined again, its
+    hostname selects the old node, which is down.
     """
 
     async def remove_one(ref: str) -> None:
         known, volumes, services = await client.nodes(), await client.volumes(), await client.services()
         found = await client.get(Node, data_loss.node_to_remove(known, ref))
         if force or found.status.state != NodeState.READY:  # otherwise the manager refuses
+            if not force:  # the manager checks this too, but only after the question
+                check_removal(held_volumes(found, known, volumes, services, await client.tasks()))
             confirm_loss(data_loss.removal_warnings(found, known, volumes, services), force=force)
         await client.remove("node", found.id, force=force)
 

@@ -15,14 +15,23 @@ import subprocess
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
+from typing import TypeVar
 
 from cli.machine import disk
+from cli.machine.status_line import StatusLine
+from cli.machine.volume_guard import check_volumes
+from pyswarm.api import Empty, methods
+from pyswarm.api.methods import Unary
+from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Fatal, NotFound, PyswarmError, Unavailable
 from pyswarm.host import clones, nodeconfig, tmpfs
 from pyswarm.host.daemons import choose_service_manager, delete, stop, wait_until
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.transport.leader_search import LeaderSearch
+
+T = TypeVar("T")
 
 DEMOTE_TIMEOUT = 60.0
 """Seconds to wait for a leaving manager to become a worker. Only idle time counts: the timer does not run while the
@@ -40,24 +49,25 @@ def leave(
     *,
     force: bool,
     purge: bool = False,
+    abandon: bool = False,
     announce: Callable[[Sequence[str]], object] = list,
 ) -> Sequence[str]:
     """Take this node out of its cluster: stop the daemons, remove containers and networks, and delete the node's
     identity.
 
     Returns warnings for the user if the managers could not be notified. Raises Conflict if this node is a manager and
-    `force` is not set.
+    `force` is not set, or if services need its volumes (see `volume_guard.check_volumes`).
 
     Volumes and images are deleted only if `purge` is set. Before anything changes, `announce` is called with a warning
-    for each volume that will be deleted. It can cancel the operation by raising an exception.
+    for each volume that will be deleted or that services need. It can cancel the operation by raising an
+    exception.
     """
-    losses = _volume_warnings(state) if purge else ()
     try:
         config = nodeconfig.load(state)
     except NotFound:
         if not purge:
             raise
-        announce(losses)
+        announce(_volume_warnings(state))
         tmpfs.remove(run)
         _delete_state(state, purge=True)
         return ()
@@ -67,9 +77,19 @@ def leave(
         config = _recover_settings(state, run)
     if config.role == "manager" and not force:
         raise Conflict(asyncio.run(_manager_leave_error(config)))
-    announce(losses)
-    warnings: list[str] = []
     clone = clones.is_clone(config.run)  # it must not resign or leave in the original's name
+    needed: list[str] = []
+    if not clone and any((state / "agent" / "volumes").glob("[!.]*/_data")):
+        ask, status = (
+            partial(_call_leader, config, methods.HELD_VOLUMES),
+            StatusLine(sys.stderr, SystemClock()),
+        )
+        manager = config.role == "manager"
+        needed = asyncio.run(
+            check_volumes(ask, status, manager=manager, force=force, abandon=abandon, purge=purge)
+        )
+    announce([*needed, *(_volume_warnings(state) if purge else ())])
+    warnings: list[str] = []
     if config.role == "manager" and not clone and not nodeconfig.registration_problem(config).lasting:
         config = _resign(config, warnings)
     stop(config)
@@ -191,25 +211,35 @@ async def _notify_managers(config: NodeConfig) -> bool:
 
     Always returns False if this node is a manager that has not been demoted.
     """
-    from pyswarm.api import Empty, methods
+    own = config.api_address if config.role == "manager" else ""
+    try:
+        await _call_leader(config, methods.LEAVE, skip=own)
+    except PyswarmError:
+        return False
+    return config.role != "manager"
+
+
+async def _call_leader(config: NodeConfig, method: Unary[Empty, T], *, skip: str = "") -> T:
+    """Call the leader with this node's certificate, trying every manager except `skip`.
+
+    If all fail, raises the last one's error."""
     from pyswarm.transport.rpc import TLS, Stub, channel
 
-    search = LeaderSearch(config.managers)
+    tls = TLS(config.cert("ca.pem"), config.cert("node.pem"), config.cert("node.key"))
+    failure: PyswarmError = Unavailable("this node knows no manager")
+    search = LeaderSearch((*config.managers, *([config.api_address] if config.role == "manager" else [])))
     for address in search:
-        if address == config.api_address and config.role == "manager":
+        if address == skip:
             continue
+        stub = Stub(channel(config.grpc_target(address), tls=tls), NOTIFY_TIMEOUT)
         try:
-            tls = TLS(config.cert("ca.pem"), config.cert("node.pem"), config.cert("node.key"))
-            stub = Stub(channel(config.grpc_target(address), tls=tls), NOTIFY_TIMEOUT)
-            try:
-                await stub.unary(methods.LEAVE, Empty())
-            finally:
-                await stub.close()
+            return await stub.unary(method, Empty())
         except PyswarmError as error:
             search.refused(error)
-        else:
-            return config.role != "manager"
-    return False
+            failure = error
+        finally:
+            await stub.close()
+    raise failure
 
 
 def take_down(config: NodeConfig, *, purge: bool) -> None:

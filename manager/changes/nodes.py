@@ -13,10 +13,12 @@ from manager.keys import trust
 from manager.planner import Transaction
 from manager.raft.addresses import check_promotion, voters
 from manager.state import View
-from pyswarm.errors import Conflict, Invalid
+from pyswarm.api import HeldVolumesResponse
+from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.node_addresses import MAX_EXTERNAL
 from pyswarm.objects import Node, NodeState, RemovedNode, TaskState
 from pyswarm.specs import NodeSpec
+from pyswarm.status.held_volumes import check_removal, held_volumes
 from pyswarm.validation import validate
 
 
@@ -59,6 +61,12 @@ def _external_addr(text: str) -> str:
     )
 
 
+def volumes_held_by(view: View, node_id: str) -> HeldVolumesResponse:
+    if (node := view.node(node_id)) is None:
+        raise NotFound(f"node {node_id} is not in the cluster")
+    return held_volumes(node, view.nodes(), view.volumes(), view.services(), view.tasks())
+
+
 def remove_node(tx: Transaction, node: Node, *, force: bool) -> None:
     name = query.display_name(node)
     if (node.spec.role == "manager" or node.manager_status is not None) and not force:
@@ -69,6 +77,8 @@ def remove_node(tx: Transaction, node: Node, *, force: bool) -> None:
         check_quorum_without(tx.view, node)
     if node.status.state == NodeState.READY and not force:
         raise Conflict(f"node {name} is not down: run `pyswarm leave` on it, or remove it with --force")
+    if not force:
+        check_removal(volumes_held_by(tx.view, node.id))
     for task in tx.view.tasks_of_node(node.id):
         if task.status.state < TaskState.COMPLETE:
             status = replace(task.status, state=TaskState.ORPHANED, timestamp=tx.now, message="node removed")

@@ -17,6 +17,7 @@ from itertools import islice
 from pathlib import Path
 
 from manager.bundles.fetching import read_bundle
+from manager.changes.nodes import volumes_held_by
 from manager.controller import Controller
 from manager.data_path import claims
 from manager.data_path.addressing import probe_address
@@ -56,6 +57,7 @@ from pyswarm.api import (
     FetchImageRequest,
     HeartbeatRequest,
     HeartbeatResponse,
+    HeldVolumesResponse,
     ImagePiece,
     ListenRequest,
     SessionMessage,
@@ -328,6 +330,10 @@ class Dispatcher:
         await self._controller.submit(lambda tx: mark_left(tx, peer.node_id))
         log.info("node %s has left the cluster or is shutting down", peer.node_id)
         return Empty()
+
+    async def held_volumes(self, request: Empty, peer: Peer) -> HeldVolumesResponse:
+        """Return the needed volumes that the calling node would take with it if it left."""
+        return await self._controller.read(lambda view: volumes_held_by(view, peer.node_id))
 
     # ------------------------------------------------------------------------------ liveness
 

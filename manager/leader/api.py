@@ -117,6 +117,7 @@ def dispatcher_handlers(dispatcher: Dispatcher) -> Handlers:
         bind(methods.WATCH_ASSIGNMENTS, dispatcher.watch_assignments),
         bind(methods.UPDATE_STATUS, dispatcher.update_status),
         bind(methods.LEAVE, dispatcher.leave),
+        bind(methods.HELD_VOLUMES, dispatcher.held_volumes),
         bind(methods.LISTEN, dispatcher.listen),
         bind(methods.ANSWER, dispatcher.answer),
         bind(methods.FETCH_BUNDLE, dispatcher.fetch_bundle),

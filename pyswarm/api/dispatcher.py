@@ -185,3 +185,33 @@ class SocketPiece(Message):
     data: bytes = b""
     task_id: str = ""
     """From a worker: the task whose container opened the connection, if known."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HeldVolume(Message):
+    """A volume that a service needs, and whose newest data is on one node. See `pyswarm.status.held_volumes`."""
+
+    name: str
+    title: str = ""
+    """How messages name the volume."""
+    services: tuple[str, ...] = ()
+    replica_on: str = ""
+    """The host name of another node that is up and has an older replica, if any."""
+    home_lost: bool = False
+    """Whether the node has the last replica of a volume whose home node is down or removed."""
+    moving: bool = False
+    """Whether the volume is moving, or may start to once the drain has stopped its tasks."""
+    move_to: str = ""
+    """The host name of the move's destination."""
+    move_phase: str = ""
+    move_error: str = ""
+    """Why the drain failed to move the volume."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HeldVolumesResponse(Message):
+    volumes: tuple[HeldVolume, ...] = ()
+    hostname: str = ""
+    drained: bool = False
+    last_node: bool = False
+    """Whether all other nodes, if any, are down."""

@@ -45,6 +45,7 @@ from pyswarm.api.dispatcher import (
     FetchImageRequest,
     HeartbeatRequest,
     HeartbeatResponse,
+    HeldVolumesResponse,
     ImagePiece,
     ListenRequest,
     SessionMessage,
@@ -250,6 +251,7 @@ HEARTBEAT = Unary("Dispatcher", "Heartbeat", HeartbeatRequest, HeartbeatResponse
 WATCH_ASSIGNMENTS = ServerStream("Dispatcher", "WatchAssignments", AssignmentsRequest, Assignments, _NODE)
 UPDATE_STATUS = Unary("Dispatcher", "UpdateStatus", UpdateStatusRequest, Empty, _NODE)
 LEAVE = Unary("Dispatcher", "Leave", Empty, Empty, _NODE)
+HELD_VOLUMES = Unary("Dispatcher", "HeldVolumes", Empty, HeldVolumesResponse, _NODE)
 LISTEN = ServerStream("Dispatcher", "Listen", ListenRequest, Demand, _NODE)
 ANSWER = Duplex("Dispatcher", "Answer", AnswerMessage, AnswerInput, _NODE)
 FETCH_BUNDLE = Unary("Dispatcher", "FetchBundle", FetchBundleRequest, FetchBundleResponse, _NODE)

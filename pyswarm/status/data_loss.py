@@ -26,6 +26,7 @@ from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Reason, Service, Task, Volume
 from pyswarm.specs import ServiceSpec, VolumeSpec
 from pyswarm.status.codes import Code
+from pyswarm.status.held_volumes import title
 from pyswarm.status.node_paths import SHARED_LABEL, bound_device, recorded_nodes
 from pyswarm.status.reasons import node_status, reason
 from pyswarm.status.tasks import wanted
@@ -184,12 +185,10 @@ def removal_warnings(
         name, users = volume.spec.name, _users(volume, services)
         replica = max((c for c in volume.copies if c.node_id in hosts), key=lambda c: c.at, default=None)
         if replica is None:
-            text = f"{host} has the only copy of volume {name}"
+            text = f"{host} has the only copy of {title(volume)}"
             until = f"{host} joins again with its disk, or the volume is restored or given another node"
         else:
-            text = (
-                f"{host} has the newest data of volume {name}; {hosts[replica.node_id]} has an older replica"
-            )
+            text = f"{host} has the newest data of {title(volume)}; {hosts[replica.node_id]} has an older replica"
             until = f"you run `pyswarm volume update --node {hosts[replica.node_id]} {name}`"
             if volume.spec.failover is not None:
                 until = f"{host} has been down for the failover time of {volume.spec.failover:.0f} s"
@@ -235,15 +234,16 @@ def drain_notices(
             users = ""  # an anonymous volume that was renewed, or whose replica is gone
         if volume.move is not None and users:
             move, its = ("move", "their") if ", " in users else ("moves", "its")
-            notices.append(f"{users} {move} to {hosts.get(volume.move.to, '?')}, with {its} volume {name}")
+            what = title(volume) if OWNER_SERVICE_LABEL in volume.spec.labels else f"{its} volume {name}"
+            notices.append(f"{users} {move} to {hosts.get(volume.move.to, '?')}, with {what}")
         elif users:
             notices.append(
-                f"volume {name} stays on {host}, and {users} cannot run, until another node can take them or you run "
-                f"`pyswarm node update --availability active {host}`"
+                f"{title(volume)} stays on {host}, and {users} cannot run, until another node can take them or you "
+                f"run `pyswarm node update --availability active {host}`"
             )
         elif volume.move is None:
             notices.append(
-                f"volume {name} stays on {host}: no service uses it. To move it, run `pyswarm volume move`"
+                f"{title(volume)} stays on {host}: no service uses it. To move it, run `pyswarm volume move`"
             )
     for service in services:
         service_tasks = [task for task in tasks if task.service_id == service.id and wanted(task)]

@@ -1366,6 +1366,40 @@ class SocketPiece(_message.Message):
     task_id: str
     def __init__(self, data: _Optional[bytes] = ..., task_id: _Optional[str] = ...) -> None: ...
 
+class HeldVolume(_message.Message):
+    __slots__ = ("name", "title", "services", "replica_on", "home_lost", "moving", "move_to", "move_phase", "move_error")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TITLE_FIELD_NUMBER: _ClassVar[int]
+    SERVICES_FIELD_NUMBER: _ClassVar[int]
+    REPLICA_ON_FIELD_NUMBER: _ClassVar[int]
+    HOME_LOST_FIELD_NUMBER: _ClassVar[int]
+    MOVING_FIELD_NUMBER: _ClassVar[int]
+    MOVE_TO_FIELD_NUMBER: _ClassVar[int]
+    MOVE_PHASE_FIELD_NUMBER: _ClassVar[int]
+    MOVE_ERROR_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    title: str
+    services: _containers.RepeatedScalarFieldContainer[str]
+    replica_on: str
+    home_lost: bool
+    moving: bool
+    move_to: str
+    move_phase: str
+    move_error: str
+    def __init__(self, name: _Optional[str] = ..., title: _Optional[str] = ..., services: _Optional[_Iterable[str]] = ..., replica_on: _Optional[str] = ..., home_lost: _Optional[bool] = ..., moving: _Optional[bool] = ..., move_to: _Optional[str] = ..., move_phase: _Optional[str] = ..., move_error: _Optional[str] = ...) -> None: ...
+
+class HeldVolumesResponse(_message.Message):
+    __slots__ = ("volumes", "hostname", "drained", "last_node")
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    HOSTNAME_FIELD_NUMBER: _ClassVar[int]
+    DRAINED_FIELD_NUMBER: _ClassVar[int]
+    LAST_NODE_FIELD_NUMBER: _ClassVar[int]
+    volumes: _containers.RepeatedCompositeFieldContainer[HeldVolume]
+    hostname: str
+    drained: bool
+    last_node: bool
+    def __init__(self, volumes: _Optional[_Iterable[_Union[HeldVolume, _Mapping]]] = ..., hostname: _Optional[str] = ..., drained: _Optional[bool] = ..., last_node: _Optional[bool] = ...) -> None: ...
+
 class RootCAResponse(_message.Message):
     __slots__ = ("cert",)
     CERT_FIELD_NUMBER: _ClassVar[int]

@@ -165,7 +165,8 @@ class Members:
 
     async def _leave(self, machine: Machine) -> None:
         while (machine.state / "node.json").exists():
-            result = await asyncio.to_thread(machine.exec, "pyswarm", "leave", "--force", "--purge")
+            flags = ("--force", "--purge", "--abandon-volumes")
+            result = await asyncio.to_thread(machine.exec, "pyswarm", "leave", *flags)
             if result.returncode or result.stderr:
                 self._note(f"{machine.name} leaves: {result.stderr.strip()}")
 

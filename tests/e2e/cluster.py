@@ -70,7 +70,7 @@ class Cluster:
         initializing.init(self.options)
 
     def leave(self) -> None:
-        leaving.leave(self.state, self.run, force=True, purge=True)
+        leaving.leave(self.state, self.run, force=True, purge=True, abandon=True)
         shutil.rmtree(self.directory, ignore_errors=True)
 
     @property

@@ -534,7 +534,12 @@ def test_a_slot_moves_with_its_volume(swarm: LabCluster, tmp_path: Path) -> None
         swarm.cli("exec", "st_db.1", "sh", "-c", "echo first > /data/who")
         assert swarm.cli("exec", "st_db.2", "ls", "/data") == ""
 
-        swarm.cli("node", "update", "--availability", "drain", home)
+        refused = swarm.lab.machine(home).exec("pyswarm", "leave")
+        assert refused.returncode == 1 and "only copy of volume st_data.1" in refused.stderr
+
+        swarm.cli("node", "update", "--availability", "drain", "--wait", home)
+        homes = {volume.spec.name: volume.node_id for volume in swarm.ask(lambda client: client.volumes())}
+        assert homes["st_data.1"] == swarm.nodes()[other].id
         until(
             lambda: swarm.where(swarm.running("st_db")) == [other, other], "slot 1 has left with its volume"
         )

@@ -198,10 +198,10 @@ class Storm:
     def _leave_and_join(self, service: str) -> None:
         with self._losing_node(service, wait_for_copies=False) as home:
             old_id = self._swarm.nodes()[home.name].id
-            home.pyswarm("leave")
+            home.pyswarm("leave", "--force")
             self._swarm.wait_node(home.name, NodeState.DOWN, TIMEOUT)
             if removed_first := self._rng.random() < 0.5:
-                self._swarm.cli("node", "rm", old_id)
+                self._swarm.cli("node", "rm", "--force", old_id)
             self._swarm.lab.join(home)
             if not removed_first:
                 self._swarm.cli("node", "rm", home.name)

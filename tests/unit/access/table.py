@@ -115,6 +115,7 @@ RPCS = (
     Rpc("- - - - - + -", "Dispatcher.WatchAssignments", api.AssignmentsRequest(session_id="$session")),
     Rpc("- - - - - + -", "Dispatcher.UpdateStatus", api.UpdateStatusRequest(session_id="$session")),
     Rpc("- - - - - + -", "Dispatcher.Leave"),
+    Rpc("- - - - - + -", "Dispatcher.HeldVolumes"),
     Rpc("- - - - - ? -", "Dispatcher.Listen", api.ListenRequest(session_id="of another node")),
     Rpc("- - - - - ? -", "Dispatcher.Answer", api.AnswerMessage(demand_id="to another node")),
     Rpc("- - - - - - -", "Dispatcher.FetchBundle", api.FetchBundleRequest(bundle="0" * 64)),
