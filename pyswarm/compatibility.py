@@ -135,4 +135,5 @@ class Feature:
     INHERITED_VOLUMES = _by_version(
         "0.5.0", "its tasks' anonymous volumes go to the trash, and it gets no task that inherits one"
     )
+    IMAGE_BACKUPS = _by_version("0.5.0", "another node backs up its images, or their backup fails")
     HELD_REPLICAS = Refused("0.5.0", "`docker stop` of a Compose-style replica is refused", Invalid)

@@ -1,58 +1,107 @@
-"""Saves images from the nodes into a cluster backup, and loads them on the first node of the restored cluster."""
+"""Saves the services' images into a backup file, and loads images from a file or a repository after a restore."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator, Sequence
+import asyncio
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import aclosing
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from cli.commands.image import needed_by_services
-from pyswarm.api.node_commands import LoadImages, ResolveImage, SaveImages
-from pyswarm.errors import PyswarmError
+from cli.app import warn
+from pyswarm.api.node_commands import Answer, LoadImages, NodeRequest, RestoreImage, SaveImages
+from pyswarm.errors import Invalid, PyswarmError, Unavailable
+from pyswarm.host import image_snapshots
+from pyswarm.host.restic import Repository, is_missing
 from pyswarm.remote import node_client
+from pyswarm.remote.image_sources import ImageSources, find_sources
+from pyswarm.status.backups import data_location, data_secret
+from pyswarm.status.image_backups import images_of, service_images, snapshot_to_restore
 
 if TYPE_CHECKING:
     from manager.store.backup_images import Writer
     from pyswarm.client import Client
+    from pyswarm.specs import ServiceSpec
+
+
+@dataclass(frozen=True, slots=True)
+class RestoredImages:
+    loaded: Sequence[str]
+    lost: Mapping[str, str]
+    """The images that services cannot start without, each with the cause."""
 
 
 async def save(client: Client, writer: Writer) -> Sequence[str]:
-    """Add to the backup the images that services need and that are not in any registry.
-
-    Returns their names.
-    """
-    where = await _built_images(client)
-    for node, images in where.items():
+    """Add to the backup the images that services need and that are not in any registry, and return their names. Warns
+    about each needed image that cannot be had."""
+    needed = service_images(await client.services())
+    sources = await _sources(client, needed)
+    for image, cause in sources.missing.items():
+        warn(f"warning: image {image} of service {needed[image].name} is not in the backup: {cause}")
+    by_node: dict[str, list[str]] = {}
+    for image, holders in sources.to_save.items():
+        by_node.setdefault(holders[0], []).append(image)
+    for node, images in by_node.items():
         async with aclosing(
             node_client.pieces(client, SaveImages(references=tuple(images)), node=node)
         ) as archive:
             async for piece in archive:
                 writer.write(piece)
         writer.end()
-    return [image for images in where.values() for image in images]
-
-
-async def _built_images(client: Client) -> dict[str, list[str]]:
-    """Return the images that services need and that were built in the cluster, keyed by node id.
-
-    Each image is listed once, under the first ready node that has it.
-    """
-    wanted = await needed_by_services(client)
-    found: dict[str, list[str]] = {}
-    for node in await node_client.ready(client):
-        for image in list(wanted):
-            try:
-                await node_client.ask(client, ResolveImage(reference=image, built=True), node=node.id)
-            except PyswarmError:
-                continue
-            found.setdefault(node.id, []).append(image)
-            wanted.remove(image)
-    return found
+    return list(sources.to_save)
 
 
 async def load(client: Client, archive: Iterator[bytes]) -> Sequence[str]:
     """Load a backup's images on the manager's node. Returns their names."""
     return (await node_client.ask(client, LoadImages(), data=chunks(archive)))["loaded"]
+
+
+async def fetch(client: Client, state: Repository) -> RestoredImages:
+    """Load the images that the restored services need onto the manager's node, from which the other nodes get them.
+    `state` is the repository that the state came from. An image that cannot be restored does not stop the others."""
+    services, cluster = await client.services(), (await client.info()).cluster
+    if cluster is None:
+        raise Unavailable("the cluster is still initializing: try again in a moment")
+    needed, no_backup = service_images(services), "it is in no backup"
+    repository = Repository(to=data_location(state.to), secret="")
+    try:
+        repository = replace(repository, secret=data_secret(state.secret))
+        snapshots = await image_snapshots.listed(repository)
+    except Invalid as error:
+        snapshots = ()
+        if not is_missing(error):  # a destination of the state alone has no data repository
+            no_backup = f"the backups of images cannot be read ({error})"
+    loaded: list[str] = []
+    failures: dict[str, str] = {}
+    for image in needed:
+        if snapshot := snapshot_to_restore(snapshots, image, cluster.backup_series or cluster.id):
+            request = RestoreImage(
+                reference=image, to=repository.to, secret=repository.secret, snapshot=snapshot.id
+            )
+            try:
+                await node_client.ask(client, request)
+                loaded.append(image)
+            except PyswarmError as error:
+                failures[image] = f"its backup {snapshot.id[:8]} cannot be restored ({error})"
+    settled = {*loaded, *(backup.reference for backup in cluster.image_backups if backup.in_registry)}
+    others = {image: each.spec for each in services for image in sorted(images_of(each.spec) - settled)}
+    missing = (await _sources(client, others)).missing
+    return RestoredImages(
+        loaded, {image: f"{failures.get(image, no_backup)}; {cause}" for image, cause in missing.items()}
+    )
+
+
+async def _sources(client: Client, images: Mapping[str, ServiceSpec]) -> ImageSources:
+    async def ask(node_id: str, request: NodeRequest[Answer], seconds: float) -> Answer | PyswarmError:
+        try:
+            async with asyncio.timeout(seconds):
+                return await node_client.ask(client, request, node=node_id)
+        except PyswarmError as error:
+            return error
+        except TimeoutError:
+            return Unavailable(f"the node did not respond within {seconds:.0f} s")
+
+    return await find_sources(ask, await node_client.ready(client), images)
 
 
 async def chunks(archive: Iterator[bytes]) -> AsyncIterator[bytes]:

@@ -31,7 +31,7 @@ PASSPHRASE = click.option(
 @click.argument("file", required=False, type=click.Path(dir_okay=False, path_type=Path))
 @click.option("--encrypt", is_flag=True, help="Encrypt the backup, and prompt for the passphrase.")
 @PASSPHRASE
-@click.option("--images", is_flag=True, help="Also save the images that were built in the cluster.")
+@click.option("--images", is_flag=True, help="Also save the needed images that no registry has.")
 @click.option("--volumes", is_flag=True, help="Also save the data of volumes.")
 @click.option("--list", "show_list", is_flag=True, help="List this manager's automatic backups instead.")
 @click.option("--take-over", is_flag=True, help="Succeed the lost cluster that this one was restored from.")

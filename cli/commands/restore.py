@@ -17,6 +17,7 @@ from pyswarm.status import rehearsal
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
+    from pyswarm.host.restic import Repository
 
 
 @click.command(cls=GoCommand)
@@ -103,6 +104,8 @@ def restore(
     )
     result = initializing.init(options)
     click.echo(f"Swarm restored: current node ({result.node_id}) is now its manager.")
+    if secret_file is not None:
+        app.run(lambda client: _fetch_images(client, _repository(source, secret_file)))
     app.run(lambda client: _restore_data(client, file, passphrase))
     if take_over:
         app.run(lambda client: request_state_backup(client, take_over=True, new_repository=False))
@@ -110,15 +113,30 @@ def restore(
         warn(f"warning: {rehearsal.WARNING}")
 
 
+def _repository(source: str, secret_file: Path) -> Repository:
+    from pyswarm.host.restic import Repository
+
+    to = source if ":" in source else str(Path(source).absolute())
+    return Repository(to=to, secret=secret_file.read_text(errors="replace"))
+
+
+async def _fetch_images(client: Client, state: Repository) -> None:
+    from cli.backups import images as image_backup
+
+    images = await image_backup.fetch(client, state)
+    if images.loaded:
+        click.echo(f"Loaded images: {', '.join(image.partition('@')[0] for image in images.loaded)}")
+    for image, cause in images.lost.items():
+        warn(f"warning: image {image} was not restored: {cause}")
+
+
 def _download(source: str, secret_file: Path, snapshot: str) -> Path:
     """Fetch a backup from a destination into a directory that lasts until the command ends."""
     import tempfile
 
     from manager.state_backups import destination
-    from pyswarm.host.restic import Repository
 
-    to = source if ":" in source else str(Path(source).absolute())
-    repository = Repository(to=to, secret=secret_file.read_text(errors="replace"))
+    repository = _repository(source, secret_file)
     scratch = tempfile.TemporaryDirectory(prefix="pyswarm-restore.", dir="/var/tmp")
     directory = Path(click.get_current_context().with_resource(scratch))
     return asyncio.run(destination.fetch(repository, snapshot, directory))

@@ -15,6 +15,7 @@ from manager.leader.parts import LeaderParts
 from manager.notifications.delivery import Delivery
 from manager.notifications.watcher import Watcher
 from manager.raft.liveness import responding_hosts
+from manager.release_images.backups import ImageBackups
 from manager.releases.auto_update import ImageUpdater
 from manager.volumes.backups import BackupScheduler
 from manager.volumes.copy import Locks
@@ -56,6 +57,7 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
         "git": parts.follower.run,
         "image updates": unless_rehearsal(ImageUpdater(controller, factory, clock, parts.images).run),
         "release images": parts.image_keeper.run,
+        "image backups": ImageBackups(controller, parts.images.ask_node, clock, locks, factory.unseal).run,
         "bundles": parts.bundles.run,
         "history": parts.history.run,
         "notifications": unless_rehearsal(

@@ -11,9 +11,10 @@ from manager.controller import Controller
 from manager.image_lookup import BUILT_TIMEOUT, RESOLVE_TIMEOUT, Images
 from manager.planner import Transaction
 from manager.release_images.plan import added_images, refuse_lost_images
-from pyswarm.api.node_commands import DescribeImage, InspectImage, Located, LocateImages, ResolveImage
+from pyswarm.api.node_commands import DescribeImage, Located
 from pyswarm.compatibility import Feature, supports
-from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.errors import PyswarmError
+from pyswarm.remote.image_sources import locate
 from pyswarm.specs import ServiceSpec
 
 T = TypeVar("T")
@@ -54,21 +55,8 @@ class Inventory:
         return Survey(locations, local, set(nodes) - answers.keys())
 
     async def _locate(self, node_id: str, references: tuple[str, ...]) -> Located | None:
-        if self.tracks_images(node_id):
-            answer = await self.ask(node_id, LocateImages(references=references), BUILT_TIMEOUT)
-            return None if isinstance(answer, PyswarmError) else answer
-        located = Located(present=[], local=[])
-        for image in references:
-            details = await self.ask(node_id, InspectImage(name=image), BUILT_TIMEOUT)
-            if isinstance(details, NotFound):
-                continue
-            if isinstance(details, PyswarmError):
-                return None
-            located["present"].append(image)
-            build = await self.ask(node_id, ResolveImage(reference=image, built=True), BUILT_TIMEOUT)
-            if not isinstance(build, PyswarmError):
-                located["local"].append(image)
-        return located
+        node = self._controller.state.view.node(node_id)
+        return await locate(self.ask, node, references, BUILT_TIMEOUT) if node else None
 
     async def guarded(self, rollback: Callable[[Transaction], T]) -> Callable[[Transaction], T]:
         """Return the rollback as a mutation that raises Invalid if one of its images is lost."""

@@ -22,7 +22,7 @@ from pyswarm.host.restic import Repository, prepare_repository, run_restic
 from pyswarm.status.backup_series import is_copy, latest_series, own_ids, times_by_series
 
 _HOST = "--host=pyswarm-state"
-"""Separates these snapshots from those of volumes in the same repository. Their tag is their series."""
+"""Separates these snapshots from those of volumes in the same repository. Their first tag is their series."""
 KEEP = {"last": "10", "hourly": "24", "daily": "30"}
 
 
@@ -33,12 +33,25 @@ def stage(file: Path, staging: Path) -> None:
     os.link(file, staging / file.name)
 
 
-async def send(repository: Repository, staging: Path, key: Path, *, create: bool) -> None:
-    """Add a snapshot to `repository.series`. Raises Invalid if the repository is missing, unless `create` is set."""
+async def send(
+    repository: Repository, staging: Path, key: Path, *, create: bool, tags: Sequence[str] = ()
+) -> None:
+    """Add a snapshot to `repository.series`, with `tags` after that of the series.
+
+    Raises Invalid if the repository is missing, unless `create` is set."""
     await prepare_repository(
         partial(_restic, repository, staging), expected=not create, command="pyswarm backup --new-repository"
     )
-    await _restic(repository, staging, "backup", _HOST, f"--tag={repository.series}", ".", str(key))
+    options = (f"--tag={tag}" for tag in (repository.series, *tags))
+    await _restic(repository, staging, "backup", _HOST, *options, ".", str(key))
+
+
+async def retained_tags(repository: Repository) -> set[str] | None:
+    """Return the tags of all snapshots that the writer of `repository.series` has; None if it has no snapshot."""
+    chosen = (_HOST, *(f"--tag={id}" for id in own_ids(repository.series)))
+    output = await _restic(repository, Path("/"), "snapshots", "--no-lock", "--json", *chosen)
+    snapshots: Sequence[Mapping[str, Any]] = json.loads(output or "[]") or ()
+    return {tag for snapshot in snapshots for tag in snapshot["tags"]} or None
 
 
 async def prune(repository: Repository, keep: Mapping[str, str]) -> None:

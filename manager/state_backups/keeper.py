@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import shutil
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import accumulate
@@ -21,8 +21,9 @@ from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.host import durable, full_disk, manager_findings
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.host.restic import Repository
-from pyswarm.objects import Channel, Cluster, Secret, StoredChunk
+from pyswarm.objects import Channel, Cluster, Kind, Secret, Service, StoredChunk
 from pyswarm.specs import BackupSpec
+from pyswarm.status.image_backups import state_tags
 from pyswarm.transport.wire import decode
 
 log = logging.getLogger(__name__)
@@ -64,6 +65,8 @@ class BackupKeeper:
         self._destination: Destination | None = None
         self._destination_changed = asyncio.Event()
         self._unsent = True
+        self._image_users: Sequence[tuple[Kind, bytes]] = ()
+        """The encoded services and cluster of the newest backup, by kind. They say which images it needs."""
         self._prune_at = 0.0
         self._created: BackupSpec | None = None
         """The new destination that has received its first backup."""
@@ -111,6 +114,7 @@ class BackupKeeper:
             await self._save_chunks(files.chunk_sizes(bundles))
             packed = await asyncio.to_thread(backup.pack_encoded, records, now, revision)
             await asyncio.to_thread(files.add, self._directory, packed, self._sealer, now)
+            self._image_users = [(kind, data) for kind, _, data in records if kind in ("cluster", "service")]
         self._unsent = True
         return revision, len(packed)
 
@@ -171,7 +175,8 @@ class BackupKeeper:
         try:
             async with self._rotating:
                 await asyncio.to_thread(self._stage, staging, key)
-            await destination.send(repository, staging, key, create=target.is_new)
+                tags = await asyncio.to_thread(self._image_tags)
+            await destination.send(repository, staging, key, create=target.is_new, tags=tags)
         finally:
             key.unlink(missing_ok=True)
             await asyncio.to_thread(shutil.rmtree, staging, ignore_errors=True)
@@ -199,6 +204,11 @@ class BackupKeeper:
     def _stage(self, staging: Path, key: Path) -> None:
         destination.stage(files.listed(self._directory)[0].path, staging)
         self._sealer.save(key)
+
+    def _image_tags(self) -> Sequence[str]:
+        objects = [decode(kind, data) for kind, data in self._image_users]
+        cluster = next(obj for obj in objects if isinstance(obj, Cluster))
+        return state_tags(cluster, (obj for obj in objects if isinstance(obj, Service)))
 
     async def _repository(self, spec: BackupSpec) -> Repository:
         for secret in (await self._store.list("secret")).objects:

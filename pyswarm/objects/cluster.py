@@ -129,14 +129,15 @@ SCHEMA_VERSION = ENCRYPTED_SCHEMA
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImageBackup(Message):
-    """How an image that services need is protected. Exactly one of `in_registry`, `snapshot` and `reason` is set."""
+    """How an image that services need is protected. One of `in_registry`, `snapshot` and `reason` is set, unless the
+    image is gone and only a rollback would need it."""
 
     reference: str
     """The image as the services name it, usually with its digest."""
     in_registry: bool = False
     """Whether the image can be pulled again, and so needs no backup."""
     snapshot: str = ""
-    """restic's snapshot id of the image's backup."""
+    """restic's short snapshot id of the image's backup."""
     at: float = 0.0
     """The Unix time of that backup."""
     reason: Reason | None = None

@@ -1,11 +1,26 @@
-"""Decides which images a backup must account for, and which of them are not protected yet. Does no I/O."""
+"""Decides which images a backup must account for, and which of their snapshots to restore or delete. Does no I/O."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+import hashlib
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 
 from pyswarm.objects import Cluster, ImageBackup, Service
 from pyswarm.specs import ServiceSpec
+from pyswarm.status.backup_series import descends_from, own_ids, same_writer
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ImageSnapshot:
+    """One image in the data repository."""
+
+    id: str
+    time: float
+    series: str
+    """The series of the cluster that wrote it. Each cluster has its own snapshots, which share their layers."""
+    reference: str
+    image_id: str
 
 
 def images_of(spec: ServiceSpec | None) -> set[str]:
@@ -37,3 +52,47 @@ def pending_images(cluster: Cluster, services: Iterable[Service]) -> Sequence[st
 def failed_images(cluster: Cluster) -> Sequence[ImageBackup]:
     """Return the needed images whose backup has failed."""
     return [backup for backup in cluster.image_backups if backup.reason is not None]
+
+
+def state_tag(reference: str) -> str:
+    """Return the restic tag by which a snapshot of the cluster's state says that it needs this image."""
+    return f"pyswarm:image={hashlib.sha256(reference.encode()).hexdigest()[:16]}"
+
+
+def state_tags(cluster: Cluster, services: Iterable[Service]) -> Sequence[str]:
+    """Return the tags for a snapshot of this state. They keep the snapshots of its images from being deleted."""
+    published = {backup.reference for backup in cluster.image_backups if backup.in_registry}
+    return [state_tag(image) for image in service_images(services) if image not in published]
+
+
+def own_snapshots(snapshots: Sequence[ImageSnapshot], series: str) -> Mapping[str, ImageSnapshot]:
+    """Return the newest snapshot of each reference by the writer of `series`. `snapshots` are oldest first."""
+    return {snapshot.reference: snapshot for snapshot in snapshots if snapshot.series in own_ids(series)}
+
+
+def snapshot_to_restore(
+    snapshots: Sequence[ImageSnapshot], reference: str, series: str
+) -> ImageSnapshot | None:
+    """Return the snapshot of an image for the cluster that writes `series`: its own, or that of its nearest ancestor.
+    In an unrelated cluster, the same tag may name another image."""
+    related = [
+        snapshot
+        for snapshot in snapshots
+        if snapshot.reference == reference
+        and (same_writer(series, snapshot.series) or descends_from(series, snapshot.series))
+    ]
+    return max(related, key=lambda snapshot: (len(snapshot.series), snapshot.time), default=None)
+
+
+def expired_snapshots(
+    snapshots: Sequence[ImageSnapshot], series: str, kept_tags: Collection[str]
+) -> Sequence[str]:
+    """Return the ids of the writer's own snapshots that can go: those whose `state_tag` is not in `kept_tags`, and
+    those whose reference has moved on to another image."""
+    newest = own_snapshots(snapshots, series)
+    return [
+        snapshot.id
+        for snapshot in snapshots
+        if snapshot.series in own_ids(series)
+        and (state_tag(snapshot.reference) not in kept_tags or snapshot != newest[snapshot.reference])
+    ]

@@ -8,16 +8,19 @@ from pathlib import Path
 import pytest
 
 from manager.keys.sealer import Sealer, new_key
-from manager.state_backups import files
-from manager.state_backups.keeper import BackupKeeper
+from manager.state_backups import destination, files
+from manager.state_backups.keeper import BackupKeeper, Destination
 from manager.store import Put
 from node_agent.health.report import HealthMonitor
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
-from pyswarm.objects import ChunkSummary, Cluster, Secret, StoredBundle, StoredChunk
-from pyswarm.specs import BackupSpec, ClusterSpec, SecretSpec
+from pyswarm.host.restic import Repository
+from pyswarm.objects import ChunkSummary, Cluster, ImageBackup, Secret, StoredBundle, StoredChunk
+from pyswarm.specs import BackupSpec, ClusterSpec, ContainerSpec, SecretSpec
+from pyswarm.status.image_backups import state_tag
 from tests.etcd_rig import Member, new_root
+from tests.unit import rounds
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
 
@@ -56,3 +59,26 @@ async def test_omitted_files_and_a_failing_destination_are_reported(tmp_path: Pa
     assert "state-backup" in checks() and not (config.run / SEAL_KEY).exists()
     saved = files.load(files.listed(config.state / files.DIRECTORY)[0].path, sealer).objects
     assert [c.stored for obj in saved if isinstance(obj, StoredBundle) for c in obj.chunks] == [1, 0]
+
+
+async def test_a_snapshot_names_the_images_that_it_needs(tmp_path: Path) -> None:
+    config = NodeConfig(node_id="n", cluster_id="c", state_dir=f"{tmp_path}/state", run_dir=f"{tmp_path}/run")
+    (config.state / "manager").mkdir(parents=True)
+    (config.run / "manager").mkdir(parents=True)
+    sealer, member = Sealer(new_key()), Member(tmp_path, new_root())
+    secret = Secret(id="s", spec=SecretSpec(name="restic", data=sealer.seal(b"RESTIC_PASSWORD=1")))
+    cluster = Cluster(id="c", image_backups=(ImageBackup(reference="pulled:1", in_registry=True),))
+    services = [
+        rounds.service(name, container=ContainerSpec(image=f"{name}:1")) for name in ("built", "pulled")
+    ]
+    spec = BackupSpec(to=f"{tmp_path}/repository", secret="restic")
+    await member.start()
+    store = member.store()
+    try:
+        await store.commit([Put(obj) for obj in (cluster, secret, *services)])
+        await BackupKeeper(config, store, sealer, SystemClock()).send(Destination(spec, "c", is_new=True))
+    finally:
+        await store.close()
+        await member.stop()
+    repository = Repository(to=spec.to, secret="RESTIC_PASSWORD=1", series="c")
+    assert await destination.retained_tags(repository) == {"c", state_tag("built:1")}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from node_agent.commands.exchange import Handlers
+from node_agent.commands.images.backups import BackupCommands
 from node_agent.commands.images.builds import BuildCommands
 from node_agent.commands.images.registries import RegistryCommands
 from node_agent.commands.images.store import StoreCommands
@@ -44,5 +45,6 @@ def image_handlers(
         TransferCommands(
             library, transfer.pulls, transfer.copies, direct, transfer.archives, collection.budget, scratch
         ),
+        BackupCommands(library, transfer.copies, transfer.pulls, collection.budget, paths.state / "restic"),
     )
     return {request: handler for group in groups for request, handler in group.handlers().items()}

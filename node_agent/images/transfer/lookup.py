@@ -141,9 +141,15 @@ class Lookups:
             or made_here(image, parse(reference))
             or await in_thread(self.built_here, reference)
         ]
+        pulls = {
+            (image.id, parse(name).repository)
+            for name in self._library.pull_times
+            if "@" in name and (image := store.find(name))  # a tag may have moved since its pull
+        }
+        pulled = [name for name, image in present.items() if (image.id, parse(name).repository) in pulls]
         with suppress(OSError):  # a node with a full disk can still supply its images
             await ownership.end_grace(image.id for image in present.values())
-        return {"present": list(present), "local": local}
+        return {"present": list(present), "local": local, "pulled": pulled}
 
     async def search(self, term: str, limit: int, auth: str = "") -> Sequence[Mapping[str, Any]]:
         """Search Docker Hub, or another registry if the term begins with its name."""

@@ -12,6 +12,7 @@ from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 
 from node_agent.images.collection.disk_budget import DOWNLOAD, DiskBudget
 from node_agent.images.collection.repair import was_removed
@@ -19,7 +20,7 @@ from node_agent.images.collection.space import NoSpace
 from node_agent.images.store.auth import Credentials, auth_file, decode_header
 from node_agent.images.store.image_store import StoredImage
 from node_agent.images.store.library import Library
-from node_agent.images.store.manifests import members_of, proven
+from node_agent.images.store.manifests import config_of, members_of, proven
 from node_agent.images.store.platforms import node_architecture
 from node_agent.images.store.program import Progress
 from node_agent.images.transfer.wire_format import FROM_DEPLOY, Download, Piece
@@ -225,20 +226,41 @@ class Pulls:
         wanted = parse(reference)
         async with self._library.buildah.scratch("fetch") as work:
             manifests = await self._download(reference, Download(work))
-            existing = {image.id for image in self._library.store.images()}
-            image_id = await self._library.buildah.make_image("pull", "--policy=always", f"dir:{work}")
+            image_id = await self._import(reference, wanted.digest, work, manifests)
+        await self._library.names.arrived(image_id, wanted, manifests[wanted.digest])
+        await self._library.origins.note(image_id, wanted.repository, wanted.digest)
+
+    async def restore(self, reference: str, directory: Path, manifests: Mapping[str, bytes]) -> None:
+        """Import an image from the files of its backup. It gets its tag as a built image does, unless the tag is in
+        use."""
+        wanted, store = parse(reference), self._library.store
+        digest = wanted.digest or next((digest for digest, data in manifests.items() if config_of(data)), "")
+        image_id = await self._import(reference, digest, directory, manifests)
+        if FROM_DEPLOY not in manifests.values():
+            await self._library.ownership.give_to_user([image_id])
+        by_id = image_id.startswith(reference.removeprefix("sha256:"))
+        if wanted.tag and not by_id and not any(map(store.named, wanted.local_names)):
+            await self._library.names.give(image_id, wanted.made_name)
+        await self._library.origins.note(image_id, wanted.repository, digest)
+
+    async def _import(
+        self, reference: str, digest: str, directory: Path, manifests: Mapping[str, bytes]
+    ) -> str:
+        """Import the files of a transfer, and return the image's id. Raises Invalid unless they prove `digest`."""
+        existing = {image.id for image in self._library.store.images()}
+        image_id = await self._library.buildah.make_image("pull", "--policy=always", f"dir:{directory}")
         try:
-            proofs = proven(wanted.digest, image_id, manifests)
+            proofs = proven(digest, image_id, manifests)
             self._check_layers(image_id, reference)
             await self._library.store.keep(image_id, proofs)
         except Invalid:
-            with suppress(PyswarmError):
-                await self._library.buildah.run("rmi", image_id)
+            if image_id not in existing:
+                with suppress(PyswarmError):
+                    await self._library.buildah.run("rmi", image_id)
             raise
         if FROM_DEPLOY in manifests.values() and image_id not in existing:
             await self._library.ownership.record_copy(image_id)
-        await self._library.names.arrived(image_id, wanted, proofs[wanted.digest])
-        await self._library.origins.note(image_id, wanted.repository, wanted.digest)
+        return image_id
 
     def _check_layers(self, image_id: str, reference: str) -> None:
         """Raise Invalid unless an image received from another node has the layers that the image's configuration lists.

@@ -103,6 +103,23 @@ class Download:
         return _by_digest(proofs.values())
 
 
+def write_manifests(directory: Path, manifests: Mapping[str, bytes]) -> None:
+    """Store the manifests that `Download.receive` returned beside the image's files."""
+    for number, data in enumerate(manifests.values()):
+        (directory / f"{PROOF}{number}").write_bytes(data)
+
+
+def read_manifests(directory: Path) -> Mapping[str, bytes]:
+    """Return the manifests that `write_manifests` stored, by digest. Raises Invalid unless the directory holds only
+    the regular files of a transfer, because any node can write a backup."""
+    paths = list(directory.iterdir())
+    for path in paths:
+        if not _FILE.fullmatch(path.name) or path.is_symlink() or not path.is_file():
+            raise Invalid(f"the image's backup contains the unexpected file {path.name!r}")
+    proofs = [path for path in paths if path.name.startswith(PROOF)]
+    return _by_digest(path.read_bytes() for path in proofs if path.stat().st_size <= MANIFEST_LIMIT)
+
+
 def _by_digest(manifests: Iterable[bytes]) -> Mapping[str, bytes]:
     return {f"sha256:{hashlib.sha256(data).hexdigest()}": data for data in manifests}
 

@@ -1,4 +1,4 @@
-"""Node commands that create, list, verify and restore backups of volumes."""
+"""Node commands that create, list, verify and restore backups of volumes and images."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import field
 from typing import TypedDict
 
-from pyswarm.api.node_commands.request import NodeRequest
+from pyswarm.api.node_commands.request import NodeRequest, Nothing
 from pyswarm.transport.message import dataclass
 
 
@@ -116,3 +116,25 @@ class RestoreVolume(NodeRequest[Restored]):
     snapshot: str
     number: str = ""
     """The id of this transfer. Data that has already arrived under this id is not downloaded again."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BackUpImage(NodeRequest[BackedUp]):
+    """Add a snapshot of an image to the series `series` of an existing repository. Requires agent version 0.5.0."""
+
+    verb = "image.backup"
+    reference: str
+    to: str
+    secret: str
+    series: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RestoreImage(NodeRequest[Nothing]):
+    """Load the image `reference` from a snapshot, unless the node has it. Requires agent version 0.5.0."""
+
+    verb = "image.restore"
+    reference: str
+    to: str
+    secret: str
+    snapshot: str

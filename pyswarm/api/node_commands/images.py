@@ -102,6 +102,8 @@ class Located(TypedDict):
     present: list[str]
     local: list[str]
     """The present images that did not come from a registry."""
+    pulled: NotRequired[list[str]]
+    """The present images that the node has pulled from their registry. Agents before 0.5.0 do not send this."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

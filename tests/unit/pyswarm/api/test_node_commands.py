@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 
 from node_agent.commands.containers import ContainerCommands
 from node_agent.commands.dockerd import DockerCommands
+from node_agent.commands.images.backups import BackupCommands
 from node_agent.commands.images.builds import BuildCommands
 from node_agent.commands.images.registries import RegistryCommands
 from node_agent.commands.images.store import StoreCommands
@@ -117,6 +118,7 @@ def test_each_command_has_exactly_one_handler() -> None:
         StoreCommands(*[nothing] * 6),
         RegistryCommands(*[nothing] * 4),
         BuildCommands(*[nothing] * 7),
+        BackupCommands(*[nothing] * 5),
         TransferCommands(*[nothing] * 7),
         SandboxedBuilds(config, *[nothing] * 8),
         VolumeCommands(*[nothing] * 4),

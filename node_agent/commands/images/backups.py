@@ -1,0 +1,58 @@
+"""Node commands that back up images to a restic repository, and restore them.
+
+A snapshot has the files of `node_agent.images.transfer.wire_format`. Each layer is one file, so restic stores a layer
+that several images share once, and a restored image is verified like one from another node."""
+
+from __future__ import annotations
+
+from contextlib import aclosing
+from functools import partial
+from pathlib import Path
+
+from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.images.collection.disk_budget import DOWNLOAD, DiskBudget
+from node_agent.images.store.library import Library
+from node_agent.images.transfer.copies import Copies
+from node_agent.images.transfer.pull import Pulls
+from node_agent.images.transfer.wire_format import Download, read_manifests, write_manifests
+from node_agent.threads import in_thread
+from pyswarm.api import node_commands as ask
+from pyswarm.host import image_snapshots
+from pyswarm.host.restic import Repository
+
+
+class BackupCommands:
+    def __init__(
+        self, library: Library, copies: Copies, pulls: Pulls, budget: DiskBudget, cache: Path
+    ) -> None:
+        self._library = library
+        self._copies = copies
+        self._pulls = pulls
+        self._budget = budget
+        self._cache = cache
+
+    def handlers(self) -> Handlers:
+        return {**on(ask.BackUpImage, self._back_up), **on(ask.RestoreImage, self._restore)}
+
+    async def _back_up(self, request: ask.BackUpImage, exchange: Exchange) -> ask.BackedUp:
+        repository = Repository(to=request.to, secret=request.secret, series=request.series)
+        image_id = f"sha256:{self._library.get(request.reference).id}"
+        async with self._library.buildah.scratch("backup") as work:
+            async with self._budget.receiving(DOWNLOAD), aclosing(self._copies.export(image_id)) as pieces:
+                manifests = await Download(work).receive(pieces, lambda _: None)
+                await in_thread(write_manifests, work, manifests)
+            snapshot = await image_snapshots.upload(
+                repository, self._cache, work, request.reference, image_id
+            )
+        return {"snapshot": snapshot}
+
+    async def _restore(self, request: ask.RestoreImage, exchange: Exchange) -> ask.Nothing:
+        if self._library.store.find(request.reference) is None:
+            await self._budget.run(DOWNLOAD, partial(self._download, request))
+        return {}
+
+    async def _download(self, request: ask.RestoreImage) -> None:
+        repository = Repository(to=request.to, secret=request.secret)
+        async with self._library.buildah.scratch("restore") as work:
+            await image_snapshots.download(repository, self._cache, work, request.snapshot)
+            await self._pulls.restore(request.reference, work, await in_thread(read_manifests, work))

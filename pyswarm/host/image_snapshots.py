@@ -1,0 +1,61 @@
+"""Writes, lists and deletes the snapshots of images in a restic repository. A snapshot holds one image."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from pyswarm.docker.time_parsing import parse_rfc3339
+from pyswarm.host.restic import Repository, run_restic
+from pyswarm.status.image_backups import ImageSnapshot
+
+_HOST = "--host=pyswarm-images"
+_SERIES, _REFERENCE, _IMAGE_ID = "pyswarm:series=", "pyswarm:reference=", "pyswarm:id="
+"""The prefixes of a snapshot's tags."""
+
+
+async def upload(repository: Repository, cache: Path, directory: Path, reference: str, image_id: str) -> str:
+    """Add the image's files in `directory` to `repository.series`, and return the snapshot's id."""
+    tags = (
+        f"--tag={tag}" for tag in (_SERIES + repository.series, _REFERENCE + reference, _IMAGE_ID + image_id)
+    )
+    await run_restic(repository, cache, directory, "unlock")
+    output = await run_restic(repository, cache, directory, "backup", "--json", _HOST, *tags, ".")
+    return str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
+
+
+async def download(repository: Repository, cache: Path, directory: Path, snapshot: str) -> None:
+    await run_restic(repository, cache, directory, "restore", "--no-lock", "--target=.", "--", snapshot)
+
+
+async def listed(repository: Repository) -> Sequence[ImageSnapshot]:
+    """Return the snapshots of all series, oldest first."""
+    output = await _restic(repository, "snapshots", "--no-lock", "--json", _HOST)
+    return sorted(map(_snapshot, json.loads(output or "[]") or ()), key=lambda snapshot: snapshot.time)
+
+
+async def delete(repository: Repository, snapshots: Collection[str]) -> None:
+    """Delete the snapshots, and the layers that only they hold. This locks the repository exclusively."""
+    await _restic(repository, "unlock")
+    await _restic(repository, "forget", "--prune", "--", *snapshots)
+
+
+def _snapshot(entry: Mapping[str, Any]) -> ImageSnapshot:  # Any: restic's JSON
+    tags: Sequence[str] = entry.get("tags") or ()
+
+    def tag(prefix: str) -> str:
+        return next((tag.removeprefix(prefix) for tag in tags if tag.startswith(prefix)), "")
+
+    return ImageSnapshot(
+        id=entry["id"],
+        time=parse_rfc3339(entry["time"]),
+        series=tag(_SERIES),
+        reference=tag(_REFERENCE),
+        image_id=tag(_IMAGE_ID),
+    )
+
+
+async def _restic(repository: Repository, *arguments: str) -> str:
+    return await run_restic(repository, Path("/"), Path("/"), "--no-cache", *arguments)

@@ -1,0 +1,178 @@
+"""Backups of images: a leader in memory, with real image stores and real restic."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pytest
+
+from cli.backups import images as cli_images
+from manager.release_images import backups
+from manager.state_backups import destination
+from manager.volumes.copy import Locks
+from pyswarm.api.node_commands import BuildImage, LoadImages, PushImage
+from pyswarm.clock import SystemClock
+from pyswarm.concurrency import run_concurrently
+from pyswarm.errors import PyswarmError
+from pyswarm.host import image_snapshots
+from pyswarm.host.restic import Repository, run_restic
+from pyswarm.objects import Cluster, Secret
+from pyswarm.remote import node_client
+from pyswarm.specs import BackupSpec, ClusterSpec, ContainerSpec, DataBackupSpec, SecretSpec
+from pyswarm.status.backups import data_location, data_secret
+from pyswarm.status.image_backups import failed_images, pending_images, state_tags
+from tests.integration.image_lab import build_from_client, images, lab, link_to, registry
+from tests.integration.test_image_transfer import another
+from tests.unit import rounds
+from tests.unit.leader import SEAL, leading, unseal
+
+__all__ = ["images", "lab", "registry"]
+pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
+
+SECRET = "RESTIC_PASSWORD=1"
+NODE = rounds.node("n1")
+NODE = replace(NODE, description=replace(NODE.description, project_files=True, engine_version="0.5.0"))
+
+
+def service(name, image):
+    return rounds.service(name, container=ContainerSpec(image=image, pull_policy="never"))
+
+
+def client_of(store, lab, services=(), cluster=None):
+    """A client of a cluster with one node."""
+    client = link_to(store, lab.paths)
+    client.nodes, client.services = AsyncMock(return_value=[NODE]), AsyncMock(return_value=services)
+    client.info = AsyncMock(return_value=SimpleNamespace(cluster=cluster))
+    return client
+
+
+async def build(lab, store, tag, version):
+    (lab.context / "version").write_text(version)
+    text = "FROM scratch\nCOPY busybox /\nCOPY version /\n"
+    request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=(tag,))
+    await build_from_client(lab, store, request)
+    return f"{tag}@{await store.transfer.lookups.resolve(tag)}"
+
+
+async def from_docker(lab, source, reference, target, name):
+    """Load an image from an archive like Docker's, which has no original manifests. Returns its pinned name."""
+    archive, library = lab.directory / "docker.tar", source.store.library
+    await library.buildah.run("push", library.get(reference).id, f"docker-archive:{archive}:{name}")
+    data = cli_images.chunks(iter([archive.read_bytes()]))
+    await node_client.ask(client_of(target, lab), LoadImages(), data=data)
+    return f"{name}@{await target.transfer.lookups.resolve(name)}"
+
+
+@asynccontextmanager
+async def backing_up(lab, store, to: Path, *services):
+    async def ask(node_id, request, seconds):
+        try:
+            return await node_client.ask(client_of(store, lab), request)
+        except PyswarmError as error:
+            return error
+
+    spec = ClusterSpec(backup=BackupSpec(to=str(to), secret="restic"), data_backup=DataBackupSpec(every=60))
+    secret = Secret(id="s", spec=SecretSpec(name="restic", data=SEAL + SECRET.encode()))
+    async with leading(objects=(NODE, secret, *services)) as leader:
+        await leader.put(replace(leader.controller.state.view.cluster, spec=spec))
+        yield leader, backups.ImageBackups(leader.controller, ask, SystemClock(), Locks(asyncio.Lock), unseal)
+
+
+async def data_repository(to: Path) -> Repository:
+    repository = Repository(to=data_location(str(to)), secret=data_secret(SECRET))
+    await run_restic(repository, to.parent, to.parent, "init")
+    return repository
+
+
+def size(repository):
+    return sum(path.stat().st_size for path in Path(repository.to).rglob("*") if path.is_file())
+
+
+async def test_a_backup_file_holds_every_image_that_no_registry_has(lab, images, registry, capsys):
+    built = await build(lab, images, "app:1", "1")
+    published = f"{registry.address}/base:1"
+    await images.store.library.tag(built, published)
+    digest = (await node_client.ask(client_of(images, lab), PushImage(reference=published)))["digest"]
+    other = await build(lab, images, "app:2", "2")
+    async with another(lab, 2, None) as second, another(lab, 3, second.transfer.copies.export) as third:
+        migrated = await from_docker(lab, images, other, second, "legacy:1")
+        await third.for_tasks.ensure(migrated, "build", "")
+        gone = f"{registry.address}/gone:1"
+        services = [service("a", migrated), service("b", f"{published}@{digest}")]
+        services.append(rounds.service("c", container=ContainerSpec(image=gone)))
+        writer = SimpleNamespace(write=len, end=lambda: None)
+        for store in (second, third):
+            await store.for_tasks.ensure(f"{published}@{digest}", "", "")
+            assert await cli_images.save(client_of(store, lab, services), writer) == [migrated]
+            (warning,) = capsys.readouterr().err.splitlines()
+            assert f"image {gone} of service c is not in the backup" in warning
+
+
+async def test_images_are_uploaded_once_and_restored_under_their_names(lab, images, tmp_path):
+    (lab.context / "busybox").write_bytes(os.urandom(300_000))
+    old, new = [await build(lab, images, "app:1", version) for version in "12"]
+    await build(lab, images, "unpinned:1", "3")
+    web = replace(service("web", new), previous_spec=service("web", old).spec)
+    services = [web, service("job", "unpinned:1"), service("lost", "lost:1")]
+    async with backing_up(lab, images, tmp_path / "offsite", *services) as (leader, worker):
+        view = leader.controller.state.view
+        assert not await worker.back_up()
+        assert len(failed_images(view.cluster)) == 4 and not (tmp_path / "offsite").exists()
+        repository = await data_repository(tmp_path / "offsite")
+        await worker.back_up()
+        assert [each.reference for each in failed_images(view.cluster)] == ["lost:1"]
+        assert not pending_images(view.cluster, services)
+        assert 300_000 < size(repository) < 400_000, "the shared layer is stored once"
+        before = size(repository), view.cluster
+        await worker.back_up()
+        assert (size(repository), view.cluster) == before
+        await build(lab, images, "unpinned:1", "4")
+        await worker.back_up()
+        assert len(await image_snapshots.listed(repository)) == 4
+    async with another(lab, 2, None) as empty:
+        restored = await cli_images.fetch(
+            client_of(empty, lab, services, Cluster(id="c1", backup_series="c1/x")),
+            Repository(to=str(tmp_path / "offsite"), secret=SECRET),
+        )
+        assert (restored.loaded, list(restored.lost)) == (["unpinned:1", new, old], ["lost:1"])
+        for name in (old, new, "app:1", "unpinned:1"):
+            assert empty.store.library.get(name).id == images.store.library.get(name).id
+        assert f"app:1@{await empty.transfer.lookups.resolve('app:1')}" == new
+
+
+async def test_an_image_is_kept_while_a_state_backup_needs_it(lab, images, tmp_path, monkeypatch):
+    monkeypatch.setattr(backups, "DELAY", 0.0)
+    first, second = [await build(lab, images, "app:1", version) for version in "12"]
+    (tmp_path / "staging").mkdir()
+    (tmp_path / "key").touch()
+    repository = await data_repository(tmp_path / "offsite")
+    state = Repository(to=str(tmp_path / "offsite"), secret=SECRET, series="c1")
+
+    async def send_state(series, image):
+        tags = state_tags(Cluster(id="c1"), [service("a", image)])
+        to = replace(state, series=series)
+        await destination.send(to, tmp_path / "staging", tmp_path / "key", create=True, tags=tags)
+
+    async def stored():
+        return [(each.series, each.reference) for each in await image_snapshots.listed(repository)]
+
+    async with backing_up(lab, images, tmp_path / "offsite") as (leader, worker):
+        view = leader.controller.state.view
+        async with run_concurrently(worker.run()), asyncio.timeout(120):
+            await leader.put(service("a", first), service("b", second))
+            await leader.controller.until(lambda view: len(view.cluster.image_backups) == 2)
+        await send_state("c1", first)
+        await leader.controller.submit(lambda tx: [tx.delete(each) for each in list(tx.view.services())])
+        await leader.put(replace(view.cluster, backup_series="c1/x"))
+        await send_state("c1/x", "other:1")
+        assert await worker.prune()
+        assert await stored() == [("c1", first), ("c1", second)], "a copy leaves the original's alone"
+        await leader.put(replace(view.cluster, backup_series=""))
+        assert await worker.prune()
+        assert await stored() == [("c1", first)]
