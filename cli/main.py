@@ -29,6 +29,7 @@ _ENTRIES = {
     "leave": Entry("cli.commands.cluster:leave", "Leave the cluster", _MAIN),
     "backup": Entry("cli.commands.backup:backup", "Save the cluster's state to a file", _MAIN),
     "restore": Entry("cli.commands.restore:restore", "Restore a cluster from a backup", _MAIN),
+    "rejoin": Entry("cli.commands.restore:rejoin", "Connect this worker to its restored cluster", _MAIN),
     "migrate": Entry("cli.commands.migrate:migrate", "Move stacks from Docker Swarm or Compose", _MAIN),
     "join-token": Entry("cli.commands.cluster:join_token", "Show or rotate the join tokens", _MAIN),
     "ca": Entry("cli.commands.trust:ca", "Show or rotate the root CA", _MAIN),

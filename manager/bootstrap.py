@@ -28,12 +28,16 @@ from pyswarm.objects import (
     Meta,
     Network,
     Node,
+    NodeState,
     NodeStatus,
     Object,
+    Volume,
     kind_of,
 )
 from pyswarm.specs import INGRESS, ClusterSpec, Driver, NetworkSpec, NodeSpec
+from pyswarm.status.codes import Code
 from pyswarm.status.encryption import mode_of
+from pyswarm.status.reasons import reason, with_node_reason
 from pyswarm.transport import pki, wire
 
 RECORDS = Path("manager/bootstrap.sealed")
@@ -77,8 +81,24 @@ def prepare_restored(config: NodeConfig, backup: Backup, node_spec: NodeSpec, cl
     node = _first_node(config, node_spec, now)
     pair = Authority(sealer, clock).issue_node(cluster, node)
     node = trust.issued(node, pki.identity(pair.cert), now)
-    records = [as_copy(obj, config.node_id) for obj in _restored_records(backup, cluster, node, now)]
+    records = [
+        obj if obj.id == node.id else as_copy(disconnected(obj, now), config.node_id)
+        for obj in _restored_records(backup, cluster, node, now)
+    ]
     _write_initial_files(config, cluster, pair, records, sealer)
+
+
+def disconnected(obj: Object, now: float) -> Object:
+    """Return a record for a manager that none of the backup's nodes knows. They are down until they rejoin, so that no
+    task, backup or volume move is given to them."""
+    match obj:
+        case Node() if obj.status.state != NodeState.DOWN:
+            status = replace(obj.status, state=NodeState.DOWN, since=now, restarting_since=0.0)
+            return replace(obj, status=with_node_reason(status, reason(Code.NOT_REJOINED)))
+        case Volume():
+            return replace(obj, move=None)
+        case _:
+            return obj
 
 
 def records_in_place(config: NodeConfig, backup: Backup, unlock_key: str, now: float) -> list[Object]:

@@ -7,17 +7,15 @@ file.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from typing import TYPE_CHECKING
 
 from cli.app import warn
 from cli.backups.images import chunks
-from pyswarm.api.node_commands import ListBackups, LoadVolume, SaveVolume
-from pyswarm.errors import Conflict, PyswarmError
+from pyswarm.api.node_commands import LoadVolume, SaveVolume
+from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
-from pyswarm.remote.volumes import arrived
-from pyswarm.status.backups import LATEST, choose_backup
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure
 from pyswarm.validation.volume_groups import group_of, replica_specs, users_by_volume
@@ -89,7 +87,7 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
             written = await _write_archives(client, writer, pending)
             pending = [volume for volume in pending if volume.spec.name not in written]
         saved += [volume.spec.name for volume in group]
-    if left_out := await _per_node_volumes(client):
+    if left_out := await per_node_volumes(client):
         warn(f"These per-node volumes are not in the backup, because each node has its own data: {left_out}")
     return saved
 
@@ -118,7 +116,7 @@ async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volu
     return written
 
 
-async def _per_node_volumes(client: Client) -> str:
+async def per_node_volumes(client: Client) -> str:
     """Return the names of the volumes that have separate data on each node. A cluster backup leaves them out."""
     return _names([volume for volume in await client.volumes() if volume.scattered or volume.spec.per_node])
 
@@ -135,42 +133,3 @@ async def load(client: Client, name: str, archive: Iterator[bytes]) -> None:
     )
     local_node_id = (await client.get(Node, "self")).id
     await client.bind(await client.get(Volume, volume.id), local_node_id)
-
-
-async def fetch(client: Client, loaded: Sequence[str]) -> tuple[Sequence[str], Sequence[str]]:
-    """During a cluster restore, restore volumes to this node from their own backup repositories.
-
-    Volumes that this node already stores are skipped, as are those named in `loaded`, which came from the backup file.
-    Returns two lists of names: the restored volumes, and the lost ones, which have no repository or failed to restore.
-    """
-    local_node = await client.get(Node, "self")
-    received: list[str] = []
-    lost: list[str] = []
-    for group in await groups(client):
-        missing = [each for each in group if each.spec.name not in loaded and each.node_id != local_node.id]
-        restorable = [each for each in missing if each.spec.backup is not None]
-        lost += [each.spec.name for each in missing if each.spec.backup is None]
-        try:
-            if restorable:
-                await arrived(client, await client.restore(restorable[0], LATEST, local_node.id))
-                await _warn_of_newer_backup(client, restorable[0])
-            received += [each.spec.name for each in restorable]
-        except PyswarmError as error:
-            warn(str(error))
-            lost += [each.spec.name for each in restorable]
-    if left_out := await _per_node_volumes(client):
-        warn(f"These per-node volumes were not in the backup, so they start empty: {left_out}")
-    return received, lost
-
-
-async def _warn_of_newer_backup(client: Client, volume: Volume) -> None:
-    """Name a newer backup than the restored one, which an earlier recovery that did not take over may have made."""
-    name = volume.spec.name
-    with suppress(PyswarmError):  # the volume is restored anyway
-        backups = await node_client.ask(client, ListBackups(name=name))
-        restored = choose_backup(backups, LATEST, volume.backups.series)
-        if newer := [b for b in backups if b["time"] > restored["time"] and not b["provisional"]]:
-            warn(
-                f"volume {name} has the data of its latest backup, but another volume of this name made a newer one: "
-                f"`pyswarm volume restore --snapshot {newer[-1]['id'][:8]} {name}` restores that instead"
-            )

@@ -1,4 +1,4 @@
-"""`pyswarm restore`: restores a cluster from a backup."""
+"""`pyswarm restore` and `rejoin`: restore a cluster from a backup, and connect its surviving workers."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.app import current_app, warn
-from cli.commands.backup import PASSPHRASE, read_passphrase, request_state_backup
+from cli.app import current_app
+from cli.commands.backup import PASSPHRASE, read_passphrase
 from cli.lazy import GoCommand
+from cli.parsing.parameters import DURATION
+from cli.ssh.remote_command import on_selected_machine
 from pyswarm.errors import Invalid
-from pyswarm.status import rehearsal
 
 if TYPE_CHECKING:
-    from pyswarm.client import Client
     from pyswarm.host.restic import Repository
 
 
@@ -37,6 +37,21 @@ if TYPE_CHECKING:
 )
 @click.option(
     "--take-over", is_flag=True, help="Succeed the lost cluster in its backups. Omit this in a rehearsal."
+)
+@click.option(
+    "--lost",
+    multiple=True,
+    metavar="NODE|all",
+    help="Restore this node's volumes from backups, even if it may still be running.",
+)
+@click.option(
+    "--alive",
+    multiple=True,
+    metavar="NODE|all",
+    help="Leave this node's volumes on it, even if it does not answer.",
+)
+@click.option(
+    "--timeout", type=DURATION, default="5m", show_default=True, help="Longest wait for the services to run."
 )
 @click.option("--advertise-addr", default="", help="Advertised address (format: <ip|interface>[:port]).")
 @click.option("--listen-addr", default="", help="Listen address (format: <ip>[:port]; default 0.0.0.0:2377).")
@@ -61,6 +76,9 @@ def restore(
     snapshot: str,
     force: bool,
     take_over: bool,
+    lost: tuple[str, ...],
+    alive: tuple[str, ...],
+    timeout: float,
     passphrase_file: Path | None,
     api_port: int,
     etcd_client_port: int,
@@ -71,11 +89,16 @@ def restore(
     The old managers stay listed as down until you remove them. Without --take-over, the restored cluster is a copy,
     whose backups stay apart from the original's.
 
+    The command loads the images and volumes, waits for the services, and lists what it could not restore. A node that
+    still answers has newer data than a backup, so its volumes wait until it runs `pyswarm rejoin`.
+
     On an existing manager, only the state is replaced: volumes, images and workers stay. With autolock, the unlock key
     is read from standard input."""
+    from cli.backups.new_machine import Restore, restore_cluster
     from cli.machine import initializing, restoring
     from pyswarm.host import nodeconfig
     from pyswarm.host.nodeconfig import Ports
+    from pyswarm.host.restic import Repository
 
     if bool(file) == bool(source) or bool(source) != bool(secret_file) or (snapshot and not source):
         raise click.UsageError("specify either FILE, or --from with --secret-file")
@@ -85,90 +108,57 @@ def restore(
             f"`restore` only restores onto the machine that it runs on: copy {file or secret_file} to the server, "
             "and run the command there"
         )
+    repository = None
     if file is None:
         assert secret_file is not None
-        file = _download(source, secret_file, snapshot)
+        to = source if ":" in source else str(Path(source).absolute())
+        repository = Repository(to=to, secret=secret_file.read_text(errors="replace"))
+        file = _download(repository, snapshot)
     passphrase = _read_or_prompt_passphrase(file, passphrase_file)
     if (app.state_dir / "node.json").exists():
         config = nodeconfig.load(app.state_dir)
         restoring.restore_in_place(config, file, passphrase, force=force)
         click.echo(f"Swarm restored: current node ({config.node_id}) is now its manager.")
         return
-    options = initializing.InitOptions(
-        state_dir=app.state_dir,
-        run_dir=app.run_dir,
-        ports=Ports(api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port),
-        restore=file,
+    ports = Ports(api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port)
+    request = Restore(
+        file=file,
         passphrase=passphrase,
-        **flags,
+        destination=repository,
+        take_over=take_over,
+        lost=lost,
+        alive=alive,
+        timeout=timeout,
     )
-    result = initializing.init(options)
-    click.echo(f"Swarm restored: current node ({result.node_id}) is now its manager.")
-    if secret_file is not None:
-        app.run(lambda client: _fetch_images(client, _repository(source, secret_file)))
-    app.run(lambda client: _restore_data(client, file, passphrase))
-    if take_over:
-        app.run(lambda client: request_state_backup(client, take_over=True, new_repository=False))
-    else:
-        warn(f"warning: {rehearsal.WARNING}")
+    restore_cluster(
+        app,
+        request,
+        initializing.InitOptions(state_dir=app.state_dir, run_dir=app.run_dir, ports=ports, **flags),
+    )
 
 
-def _repository(source: str, secret_file: Path) -> Repository:
-    from pyswarm.host.restic import Repository
+@click.command(cls=GoCommand)
+@click.argument("remote", metavar="HOST[:PORT]")
+@click.option("-f", "--force", is_flag=True, help="Do so even if this node is connected to another manager.")
+@on_selected_machine
+def rejoin(remote: str, force: bool) -> None:
+    """Connect this worker to the manager that `pyswarm restore` has set up at HOST. PORT is that of its API (default
+    2378). The node keeps its labels and volumes, and the containers that have not been replaced keep running."""
+    from cli.machine import rejoining
 
-    to = source if ":" in source else str(Path(source).absolute())
-    return Repository(to=to, secret=secret_file.read_text(errors="replace"))
-
-
-async def _fetch_images(client: Client, state: Repository) -> None:
-    from cli.backups import images as image_backup
-
-    images = await image_backup.fetch(client, state)
-    if images.loaded:
-        click.echo(f"Loaded images: {', '.join(image.partition('@')[0] for image in images.loaded)}")
-    for image, cause in images.lost.items():
-        warn(f"warning: image {image} was not restored: {cause}")
+    config = rejoining.rejoin(current_app().state_dir, remote, force=force)
+    click.echo(f"This node ({config.node_id}) rejoined its swarm.")
 
 
-def _download(source: str, secret_file: Path, snapshot: str) -> Path:
+def _download(repository: Repository, snapshot: str) -> Path:
     """Fetch a backup from a destination into a directory that lasts until the command ends."""
     import tempfile
 
     from manager.state_backups import destination
 
-    repository = _repository(source, secret_file)
     scratch = tempfile.TemporaryDirectory(prefix="pyswarm-restore.", dir="/var/tmp")
     directory = Path(click.get_current_context().with_resource(scratch))
     return asyncio.run(destination.fetch(repository, snapshot, directory))
-
-
-async def _restore_data(client: Client, file: Path, passphrase: str) -> None:
-    """Restore the images and volumes in the backup file, and the volumes that have their own backup repository. Warn
-    about any volume that could not be restored."""
-    from cli.backups import images as image_backup
-    from cli.backups import volumes as volume_backup
-    from manager.store.backup import is_encrypted
-    from manager.store.backup_images import archives
-
-    images: list[str] = []
-    volumes: list[str] = []
-    for archive in archives(file, passphrase if is_encrypted(file) else ""):
-        if archive.volume:
-            await volume_backup.load(client, archive.volume, archive.pieces)
-            volumes.append(archive.volume)
-        else:
-            images += await image_backup.load(client, archive.pieces)
-    if images:
-        click.echo(f"Loaded images: {', '.join(images)}")
-    fetched, lost = await volume_backup.fetch(client, volumes)
-    if volumes or fetched:
-        click.echo(f"Loaded volumes: {', '.join([*volumes, *fetched])}")
-    if lost:
-        warn(
-            f"The data of the volumes {', '.join(lost)} was on lost nodes, so their services cannot start. "
-            "`pyswarm volume update --node NODE VOLUME` starts the services on NODE from its copy; if "
-            "NODE has no copy, the volume starts empty"
-        )
 
 
 def _read_or_prompt_passphrase(file: Path, passphrase_file: Path | None) -> str:

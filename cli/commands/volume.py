@@ -37,7 +37,7 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Conflict, Invalid, NotFound
-from pyswarm.objects import Volume
+from pyswarm.objects import NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
 from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of
@@ -221,14 +221,18 @@ async def update(client: Client, ref: str, node: str | None) -> None:
     if node is None:
         raise Invalid("nothing to update: specify the node with --node")
     before = await client.get(Volume, ref)
+    # Asked first, because a waiting task creates the volume as soon as it is bound.
+    existing = await copies_of(client, [before.spec.name]) if node else ()
     found = await client.bind(before, node)
-    if found.node_id != before.node_id and (risk := second_writer_warning(before, await client.nodes())):
+    nodes = await client.nodes()
+    if found.node_id != before.node_id and (risk := second_writer_warning(before, nodes)):
         warn(f"warning: {risk}")
     if found.node_id not in ("", before.node_id):
-        existing = [
-            copy for copy in await copies_of(client, [found.spec.name]) if copy.node.id == found.node_id
-        ]
-        warn(f"{found.spec.name}: {_describe_data(current_app(), found, existing[0] if existing else None)}")
+        copy = next((copy for copy in existing if copy.node.id == found.node_id), None)
+        if copy is None and any(n.id == found.node_id and n.status.state == NodeState.READY for n in nodes):
+            warn(f"{found.spec.name}: starts empty, because that node reports no data for it")
+        else:
+            warn(f"{found.spec.name}: {_describe_data(current_app(), found, copy)}")
     click.echo(found.spec.name)
 
 

@@ -67,8 +67,9 @@ def probe(address: str) -> ProbeResult:
         return ProbeResult.SILENT
 
 
-async def responding_hosts(hosts: Collection[str]) -> set[str]:
+async def responding_hosts(hosts: Collection[str], port: int = 0) -> set[str]:
     """Return the IP addresses in `hosts` that respond to a TCP connection attempt. A refusal counts as a response.
+    The default `port` is that of the managers' API.
 
     The call always waits for the full probe timeout, and only then checks the sockets. That way, a stall of this
     process is not mistaken for a host that does not respond.
@@ -81,7 +82,7 @@ async def responding_hosts(hosts: Collection[str]) -> set[str]:
             probes[host] = stack.enter_context(
                 socket.socket(family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
             )
-            if probes[host].connect_ex((host, Ports().api)) == errno.ECONNREFUSED:
+            if probes[host].connect_ex((host, port or Ports().api)) == errno.ECONNREFUSED:
                 answered.add(host)
         await asyncio.sleep(PROBE_TIMEOUT)
         return answered | {host for host, probe in probes.items() if _has_answered(probe)}

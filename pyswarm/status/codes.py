@@ -208,4 +208,5 @@ class Code(StrEnum):
     SHUTTING_DOWN = auto()
     SHUT_DOWN = auto()
     LEFT_CLUSTER = auto()
+    NOT_REJOINED = auto()
     MANAGER_UNREACHABLE = auto()

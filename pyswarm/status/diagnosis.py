@@ -324,9 +324,10 @@ def node(found: Node, cluster: Cluster) -> Answer:
         sentences.append(
             f"{status.state.name.capitalize()} for {_duration(cluster.now - status.since)}{why}."
         )
+        restored = status.reason is not None and status.reason.code == Code.NOT_REJOINED
+        commands = "`pyswarm rejoin MANAGER`" if restored else "`pyswarm start` and `pyswarm doctor`"
         todo.append(
-            f"Run `pyswarm start` and `pyswarm doctor` on {name}. "
-            f"If it is gone permanently, run `pyswarm node rm --force {ref}`."
+            f"Run {commands} on {name}. If it is gone permanently, run `pyswarm node rm --force {ref}`."
         )
         known = cluster.known
         volume_warnings = removal_warnings(

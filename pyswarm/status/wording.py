@@ -283,6 +283,7 @@ TEXT: dict[str, Template] = {
     Code.SHUTTING_DOWN: "its machine is shutting down",
     Code.SHUT_DOWN: "its machine was shut down",
     Code.LEFT_CLUSTER: "it has left the swarm",
+    Code.NOT_REJOINED: "it has not connected since the cluster was restored",
     Code.MANAGER_UNREACHABLE: "the other managers cannot reach the manager on this node",
 }
 

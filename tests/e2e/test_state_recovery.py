@@ -59,6 +59,7 @@ def test_the_only_manager_is_restored_in_place_and_from_a_destination(
     swarm.cli("stack", "deploy", "-p", "shop", str(tmp_path / "compose.yml"))
     swarm.cli("exec", "shop_db.1", "sh", "-c", "echo ten > /data/rows")
     swarm.lab.join(swarm.lab.machine("w1"))
+    swarm.cli("node", "update", "--label-add", "disk=ssd", "w1")
     swarm.cli("secret", "create", "restic", str(tmp_path / "secret"))
     repository = tmp_path / "repository"
     swarm.cli("swarm", "update", "--autolock", "--backup-to", str(repository), "--backup-secret", "restic")
@@ -92,11 +93,15 @@ def test_the_only_manager_is_restored_in_place_and_from_a_destination(
 
     swarm.first.kill()
     fresh = swarm.lab.machine("w2")
-    fresh.pyswarm(
+    output = fresh.pyswarm(
         *("restore", "--from", str(repository), "--secret-file", str(tmp_path / "secret")),
         *("--advertise-addr", fresh.address, "--cgroup-parent", fresh.cgroup),
         *("--link-prefix", fresh.link.replace("-", "")),
     )
+    assert f"run on w1: pyswarm rejoin {fresh.address}:2378" in output
+    swarm.lab.machine("w1").pyswarm("rejoin", fresh.address)
+    shown = fresh.pyswarm("node", "inspect", "--format", "{{.Status.State}} {{.Spec.Labels.disk}}", "w1")
+    assert shown.split() == ["ready", "ssd"]
     fresh.pyswarm("backup", str(tmp_path / "whole"))
     assert {"service", "secret", "chunk"} <= set(map(kind_of, backup.load(tmp_path / "whole").objects))
 

@@ -28,6 +28,7 @@ from engine_api import structs
 from manager.image_lookup import Images
 from pyswarm import __version__
 from pyswarm.api import EventMessage, LogMessage, ObjectBox
+from pyswarm.client import Client
 from pyswarm.contexts import context_store
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host import nodeconfig
@@ -350,6 +351,19 @@ def test_networks_secrets_and_configs(swarm: CliManager, tmp_path: Path) -> None
     swarm("network", "create", "spare")
     assert swarm("network", "prune", "-f").stdout == "Deleted Networks:\nspare\n\n"
     assert swarm("network", "rm", "-f", "gone").stdout == "gone\n"
+
+
+def test_a_volume_without_data_starts_empty(swarm: CliManager, monkeypatch: pytest.MonkeyPatch) -> None:
+    bind = Client.bind
+
+    async def bind_and_start_task(client: Client, *arguments: Any) -> Any:
+        swarm.played.answers["volume.copies"] = [{"Name": "data", "Size": 4096, "Writer": "shop_db.1"}]
+        return await bind(client, *arguments)
+
+    monkeypatch.setattr(Client, "bind", bind_and_start_task)
+    swarm("volume", "create", "data")
+    swarm.played.answers["volume.copies"] = []
+    assert "data: starts empty" in swarm("volume", "update", "--node", "alpha", "data").stderr
 
 
 def test_volumes(swarm: CliManager) -> None:

@@ -1,0 +1,183 @@
+"""Gives a cluster that was restored on a new machine its data back, and reports where each volume's data came from."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+
+from cli.app import warn
+from cli.backups.survivors import Survey, name_of
+from pyswarm.api.node_commands import ListBackups
+from pyswarm.client import Client
+from pyswarm.docker import human
+from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.objects import Node, Volume
+from pyswarm.remote import node_client
+from pyswarm.remote.volumes import arrived
+from pyswarm.specs import ClusterSpec
+from pyswarm.status.backups import LATEST, backup_settings, choose_backup
+from pyswarm.status.domains import utc
+
+
+@dataclass(slots=True, kw_only=True)
+class VolumeRecovery:
+    """The source of each volume's data, by volume name. `plan` fills in the first three fields."""
+
+    needed: dict[str, Volume] = field(default_factory=dict[str, Volume])
+    """The volumes that need a backup, as they were before the restore."""
+    local: list[str] = field(default_factory=list[str])
+    """The volumes whose data is still on this machine, which was their home node."""
+    held: dict[str, list[Volume]] = field(default_factory=dict[str, list[Volume]])
+    """The volumes that wait for a survivor, which has their data or a replica, by its node id."""
+    restored: dict[str, float] = field(default_factory=dict[str, float])
+    """The Unix time of each restored volume's backup; 0 if unknown."""
+    lost: dict[str, str] = field(default_factory=dict[str, str])
+    """Why each of the other volumes was not restored."""
+
+    def is_held(self, name: str) -> bool:
+        return any(volume.spec.name == name for volumes in self.held.values() for volume in volumes)
+
+
+def plan(groups: Iterable[Sequence[Volume]], local: Node, survey: Survey) -> VolumeRecovery:
+    """Choose the source of each group's data. Data on a machine wins over a backup, unless it was declared lost."""
+    recovery, survivors = VolumeRecovery(), {node.id for node in survey.survivors}
+    former_ids = local.description.inherited_volumes
+    for group in groups:
+        holder = _replica_holder(group, survivors)
+        for volume in group:
+            if volume.node_id == local.id and former_ids.get(volume.spec.name) not in survey.declared.lost:
+                recovery.local.append(volume.spec.name)
+            elif survivor := volume.node_id if volume.node_id in survivors else holder:
+                recovery.held.setdefault(survivor, []).append(volume)
+            else:
+                recovery.needed[volume.spec.name] = volume
+    return recovery
+
+
+def _replica_holder(group: Sequence[Volume], survivors: Collection[str]) -> str:
+    """Return the survivor with the newest replicas of all volumes in the group, or ""."""
+    times = [{copy.node_id: copy.at for copy in volume.copies} for volume in group]
+    holders = [node_id for node_id in sorted(survivors) if all(node_id in copies for copies in times)]
+    return max(holders, key=lambda node_id: min(copies[node_id] for copies in times), default="")
+
+
+async def use_destination(client: Client, to: str) -> ClusterSpec:
+    """Make `to`, from which the state was restored, the cluster's destination if it has moved. "" changes nothing.
+    Returns the cluster's settings."""
+    cluster = (await client.info()).cluster
+    if cluster is None:
+        raise Unavailable("the cluster is still initializing: try again in a moment")
+    backup = cluster.spec.backup
+    if not to or backup is None or backup.to.rstrip("/") in ("", to.rstrip("/")):
+        return cluster.spec
+    spec = replace(cluster.spec, backup=replace(backup, to=to))
+    await client.update(cluster, spec)
+    warn(f"The cluster's backup destination is now {to}, instead of {backup.to}")
+    return spec
+
+
+async def activate(client: Client) -> None:
+    """Let this node run tasks. If its machine was a node of the cluster, it gets that node's labels back."""
+    local = await client.get(Node, "self")
+    former_ids = set(local.description.inherited_volumes.values())
+    former = (node for node in await client.nodes() if node.id in former_ids)
+    labels = {key: value for node in former for key, value in node.spec.labels.items()}
+    await client.update(
+        local, replace(local.spec, availability="active", labels={**labels, **local.spec.labels})
+    )
+
+
+async def fetch(
+    client: Client, recovery: VolumeRecovery, group: Sequence[Volume], cluster: ClusterSpec
+) -> None:
+    """Restore a group's needed volumes that the backup file did not have to this node, from their repositories."""
+    local = await client.get(Node, "self")
+    backed_up = [volume for volume in group if backup_settings(volume, cluster) is not None]
+    missing = [v for v in group if v.spec.name in recovery.needed and v.spec.name not in recovery.restored]
+    recovery.lost.update({v.spec.name: "it has no backup" for v in missing if v not in backed_up})
+    restorable = [volume for volume in missing if volume in backed_up]
+    # Restoring one volume restores its whole group, which must not replace data that has come from elsewhere.
+    only = restorable != backed_up
+    for volumes in [[volume] for volume in restorable] if only else filter(None, [restorable]):
+        names = [volume.spec.name for volume in volumes]
+        try:
+            await arrived(client, await client.restore(volumes[0], LATEST, local.id, only=only))
+        except PyswarmError as error:
+            retry = f"To try again, run `pyswarm volume restore --node {local.id} {names[0]}`"
+            recovery.lost.update(dict.fromkeys(names, f"{error}. {retry}"))
+        else:
+            recovery.restored.update(dict.fromkeys(names, await _backup_time(client, volumes[0])))
+
+
+async def _backup_time(client: Client, volume: Volume) -> float:
+    """Return the time of the backup that was restored, or 0 if the repository does not answer.
+
+    Warns of a newer backup, which an earlier recovery that did not take over may have made."""
+    name = volume.spec.name
+    with suppress(PyswarmError):
+        backups = await node_client.ask(client, ListBackups(name=name))
+        # The restored volume may have been backed up already.
+        backups = [backup for backup in backups if backup["series"] != volume.backups.series]
+        restored = choose_backup(backups, LATEST, volume.backups.series)
+        if newer := [b for b in backups if b["time"] > restored["time"] and not b["provisional"]]:
+            warn(
+                f"volume {name} has the data of its latest backup, but another volume of this name made a newer one: "
+                f"`pyswarm volume restore --snapshot {newer[-1]['id'][:8]} {name}` restores that instead"
+            )
+        return restored["time"]
+    return 0.0
+
+
+def age(moment: float, now: float) -> str:
+    return f"{utc(moment)} ({human.ago(moment, now).lower()})" if moment else "an unknown time"
+
+
+def restored_lines(recovery: VolumeRecovery, now: float) -> list[str]:
+    """Return the lines that say how old the data on this node is."""
+    lines = [f"Loaded volumes: {', '.join(recovery.restored)}"] if recovery.restored else []
+    lines += [f"  {name}: data from {age(moment, now)}" for name, moment in recovery.restored.items()]
+    if recovery.local:
+        lines.append(f"Kept this machine's data, which is newer than a backup: {', '.join(recovery.local)}")
+    return lines
+
+
+def lost_lines(recovery: VolumeRecovery, local: Node) -> list[str]:
+    return [
+        f"volume {name}: {why}. Its services wait; `pyswarm volume update --node {local.id} {name}` starts them "
+        "with an empty volume"
+        for name, why in recovery.lost.items()
+    ]
+
+
+def survivor_lines(recovery: VolumeRecovery, survey: Survey, local: Node) -> list[str]:
+    """Return the lines that say which old nodes hold data, and how to reconnect them or give them up."""
+    lines: list[str] = []
+    api = local.manager_status.api if local.manager_status is not None else local.status.addr
+    for node in survey.survivors:
+        name, held = name_of(node), recovery.held.get(node.id, [])
+        data = ", ".join(volume.spec.name for volume in held)
+        data = f", and has newer data than a backup: {data}. Their services wait for it" if held else ""
+        lines.append(f"Node {name} ({node.status.addr}) may still be running{data}.")
+        if node.manager_status is None and node.spec.role != "manager":
+            lines.append(f"  To reconnect it with its labels and data, run on {name}: pyswarm rejoin {api}")
+        else:
+            lines.append(
+                f"  It was a manager. To reconnect it with its data, run `pyswarm leave --force` on {name}, and join "
+                "with `pyswarm join-token worker`."
+            )
+            if labels := " ".join(f"--label-add {key}={value}" for key, value in node.spec.labels.items()):
+                lines.append(f"  Then restore its labels: pyswarm node update {labels} NEW_ID")
+        lines += [
+            f"  Then start from its replica: pyswarm volume update --node {name} {volume.spec.name}"
+            for volume in held
+            if volume.node_id != node.id
+        ]
+        if held:
+            lines.append(
+                f"  To use the backups instead, run `pyswarm leave --force` here, and restore with `--lost {name}`."
+            )
+    homes = {volume.node_id for volume in recovery.needed.values()}
+    if silent := [f"{name_of(node)} ({node.status.addr})" for node in survey.silent if node.id in homes]:
+        lines.append(f"Treated as lost, because they do not answer: {', '.join(silent)}.")
+    return lines

@@ -1,0 +1,198 @@
+"""A restore prefers a surviving machine's data to a backup, and names everything that it could not bring back."""
+
+import socket
+import ssl
+import threading
+import time
+from contextlib import suppress
+from dataclasses import replace
+
+import pytest
+
+from cli.backups import recovery, services, survivors
+from cli.backups.survivors import Declared, Survey
+from cli.machine import rejoining
+from manager.bootstrap import disconnected
+from manager.orchestrator.volume_replication import backups_due
+from pyswarm.errors import Conflict, Invalid, PermissionDenied
+from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.objects import (
+    Cluster,
+    ManagerStatus,
+    Node,
+    NodeAddresses,
+    NodeDescription,
+    NodeStatus,
+    RootCA,
+    Volume,
+    VolumeCopy,
+)
+from pyswarm.specs import BackupSpec, Mount, VolumeSpec
+from pyswarm.status import diagnosis
+from pyswarm.status.up_to_date import Known
+from pyswarm.transport import pki
+from tests.golden.stage import Stage
+
+
+def _node(name, addr="", **fields):
+    return Node(id=name, description=NodeDescription(hostname=name), status=NodeStatus(addr=addr), **fields)
+
+
+def _volume(name, home, **copies):
+    replicas = tuple(VolumeCopy(node_id=node, at=at) for node, at in copies.items())
+    return Volume(id=name, spec=VolumeSpec(name=name), node_id=home, copies=replicas)
+
+
+@pytest.fixture
+def manager(tmp_path):
+    """A TLS server on loopback. Yields its address and its root CA."""
+    root, key = pki.create_root(time.time()), pki.new_key()
+    cert = pki.sign(root, pki.create_request(key), pki.Subject("m1", "manager", "c", ()), time.time())
+    (tmp_path / "server.pem").write_bytes(cert + key)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(tmp_path / "server.pem")
+
+    def serve():
+        with suppress(OSError):
+            while True:
+                with listener.accept()[0] as connection, suppress(OSError):
+                    context.wrap_socket(connection, server_side=True).close()
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        thread = threading.Thread(target=serve)
+        thread.start()
+        yield f"127.0.0.1:{listener.getsockname()[1]}", root.cert.decode()
+        listener.shutdown(socket.SHUT_RDWR)
+        thread.join()
+
+
+@pytest.mark.parametrize(
+    ("lost", "alive", "expected"),
+    [
+        ((), (), {"up", "nat"}),
+        (("all",), (), set()),
+        (("nat",), ("off",), {"up", "off"}),
+        (("all",), ("off",), {"off"}),
+        (("up",), ("all",), {"off", "nat", "here"}),
+    ],
+)
+async def test_a_node_survives_if_it_answers_or_cannot_be_probed(monkeypatch, lost, alive, expected):
+    async def responding(hosts, port):
+        return {"192.0.2.1", "127.0.0.1"} & set(hosts) if port == survivors.SSH_PORT else set()
+
+    monkeypatch.setattr(survivors, "responding_hosts", responding)
+    monkeypatch.setattr(survivors.addresses, "is_local", lambda address: address == "127.0.0.1")
+    nodes = [_node("up", "192.0.2.1"), _node("off", "192.0.2.2"), _node("here", "127.0.0.1")]
+    nodes.append(_node("nat", "192.0.2.3", addresses=NodeAddresses(translated=True)))
+    survey = await survivors.survey([Cluster(id="c"), *nodes], lost, alive)
+    assert {node.id for node in survey.survivors} == expected
+
+
+@pytest.mark.parametrize(("lost", "alive"), [(["w9"], []), (["w1"], ["w1"]), (["all"], ["all"])])
+def test_unknown_and_contradicting_nodes_are_refused(lost, alive):
+    with pytest.raises(Invalid):
+        survivors.declare([_node("w1")], lost, alive)
+
+
+@pytest.mark.parametrize(
+    ("managers", "own_ca", "runs"), [(1, True, True), (1, False, False), (2, True, False)]
+)
+async def test_the_original_runs_if_most_managers_prove_it(manager, managers, own_ca, runs):
+    address, root = manager
+    cluster = Cluster(
+        id="c", root_ca=RootCA(cert=root if own_ca else pki.create_root(time.time()).cert.decode())
+    )
+    nodes = [_node(f"m{n}", manager_status=ManagerStatus(addr=address)) for n in range(managers)]
+    survey = await survivors.survey([cluster, *nodes], ["all"], ["m0"])
+    assert (survey.original_runs, len(survey.survivors)) == (runs, 0 if runs else 1)
+
+
+def test_a_worker_rejoins_only_its_own_cluster_and_only_if_it_has_no_manager(manager, tmp_path):
+    address, root = manager
+    config = NodeConfig(node_id="w1", cluster_id="c", state_dir=str(tmp_path), run_dir=str(tmp_path))
+    config.certs.mkdir()
+    (config.certs / "ca.pem").write_bytes(pki.create_root(time.time()).cert)
+    with pytest.raises(PermissionDenied, match="another cluster"):
+        rejoining.check(config, address, force=True)
+    (config.certs / "ca.pem").write_text(root)
+    assert rejoining.check(config, address, force=False) == address
+    config.session_file.write_text("old:2378\n")
+    with pytest.raises(Conflict, match="still connected to its manager at old:2378"):
+        rejoining.check(config, address, force=False)
+    assert rejoining.check(config, address, force=True) == address
+
+
+def test_data_on_a_machine_wins_over_a_backup():
+    local = Node(id="new", description=NodeDescription(inherited_volumes={"mine": "old"}))
+    groups = [
+        [_volume("rows", "w1", w2=9)],
+        [_volume("replicated", "m1", w1=1, w2=2, m2=3)],
+        [_volume("half", "m1", w1=1), _volume("other", "m1")],
+        [_volume("mine", "new")],
+    ]
+    survey = Survey(survivors=[_node("w1", "192.0.2.1"), _node("w2")])
+    plan = recovery.plan(groups, local, survey)
+    assert {node: [v.id for v in held] for node, held in plan.held.items()} == {
+        "w1": ["rows"],
+        "w2": ["replicated"],
+    }
+    assert (list(plan.needed), plan.local) == (["half", "other"], ["mine"])
+    text = "\n".join(
+        recovery.survivor_lines(plan, survey, _node("new", manager_status=ManagerStatus(api="new:2378")))
+    )
+    assert "run on w1: pyswarm rejoin new:2378" in text
+    assert "pyswarm volume update --node w2 replicated" in text
+
+    plan = recovery.plan(groups, local, Survey(declared=Declared(lost=frozenset({"old"}))))
+    assert (len(plan.needed), plan.held, plan.local) == (5, {}, [])
+
+
+def _restored(stage):
+    """Leave the stage as a restore on the node `new` does."""
+    for node in list(stage.view.nodes()):
+        stage._put(disconnected(node, stage.now))
+    stage.do("node new")
+    stage.do("tick 10s")
+    view = stage.view
+    known = Known(nodes={n.id: n for n in view.nodes()}, services={s.id: s for s in view.services()})
+    tasks = [task for service in view.services() for task in view.tasks_of_service(service.id)]
+    return diagnosis.Cluster(known=known, tasks=tasks, now=stage.now, volumes=list(view.volumes()))
+
+
+def test_a_restored_cluster_asks_no_old_node_for_a_backup():
+    stage = Stage()
+    stage.do("node m1")
+    volume = _volume("rows", "m1")
+    stage._put(replace(volume, spec=replace(volume.spec, backup=BackupSpec(to="/b", secret="s", every=60))))
+    assert backups_due(stage.view, stage.now)[0]
+    cluster = _restored(stage)
+    assert not backups_due(stage.view, stage.now)[0]
+    assert "pyswarm rejoin" in diagnosis.node(cluster.known.nodes["m1"], cluster).todo[0]
+
+
+def test_services_that_need_a_lost_node_are_listed_and_not_awaited():
+    stage = Stage()
+    for line in (
+        "node m1 labels=disk:ssd",
+        "create web image=a:1",
+        "create db image=a:1 constraint=node.labels.disk==ssd",
+    ):
+        stage.do(line)
+    web = stage._service("web").spec
+    container = replace(
+        web.task.container, mounts=(Mount(type="bind", source="/srv/files", target="/files"),)
+    )
+    stage.do("create files image=a:1")
+    files = stage._service("files")
+    spec = replace(files.spec, task=replace(web.task, container=container))
+    cluster = _restored(stage)
+    assert services.patience(cluster, ()) == services.SETTLE
+    assert services.status_lines(cluster)[0] == "2 of 3 services are running."
+
+    cluster.known.services[files.id] = replace(files, spec=spec, path_nodes={"/srv/files": "m1"})
+    local, old = cluster.known.nodes["new"], cluster.known.nodes["m1"]
+    pinned, directory, tied = services.problems(cluster, local, [], {})
+    assert pinned.endswith("pyswarm node update --label-add disk=ssd new")
+    assert directory.startswith("directory /srv/files of files")
+    assert tied.endswith("pyswarm service update --constraint-add node.id==new files")
+    assert list(services.problems(cluster, local, [old], {})) == []
