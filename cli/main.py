@@ -27,7 +27,7 @@ _ENTRIES = {
     "start": Entry("cli.commands.cluster:start", "Start the daemons of this node after a reboot", _MAIN),
     "upgrade": Entry("cli.commands.upgrade:upgrade", "Upgrade the cluster while it keeps running", _MAIN),
     "leave": Entry("cli.commands.cluster:leave", "Leave the cluster", _MAIN),
-    "backup": Entry("cli.commands.backup:backup", "Save the cluster's state to a file", _MAIN),
+    "backup": Entry("cli.commands.backup:backup", "Back up the cluster", _MAIN),
     "restore": Entry("cli.commands.restore:restore", "Restore a cluster from a backup", _MAIN),
     "rejoin": Entry("cli.commands.restore:rejoin", "Connect this worker to its restored cluster", _MAIN),
     "migrate": Entry("cli.commands.migrate:migrate", "Move stacks from Docker Swarm or Compose", _MAIN),

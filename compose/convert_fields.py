@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Literal, cast
 
 from compose import model
+from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.specs import (
     Autoscale,
     BackupSpec,
@@ -282,7 +283,7 @@ def volume(
         return VolumeSpec(name=name, labels=labels, driver=driver)
     return VolumeSpec(
         name=name,
-        labels=labels,
+        labels={**labels, BACKUP_LABEL: "false"} if extra.backup is False else labels,
         driver=driver,
         per_node=extra.per_node,
         copies=extra.copies,
@@ -294,8 +295,8 @@ def volume(
     )
 
 
-def _backup(backup: model.VolumeBackup | None) -> BackupSpec | None:
-    if backup is None:
+def _backup(backup: model.VolumeBackup | bool | None) -> BackupSpec | None:
+    if backup is None or isinstance(backup, bool):
         return None
     keep = {span: str(count) for span, count in backup.keep.items()}
     return BackupSpec(to=backup.to, secret=backup.secret, every=backup.every or 0.0, keep=keep)

@@ -46,6 +46,7 @@ from compose.forms import (
 from compose.shapes import (
     AnyScalarText,
     Bool,
+    BoolOrObj,
     Duration,
     Enum,
     Float,
@@ -516,8 +517,8 @@ class PyswarmVolume(Part, extensions=False):
     """A command that runs after the snapshot for a copy or backup is taken, in the same container as `before`."""
     failover = SPAN
     """How long the home node must be down before the newest replica takes over, at least `30s`. Default: never."""
-    backup = maybe(of(VolumeBackup))
-    """Backs the volume up with restic."""
+    backup = maybe(BoolOrObj(of(VolumeBackup)))
+    """The volume's own restic destination, or `false` for no backups. Default: the cluster's settings."""
 
 
 BIND_MODES = ("files", "data", "copy", "node")

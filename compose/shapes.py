@@ -644,6 +644,15 @@ class NumberOrObj(Shape[A | B]):
         return (self.inner if isinstance(node.value, dict) else self.number).read(node, path, report)
 
 
+class BoolOrObj(NumberOrObj[bool, B]):
+    """Parses a value that is either a boolean or a mapping."""
+
+    expected = "true, false or a mapping"
+
+    def __init__(self, inner: Shape[B]) -> None:
+        super().__init__(Bool(), inner)
+
+
 class Anything(Shape[Any]):
     """Accepts any YAML value unchanged."""
 

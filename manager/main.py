@@ -437,6 +437,7 @@ class Manager:
             locked=lambda cluster, rotate: self._authority.locked(cluster, rotate=rotate),
             unlock_key=self._authority.unlock_key,
             apply_autolock=self._lock,
+            send_state=self._backups.send_now,
             inner_socket=str(inner_socket(config)),
         )
 

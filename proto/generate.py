@@ -62,6 +62,7 @@ FILES = {
         api.dispatcher,
         api.membership,
         api.bundles,
+        api.backups,
     ),
 }
 HEADER = """// {title}

@@ -70,6 +70,8 @@ from pyswarm.api import (
     RunningBuild,
     SaveUserRequest,
     SetPasswordRequest,
+    SetUpBackupsRequest,
+    SetUpBackupsResponse,
     SignInRequest,
     SignInResponse,
     SpecBox,
@@ -445,6 +447,14 @@ class Client:
             kind="volume", id=volume.id, back_up=True, take_over=take_over, new_repository=new_repository
         )
         return cast("Volume", unbox(await self._stub.unary(methods.UPDATE, request)))
+
+    async def set_up_backups(self, request: SetUpBackupsRequest) -> SetUpBackupsResponse:
+        """Check a destination and make it the cluster's. If this raises, the settings are unchanged."""
+        return await self._stub.unary(methods.SET_UP_BACKUPS, request, timeout=300)
+
+    async def send_state(self) -> None:
+        """Back up the cluster's state to its destination, and wait for the result."""
+        await self._stub.unary(methods.SEND_STATE, Empty(), timeout=300)
 
     async def back_up_state(
         self, cluster_id: str, *, take_over: bool = False, new_repository: bool = False

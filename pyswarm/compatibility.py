@@ -135,5 +135,7 @@ class Feature:
     INHERITED_VOLUMES = _by_version(
         "0.5.0", "its tasks' anonymous volumes go to the trash, and it gets no task that inherits one"
     )
+    BACKUP_SETUP = Refused("0.5.0", "`backup --to` is refused", UnknownRequest)
+    CLUSTER_BACKUPS = _by_version("0.5.0", "`backup --to` is refused")
     IMAGE_BACKUPS = _by_version("0.5.0", "another node backs up its images, or their backup fails")
     HELD_REPLICAS = Refused("0.5.0", "`docker stop` of a Compose-style replica is refused", Invalid)

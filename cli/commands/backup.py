@@ -1,4 +1,4 @@
-"""`pyswarm backup`: saves the cluster's state to a file."""
+"""`pyswarm backup`: sets up the cluster's backups, or saves the cluster to a file."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ import click
 from cli.app import current_app, warn
 from cli.backups.rehearsal import warn_if_rehearsal
 from cli.lazy import GoCommand
+from cli.parsing.parameters import DURATION
 from pyswarm.errors import Conflict, Invalid, Locked, Unavailable
 from pyswarm.host import durable
 
@@ -29,6 +30,26 @@ PASSPHRASE = click.option(
 
 @click.command(cls=GoCommand)
 @click.argument("file", required=False, type=click.Path(dir_okay=False, path_type=Path))
+@click.option(
+    "--to", metavar="DESTINATION", help="Back everything up to this restic destination from now on."
+)
+@click.option(
+    "--secret", metavar="SECRET", default="", help="Secret with RESTIC_PASSWORD and credentials for --to."
+)
+@click.option(
+    "--secret-file",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="Create the secret for --to from this file.",
+)
+@click.option("--every", type=DURATION, help="Time between backups of volumes and images (default 24h).")
+@click.option(
+    "--keep",
+    multiple=True,
+    metavar="PERIOD=COUNT",
+    help="Backups to keep (default last=5,daily=7,weekly=4,monthly=6).",
+)
+@click.option("--now", is_flag=True, help="Back everything up to the destination, and wait.")
+@click.option("--off", is_flag=True, help="Stop backing up to the destination.")
 @click.option("--encrypt", is_flag=True, help="Encrypt the backup, and prompt for the passphrase.")
 @PASSPHRASE
 @click.option("--images", is_flag=True, help="Also save the needed images that no registry has.")
@@ -36,10 +57,19 @@ PASSPHRASE = click.option(
 @click.option("--list", "show_list", is_flag=True, help="List this manager's automatic backups instead.")
 @click.option("--take-over", is_flag=True, help="Succeed the lost cluster that this one was restored from.")
 @click.option(
-    "--new-repository", is_flag=True, help="Create the repository of --backup-to again if it has vanished."
+    "--new-repository",
+    is_flag=True,
+    help="Create the destination's repositories again if they have vanished.",
 )
 def backup(
     file: Path | None,
+    to: str | None,
+    secret: str,
+    secret_file: Path | None,
+    every: float | None,
+    keep: tuple[str, ...],
+    now: bool,
+    off: bool,
     show_list: bool,
     take_over: bool,
     new_repository: bool,
@@ -48,14 +78,33 @@ def backup(
     images: bool,
     volumes: bool,
 ) -> None:
-    """Save the cluster's state to FILE, including its CA and the keys to its secrets. Protect the file accordingly, or
-    encrypt it (--encrypt or --passphrase-file). Run this as root on a manager, or over SSH; the cluster keeps
-    running. Without a quorum, FILE gets the newest automatic backup.
+    """Back up the cluster. --to names a destination for its state, volumes and built images, which are then backed up
+    on a schedule: a directory that all nodes share, sftp:user@host:/path or s3:https://host/bucket.
+
+    With FILE, save the cluster's state there, including its CA and the keys to its secrets. Protect the file
+    accordingly, or encrypt it (--encrypt or --passphrase-file). Run this as root on a manager, or over SSH; the cluster
+    keeps running. Without a quorum, FILE gets the newest automatic backup.
 
     --images adds the images that services need and that are not in any registry. --volumes adds a point-in-time copy of
     each volume; a volume with its own backup repository is backed up there instead."""
-    if [file is not None, show_list, take_over or new_repository].count(True) != 1:
-        raise click.UsageError("specify either FILE or --list, or else --take-over or --new-repository")
+    from cli.backups import setting
+
+    repairs = take_over or (new_repository and to is None)
+    if [file is not None, show_list, to is not None, now, off, repairs].count(True) != 1:
+        raise click.UsageError(
+            "specify either FILE or --list, or one of --to, --now, --off, --take-over and --new-repository"
+        )
+    if to is None and (secret or secret_file or every is not None or keep):
+        raise click.UsageError("--secret, --secret-file, --every and --keep need --to")
+    if (to is not None or now or off) and (encrypt or passphrase_file or images or volumes):
+        raise click.UsageError("--encrypt, --passphrase-file, --images and --volumes need FILE")
+    if to is not None:
+        request = setting.request_of(to, secret, secret_file, every, keep, new_repository=new_repository)
+        current_app().run(lambda client: setting.turn_on(client, request))
+        return
+    if now or off:
+        current_app().run(setting.back_up_now if now else setting.turn_off)
+        return
     if take_over or new_repository:
         current_app().run(lambda client: request_state_backup(client, take_over, new_repository))
         return
@@ -94,7 +143,10 @@ async def request_state_backup(client: Client, take_over: bool, new_repository: 
         )
         await warn_if_rehearsal(client)  # the cluster that it succeeds may have been a copy too
     if new_repository:
+        from cli.backups import setting
+
         click.echo("The state's next backup creates its repository if it is missing.")
+        await setting.recreate_data_repository(client)
 
 
 def _manager_config() -> NodeConfig:

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
         "ca": Entry("cli.commands.trust:ca", "Show or rotate the root CA"),
         "unlock": Entry("cli.commands.trust:unlock", "Unlock this machine's manager"),
         "unlock-key": Entry("cli.commands.trust:unlock_key", "Show or rotate the unlock key"),
-        "backup": Entry("cli.commands.backup:backup", "Save the cluster's state to a file"),
+        "backup": Entry("cli.commands.backup:backup", "Back up the cluster"),
         "restore": Entry("cli.commands.restore:restore", "Restore a cluster from a backup"),
     },
 )
@@ -53,7 +53,7 @@ def swarm() -> None:
 @click.option(
     "--backup-to",
     metavar="DESTINATION",
-    help='Send backups of the cluster\'s state to this restic repository; "" stops that.',
+    help='Send only the cluster\'s state to this restic repository (see `backup --to`); "" stops that.',
 )
 @click.option("--backup-secret", metavar="SECRET", help="Secret with RESTIC_PASSWORD for --backup-to.")
 @click.option("--cert-expiry", type=DURATION, help="Validity period for node certificates.")
@@ -155,6 +155,11 @@ async def update(
             "--task-history-limit, --trusted-proxy, --proxy-protocol, --ui-addr, --ui-cert, --ui-domain"
         )
     cluster = await cluster_of(client)
+    backup = changes.get("backup")
+    if backup is not None and backup.to and cluster.spec.data_backup is not None:
+        raise click.UsageError(
+            "the destination also holds volumes and images: change it with `pyswarm backup --to`, which checks it"
+        )
     changes["raft"] = replace(cluster.spec.raft, **log)
     if any(ranges.values()):
         changes["proxy"] = proxy_flags.apply(cluster.spec.proxy, ranges)

@@ -5,7 +5,7 @@
 set -eu
 packages=(etcd-server crun runc conmon buildah nftables libnftables1 iproute2 catatonit
     golang-github-containers-common python3 python3-venv mount ca-certificates wireguard-tools haproxy
-    git openssh-client)
+    git openssh-client restic)
 # Every buildah after Debian 12's needs netavark to build images.
 grep -qs '^VERSION_CODENAME=bookworm' /etc/os-release || packages+=(netavark)
 if [ "${1:-}" = --list ]; then
@@ -17,7 +17,7 @@ fi
 examples=(debootstrap curl)
 # The tests of Docker's Node.js libraries use an existing npm, if there is one.
 command -v npm > /dev/null && node=() || node=(nodejs npm)
-dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs eatmydata faketime iptables make openssh-server pebble postgresql procps prometheus redis-server restic sudo systemd xfsprogs btrfs-progs zstd)
+dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs eatmydata faketime iptables make openssh-server pebble postgresql procps prometheus redis-server sudo systemd xfsprogs btrfs-progs zstd)
 # Ubuntu has Chromium only as a snap.
 grep -qs '^ID=ubuntu' /etc/os-release || dev+=(chromium fonts-dejavu-core)
 machines=(busybox-static curl debian-archive-keyring docker-registry e2fsprogs libfaketime mmdebstrap

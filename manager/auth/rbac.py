@@ -82,6 +82,8 @@ REQUIRED_ROLES: Mapping[methods.AnyMethod, PersonRole] = {
     methods.BUILDS: "viewer",
     methods.VARIABLES: "viewer",  # their values need the operator role
     methods.CHANGE_VARIABLES: "operator",
+    methods.SET_UP_BACKUPS: "admin",
+    methods.SEND_STATE: "admin",
     methods.GIT_SOURCES: "viewer",
     methods.CONNECT_GIT: "operator",
     methods.PLAN_GIT: "operator",

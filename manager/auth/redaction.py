@@ -26,6 +26,10 @@ def box(obj: Object) -> ObjectBox:
     return ObjectBox(**{kind_of(obj): redacted(obj)})  # pyright: ignore[reportArgumentType] - keyed by kind
 
 
+def has_password(url: str) -> bool:
+    return re.search("://[^/]*:.*@", url) is not None
+
+
 def redacted(obj: Object) -> Object:
     """Return the object without secret payloads, private keys, registry credentials or the cluster's user accounts."""
     match obj:
@@ -36,7 +40,7 @@ def redacted(obj: Object) -> Object:
             new = RootRotation(cert=rotation.cert) if rotation is not None else None
             root = RootCA(cert=obj.root_ca.cert, rotation=new)
             spec = replace(obj.spec, ui_key=b"")
-            if spec.backup is not None and re.search("://[^/]*:.*@", spec.backup.to):
+            if spec.backup is not None and has_password(spec.backup.to):
                 spec = replace(spec, backup=None)  # its URL has a password; an update without it keeps it
             return replace(obj, spec=spec, root_ca=root, unlock_key=b"", users=(), contexts=(), ui_link=None)
         case Service():

@@ -344,6 +344,17 @@ def update_labels(
     return changed
 
 
+def backup_secret(view: View, name: str) -> Secret:
+    """Return the secret for the cluster's backups. Raises Invalid if it is missing or unsuitable."""
+    secret = view.by_name(Secret, name)
+    if secret is None or STACK_LABEL in secret.spec.labels:  # a stack's users could replace it
+        raise Invalid(
+            f"the backups' secret {name} does not exist, or belongs to a stack: "
+            "create one with `pyswarm secret create`"
+        )
+    return secret
+
+
 def update_cluster(
     tx: Transaction, cluster: Cluster, spec: ClusterSpec, locked: Callable[[Cluster], Cluster]
 ) -> Cluster:
@@ -354,12 +365,7 @@ def update_cluster(
     spec = replace(spec, backup=backup, data_backup=data if enabled else None)
     validate.cluster(spec)
     if spec.backup is not None and spec.backup.to and spec.backup != cluster.spec.backup:
-        secret = tx.view.by_name(Secret, spec.backup.secret)
-        if secret is None or STACK_LABEL in secret.spec.labels:  # a stack's users could replace it
-            raise Invalid(
-                f"the backups' secret {spec.backup.secret} does not exist, or belongs to a stack: "
-                "create one with `pyswarm secret create`"
-            )
+        backup_secret(tx.view, spec.backup.secret)
     if spec.backup is not None and (cluster.spec.backup is None or spec.backup.to != cluster.spec.backup.to):
         cluster = replace(cluster, new_backup_repository=bool(spec.backup.to))
     changed = locked(replace(cluster, spec=spec))

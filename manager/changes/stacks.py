@@ -24,6 +24,7 @@ from manager.orchestrator.config_gc import base_name, versions
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse
+from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.objects import (
     SLOT_OF_LABEL,
@@ -154,7 +155,9 @@ def _change_volume(tx: Transaction, found: Volume, spec: VolumeSpec) -> DeployAc
     tx.put(with_new_spec(found, spec))
     for volume in tx.view.volumes():
         if volume.spec.labels.get(SLOT_OF_LABEL) == spec.name:
-            volume_spec = replace(spec, name=volume.spec.name, labels=volume.spec.labels, per_node=None)
+            labels = {key: value for key, value in volume.spec.labels.items() if key != BACKUP_LABEL}
+            labels |= {key: value for key, value in spec.labels.items() if key == BACKUP_LABEL}
+            volume_spec = replace(spec, name=volume.spec.name, labels=labels, per_node=None)
             tx.put(replace(volume, spec=volume_spec))
     return DeployAction(kind="volume", name=spec.name, id=found.id, action="update")
 

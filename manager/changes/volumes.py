@@ -32,6 +32,7 @@ from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Volume, VolumeMove
 from pyswarm.specs import Mount, VolumeSpec
 from pyswarm.status import reasons
 from pyswarm.status.backup_series import is_copy
+from pyswarm.status.backups import exclusion
 from pyswarm.status.codes import Code
 from pyswarm.status.left_data import left_on, with_left_on
 from pyswarm.status.volume_state import SLOW_FREEZE, lacks_reflinks
@@ -120,6 +121,11 @@ def request_backup(
     `take_over` and `new_repository` apply to all volumes that are backed up together."""
     if not destination_of(tx.view, volume):
         raise _no_backup(volume)
+    if new_repository and volume.spec.backup is None:
+        raise Conflict(
+            f"volume {volume.spec.name} uses the cluster's repository: an administrator can create it again with "
+            "`pyswarm backup --new-repository`"
+        )
     if not tx.view.is_ready(volume.node_id):
         raise Conflict(f"volume {volume.spec.name} cannot be backed up: no reachable node has its data")
     for each in consistency_group(tx.view, volume):
@@ -195,9 +201,13 @@ def _eligible_nodes(view: View, volume: Volume) -> list[Node]:
 
 
 def _no_backup(volume: Volume) -> Conflict:
-    fix = "set `x-pyswarm: {backup: {to: PLACE, secret: NAME}}` on it, and deploy"
-    if inherited_at(volume.spec.labels):
-        fix = "only a named volume can have its own. `pyswarm backup --volumes FILE` saves anonymous volumes too"
+    fix = {
+        None: "`pyswarm backup --to` covers all volumes on a schedule, and `pyswarm backup --volumes FILE` once",
+        "opted-out": "it has opted out with `backup: false`",
+        "per-node": "each node has its own data",
+        "external": "its driver options name a type or device",
+        "kept": "it holds data that was replaced",
+    }[exclusion(volume)]
     return Conflict(f"volume {volume.spec.name} has no backups: {fix}")
 
 
@@ -275,22 +285,37 @@ def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[str]:
     One warning is for a volume that is replicated or backed up while other volumes of the same services are not.
     Another is for a service that will be paused for a long time whenever its volume is copied.
     """
-    found = (view.by_name(Volume, spec.name) for spec in specs if spec.copies > 1 or spec.backup is not None)
+    found = (view.by_name(Volume, spec.name) for spec in specs)
     notes = (note for volume in found if volume is not None for note in _protection_notes(view, volume))
     return list(dict.fromkeys(notes))
 
 
 def _protection_notes(view: View, volume: Volume) -> Iterable[str]:
-    spec, group = volume.spec, consistency_group(view, volume)
-    for place in filter(None, (inherited_at(each.spec.labels) for each in group)):
-        yield (
-            f"{place} has no copies or backups, although it is used together with {spec.name}: mount a named "
-            "volume there"
-        )
-    for other in (each.spec for each in group if writers(view, each.spec.name)):
+    spec = volume.spec
+    if spec.copies <= 1 and spec.backup is None:
+        if (spec.before or spec.after) and not destination_of(view, volume):
+            yield (
+                f"volume {spec.name}: `before` and `after` run only for copies and backups, and it has neither: "
+                "set `copies: 2`, or run `pyswarm backup --to`"
+            )
+        return
+    group = consistency_group(view, volume)
+    for each in group:
+        backed_up = destination_of(view, each)
+        if (place := inherited_at(each.spec.labels)) and (spec.copies > 1 or not backed_up):
+            yield (
+                f"{place} has no {'copies' if backed_up else 'copies or backups'}, although it is used together "
+                f"with {spec.name}: mount a named volume there"
+            )
+    for each in (each for each in group if writers(view, each.spec.name)):
+        other = each.spec
         for protection, protected, unprotected in (
             ("copies", spec.copies > 1, other.copies <= 1),
-            ("backup", spec.backup is not None, other.backup is None),
+            (
+                "backup",
+                spec.backup is not None,
+                not destination_of(view, each) and exclusion(each) != "opted-out",
+            ),
         ):
             if protected and unprotected:
                 yield (

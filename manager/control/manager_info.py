@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 
 from pyswarm.api import RotateCARequest, RotateRequest
@@ -43,5 +43,7 @@ class ManagerInfo:
     apply_autolock: Callable[[Cluster], None]
     """Stores this manager's keys as a committed cluster record requires. A request calls it before it returns, so that
     after a crash the manager does not ask for a key that the user has discarded."""
+    send_state: Callable[[Cluster], Awaitable[None]]
+    """Sends the state to the backup destination of a cluster record, and returns when it has arrived."""
     inner_socket: str = ""
     """The path of the socket on which this manager's own processes call the control API."""

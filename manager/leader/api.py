@@ -6,6 +6,7 @@ A Control method also needs a rule in `manager.auth.rbac.REQUIRED_ROLES`, and ev
 
 from __future__ import annotations
 
+from manager.control.backups import BackupService
 from manager.control.certificates import DomainService
 from manager.control.cluster import ClusterService
 from manager.control.deploys import DeployService
@@ -48,6 +49,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     release_logs = ReleaseLogService(controller, factory, clock, supervisor, follower, history.releases)
     git = GitService(controller, factory, clock, follower)
     variables = VariableService(controller, factory, clock, follower.check_soon)
+    backups = BackupService(controller, permissions, factory, dispatcher.broker, parts.info)
     channels = ChannelService(controller, factory)
     events = Events(controller, clock, history.events)
     usage = UsageService(controller, permissions, dispatcher.stats, dispatcher.usage_history)
@@ -83,6 +85,8 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.GIT_WEBHOOK, git.webhook),
         bind(methods.VARIABLES, variables.variables),
         bind(methods.CHANGE_VARIABLES, variables.change),
+        bind(methods.SET_UP_BACKUPS, backups.set_up),
+        bind(methods.SEND_STATE, backups.send_state),
         bind(methods.CHANNELS, channels.channels),
         bind(methods.ADD_CHANNEL, channels.add),
         bind(methods.REMOVE_CHANNEL, channels.remove),

@@ -53,6 +53,11 @@ class Destination:
     """Whether a missing repository is created."""
 
 
+def _destination_of(cluster: Cluster) -> Destination | None:
+    spec, series = cluster.spec.backup, cluster.backup_series or cluster.id
+    return Destination(spec, series, cluster.new_backup_repository) if spec and spec.to else None
+
+
 class BackupKeeper:
     def __init__(self, config: NodeConfig, store: EtcdStore, sealer: Sealer, clock: Clock) -> None:
         self._config = config
@@ -62,6 +67,7 @@ class BackupKeeper:
         self._directory = config.state / files.DIRECTORY
         self._rotating = asyncio.Lock()
         """Held while files are added or deleted, so that a backup is staged with its chunks."""
+        self._sending = asyncio.Lock()
         self._destination: Destination | None = None
         self._destination_changed = asyncio.Event()
         self._unsent = True
@@ -74,8 +80,7 @@ class BackupKeeper:
 
     def follow(self, cluster: Cluster) -> None:
         """Use the destination from the cluster's record."""
-        spec, series = cluster.spec.backup, cluster.backup_series or cluster.id
-        target = Destination(spec, series, cluster.new_backup_repository) if spec and spec.to else None
+        target = _destination_of(cluster)
         if target != self._destination:
             self._destination, self._unsent = target, True
             self._destination_changed.set()
@@ -144,7 +149,8 @@ class BackupKeeper:
             pause = None if target is None else target.spec.every or SEND_PERIOD
             try:
                 if target is not None and self._unsent and await self._is_leader():
-                    await self.send(target)
+                    async with self._sending:
+                        await self.send(target)
                     attempts_left = SEND_ATTEMPTS
                 manager_findings.clear(self._config.run, "backup-destination")
             except (Unavailable, Compacted):
@@ -155,10 +161,20 @@ class BackupKeeper:
                     self._report(
                         "backup-destination",
                         f"the cluster's state cannot be sent to its backup destination: {error}",
-                        "check the destination, or change it with `pyswarm swarm update --backup-to`",
+                        "check the destination, or change it with `pyswarm backup --to`",
                     )
             if await within(pause, self._destination_changed.wait()):
                 attempts_left = 1
+
+    async def send_now(self, cluster: Cluster) -> None:
+        """Send the state at a user's request. Raises Conflict if the cluster has no destination."""
+        if (target := _destination_of(cluster)) is None:
+            raise Conflict("the cluster has no backup destination: set one with `pyswarm backup --to`")
+        try:
+            async with self._sending:
+                await self.send(target)
+        except OSError as error:
+            raise Conflict(f"the cluster's state cannot be backed up: {error}") from None
 
     async def _is_leader(self) -> bool:
         if (leader := await self._store.leader()) is None:

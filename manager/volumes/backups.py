@@ -144,7 +144,7 @@ def list_request(view: View, volume: Volume, unseal: Unseal) -> ListBackups:
     """Return the node command that lists the volume's backups. Raises Invalid if the volume has no backup repository or
     its secret is missing."""
     backup = backup_of(view, volume, unseal)
-    return ListBackups(name=backup.name, to=backup.to, secret=backup.secret)
+    return ListBackups(name=backup.name, to=backup.to, secret=backup.secret, stack=backup.stack)
 
 
 def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCommand:
@@ -159,7 +159,9 @@ def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCom
         raise NoSuchObject("volume", request.name)
     backup = backup_of(view, volume, unseal)
     node = command.node or (volume.node_id if view.is_ready(volume.node_id) else "")
-    request = replace(request, to=backup.to, secret=backup.secret, series=series_of(volume))
+    request = replace(
+        request, to=backup.to, secret=backup.secret, series=series_of(volume), stack=backup.stack
+    )
     return replace(command, node=node, args=request.arguments())
 
 

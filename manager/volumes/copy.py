@@ -97,6 +97,8 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
         secret=data_repository(view, unseal).secret if shared else _own_secret(view, volume, backup, unseal),
         keep=dict(backup.keep),
         still=freeze_hooks_of(volume.spec),
+        shared=shared,
+        stack=volume.spec.labels.get(STACK_LABEL, "") if shared else "",
     )
 
 
@@ -281,7 +283,12 @@ class Copy:
             self._broker,
             self._target,
             RestoreVolume(
-                name=request.name, to=request.to, secret=request.secret, snapshot=snapshot, number=number
+                name=request.name,
+                to=request.to,
+                secret=request.secret,
+                snapshot=snapshot,
+                number=number,
+                stack=request.stack,
             ),
         )
         return restored.get("series", "")  # agents before 0.3.0 report none

@@ -23,7 +23,7 @@ from pyswarm.api import node_commands as ask
 from pyswarm.clock import SystemClock, rfc3339
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.host.restic import Repository, is_missing
+from pyswarm.host.restic import Repository, check_repository, is_missing
 from pyswarm.objects import Task
 from pyswarm.status.tasks import running
 
@@ -73,6 +73,7 @@ class VolumeCommands:
             **on(ask.ListBackups, self._list_backups),
             **on(ask.VerifyBackup, self._verify),
             **on(ask.RestoreVolume, self._restore),
+            **on(ask.CheckRepository, self._check_repository),
         }
 
     async def _list(self, request: ask.ListVolumes, exchange: Exchange) -> list[ask.Struct]:
@@ -225,12 +226,17 @@ class VolumeCommands:
         jobs = [
             BackupJob(
                 repository=Repository(
-                    to=volume.to, secret=volume.secret, volume=volume.name, series=volume.series
+                    to=volume.to,
+                    secret=volume.secret,
+                    volume=volume.name,
+                    series=volume.series,
+                    stack=volume.stack,
                 ),
                 data=await in_thread(self._moves.data, volume.name),
                 keep=volume.keep,
                 provisional=volume.provisional,
                 expects_repository=volume.expects_repository,
+                shared=volume.shared,
             )
             for volume in volumes
         ]
@@ -247,7 +253,9 @@ class VolumeCommands:
         return {"snapshots": snapshots, "freeze": sum(freezes), "prune_error": next(iter(errors), "")}
 
     async def _list_backups(self, request: ask.ListBackups, exchange: Exchange) -> Sequence[ask.Backup]:
-        repository = Repository(to=request.to, secret=request.secret, volume=request.name)
+        repository = Repository(
+            to=request.to, secret=request.secret, volume=request.name, stack=request.stack
+        )
         try:
             return await self._moves.backups.list(repository)
         except Invalid as error:
@@ -255,14 +263,23 @@ class VolumeCommands:
                 raise NotFound(f"volume {request.name}: no backup repository was found: {error}") from None
             raise
 
+    async def _check_repository(self, request: ask.CheckRepository, exchange: Exchange) -> str:
+        return await check_repository(Repository(to=request.to, secret=request.secret))
+
     async def _verify(self, request: ask.VerifyBackup, exchange: Exchange) -> ask.Verified:
         repository = Repository(
-            to=request.to, secret=request.secret, volume=request.name, series=request.series
+            to=request.to,
+            secret=request.secret,
+            volume=request.name,
+            series=request.series,
+            stack=request.stack,
         )
         return await self._moves.backups.verify(repository, request.snapshot)
 
     async def _restore(self, request: ask.RestoreVolume, exchange: Exchange) -> ask.Restored:
-        repository = Repository(to=request.to, secret=request.secret, volume=request.name)
+        repository = Repository(
+            to=request.to, secret=request.secret, volume=request.name, stack=request.stack
+        )
         return {"series": await self._moves.restore(repository, request.snapshot, request.number)}
 
 

@@ -39,6 +39,8 @@ with a volume name, which never contains one.
 """
 _CHECKSUM = "pyswarm:checksum="
 """Prefix of the tag that holds the checksum of the content passed to restic."""
+_STACK = "pyswarm:stack="
+"""Prefix of the tag that holds the volume's stack, in a repository that all stacks share."""
 _PROVISIONAL = "pyswarm:provisional"
 """The restic tag that makes a restore of the `latest` backup skip the tagged backup.
 
@@ -69,6 +71,8 @@ class BackupJob:
     """
     expects_repository: bool
     """Whether a missing repository is an error. Otherwise it is created."""
+    shared: bool = False
+    """Whether the repository is the cluster's data repository, which only an administrator can create again."""
 
 
 class VolumeBackups:
@@ -90,7 +94,9 @@ class VolumeBackups:
                 await prepare_repository(
                     partial(self._run, job.repository, directory),
                     expected=job.expects_repository,
-                    command=f"pyswarm volume backup --new-repository {job.repository.volume}",
+                    command="pyswarm backup --new-repository"
+                    if job.shared
+                    else f"pyswarm volume backup --new-repository {job.repository.volume}",
                 )
             await self._mirror(
                 [(job.data, each) for job, each in zip(jobs, directories, strict=True)], freeze
@@ -111,6 +117,8 @@ class VolumeBackups:
     async def _upload(self, job: BackupJob, directory: Path, timestamp: datetime) -> str:
         repository = job.repository
         tags = ["--tag", _CHECKSUM + await _checksum(directory / MIRROR)]
+        if repository.stack:
+            tags += ["--tag", _STACK + repository.stack]
         if job.provisional and _has_predecessor(await self.list(repository), repository.series):
             tags += ["--tag", _PROVISIONAL]
         # --force reads every file: a write through mmap can leave both size and mtime unchanged.
@@ -189,11 +197,12 @@ class VolumeBackups:
 
     async def list(self, repository: Repository) -> Sequence[Backup]:
         """Return the backups of the volume named `repository.volume`, oldest first. They include the backups of any
-        earlier volume that had the same name."""
+        earlier volume that had the same name, unless it belonged to another stack."""
         chosen = ("--host", "pyswarm", "--tag", repository.volume)
         output = await self._run(repository, Path("/"), "snapshots", "--no-lock", "--json", *chosen)
         snapshots: Sequence[Mapping[str, Any]] = json.loads(output or "[]") or ()
-        return sorted(map(_backup, snapshots), key=lambda backup: backup["time"])
+        visible = (each for each in snapshots if not _is_of_other_stack(each["tags"], repository.stack))
+        return sorted(map(_backup, visible), key=lambda backup: backup["time"])
 
     @asynccontextmanager
     async def _scratch(self, count: int) -> AsyncGenerator[Sequence[Path]]:
@@ -215,6 +224,10 @@ class VolumeBackups:
 def _is_real_directory(path: Path) -> bool:
     """Whoever can write to the repository can put a symlink in the volume's place, which a container would mount."""
     return not path.is_symlink() and path.is_dir()
+
+
+def _is_of_other_stack(tags: Sequence[str], stack: str) -> bool:
+    return bool(stack) and any(tag.startswith(_STACK) and tag != _STACK + stack for tag in tags)
 
 
 def _selection(volume: str, series: Sequence[str]) -> tuple[str, ...]:

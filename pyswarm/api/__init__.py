@@ -5,6 +5,7 @@ roles that may call it.
 file and keeps its field numbers stable. `pyswarm.transport.rpc` builds servers and clients from `METHODS`, so no method
 can exist without a list of permitted roles."""
 
+from pyswarm.api.backups import *
 from pyswarm.api.builds import *
 from pyswarm.api.bundles import *
 from pyswarm.api.control import *

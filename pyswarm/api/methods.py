@@ -9,6 +9,7 @@ import dataclasses
 from collections.abc import Mapping
 from typing import Any, Generic, Literal, TypeVar
 
+from pyswarm.api.backups import SetUpBackupsRequest, SetUpBackupsResponse
 from pyswarm.api.builds import BuildsResponse
 from pyswarm.api.bundles import (
     FetchBundleRequest,
@@ -222,6 +223,8 @@ GIT_WEBHOOK_KEY = Unary("Control", "GitWebhookKey", GitWebhookKeyRequest, GitWeb
 GIT_WEBHOOK = Unary("Control", "GitWebhook", GitWebhookRequest, Empty, _CONTROL)
 VARIABLES = Unary("Control", "Variables", VariablesRequest, VariableValues, _CONTROL)
 CHANGE_VARIABLES = Unary("Control", "ChangeVariables", ChangeVariablesRequest, Empty, _CONTROL)
+SET_UP_BACKUPS = Unary("Control", "SetUpBackups", SetUpBackupsRequest, SetUpBackupsResponse, _CONTROL)
+SEND_STATE = Unary("Control", "SendState", Empty, Empty, _CONTROL)
 CHANNELS = Unary("Control", "Channels", Empty, ChannelsResponse, _CONTROL)
 ADD_CHANNEL = Unary("Control", "AddChannel", AddChannelRequest, Empty, _CONTROL)
 REMOVE_CHANNEL = Unary("Control", "RemoveChannel", ChannelRequest, Empty, _CONTROL)

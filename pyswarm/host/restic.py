@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import re
 import shutil
@@ -12,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from pyswarm.concurrency import first_result, unbroken, within
+from pyswarm.concurrency import both, first_result, unbroken, within
 from pyswarm.errors import Invalid, MissingProgram
 from pyswarm.host.subprocesses import spawn
 
@@ -24,6 +25,10 @@ program does a little I/O on an internal pipe.
 """
 _GRACE = 5.0
 """Seconds that an interrupted restic gets to remove its lock."""
+CHECK_TIMEOUT = 45.0
+"""Seconds that a destination gets to answer while it is being checked."""
+_RETRY = re.compile(rb"returned error, retrying after \S+ (.*)\n")
+"""Matches the warning that restic prints before it repeats a request, which it does for up to 15 minutes."""
 _VARIABLE = re.compile(r"((RESTIC|AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE)_[A-Z0-9_]+|GOGC|GOMEMLIMIT|GOMAXPROCS)\Z")
 """Matches the environment variables that restic reads, and the Go variables that limit its memory."""
 
@@ -40,6 +45,9 @@ class Repository:
     """Identifies this volume's backups among those of earlier volumes with the same name. See
     `pyswarm.objects.VolumeBackups.series`.
     """
+
+    stack: str = ""
+    """The volume's stack, in a repository that all stacks share. The backups of other stacks are hidden."""
 
     def environment(self, cache: Path) -> Mapping[str, str]:
         """Return the environment variables for running restic, including those in the backup secret (`NAME=value`
@@ -69,25 +77,67 @@ class Repository:
         return {**found, "RESTIC_REPOSITORY": self.to, "RESTIC_CACHE_DIR": str(cache)}
 
 
-async def run_restic(repository: Repository, cache: Path, directory: Path, *arguments: str) -> str:
-    """Run restic and return its standard output. Raises Invalid if restic fails or stops making progress."""
+async def run_restic(
+    repository: Repository, cache: Path, directory: Path, *arguments: str, retry: bool = True
+) -> str:
+    """Run restic and return its standard output. Raises Invalid if restic fails or stops making progress, and without
+    `retry` as soon as one of its requests fails."""
     program = shutil.which("restic")
     if program is None:
         raise MissingProgram("restic", "restic", "pyswarm needs it for backups")
     environment = repository.environment(cache)
+    errors = bytearray()
     async with spawn(program, "--quiet", *arguments, cwd=directory, env=environment) as process:
         try:
-            streams = await first_result(process.communicate(), _until_stalled(process.pid))
+            output = await first_result(_communicate(process, errors, retry), _until_stalled(process.pid))
         finally:
             await unbroken(_interrupt(process))
-    if streams is None:
-        raise Invalid(
-            f"restic made no progress for {STALL_TIMEOUT:.0f} s: check that the backup server answers"
-        )
+    lines = errors.decode(errors="replace").strip().splitlines()
+    if output is None:
+        cause = lines[-1] if lines else "check that the backup server answers"
+        raise Invalid(f"restic made no progress for {STALL_TIMEOUT:.0f} s: {cause}")
     if process.returncode:
-        lines = streams[1].decode(errors="replace").strip().splitlines()
         raise Invalid("restic: " + ("; ".join(lines[-3:]) or f"exited with code {process.returncode}"))
-    return streams[0].decode(errors="replace")
+    return output.decode(errors="replace")
+
+
+async def _communicate(process: asyncio.subprocess.Process, errors: bytearray, retry: bool) -> bytes:
+    """Return restic's output once it has exited. Its error messages are added to `errors` as they arrive."""
+    stdout, stderr = process.stdout, process.stderr
+    assert stdout is not None and stderr is not None, "both are pipes"
+
+    async def read_errors() -> None:
+        while chunk := await stderr.read(1 << 16):
+            errors.extend(chunk)
+            if not retry and (warning := _RETRY.search(errors)):
+                raise Invalid(f"restic: {warning[1].decode(errors='replace')}")
+
+    output, _ = await both(stdout.read(), read_errors())
+    await process.wait()
+    return output
+
+
+async def run_once(repository: Repository, *arguments: str) -> str:
+    """Run a short restic command without a cache or retries. Raises Invalid with the cause of its first failure."""
+    try:
+        async with asyncio.timeout(CHECK_TIMEOUT):
+            return await run_restic(repository, Path("/"), Path("/"), "--no-cache", *arguments, retry=False)
+    except TimeoutError:
+        raise Invalid(
+            f"restic got no answer in {CHECK_TIMEOUT:.0f} s: check the server's address and firewall"
+        ) from None
+
+
+async def check_repository(repository: Repository) -> str:
+    """Return the repository's id. restic locks the repository for this, which tests the right to write. Raises
+    Invalid."""
+    try:
+        config = await run_once(repository, "cat", "config")
+    except Invalid as error:
+        if "already locked" not in str(error):
+            raise
+        config = await run_once(repository, "cat", "config", "--no-lock")
+    return str(json.loads(config)["id"])
 
 
 async def prepare_repository(
@@ -109,11 +159,14 @@ async def prepare_repository(
         await restic("init")
 
 
-def is_missing(error: Invalid) -> bool:
+def is_missing(error: Exception) -> bool:
     """Return whether restic's error says that the repository does not exist. restic's exit code for this
     differs between releases.
     """
-    return "Is there a repository" in str(error)
+    text = str(error)
+    if "dial tcp" in text:  # restic 0.14 asks the same question about a server that it cannot reach
+        return False
+    return "Is there a repository" in text or "The specified bucket does not exist" in text
 
 
 async def _until_stalled(pid: int) -> None:

@@ -1545,3 +1545,27 @@ class FetchBundleResponse(_message.Message):
     manifest: _containers.RepeatedScalarFieldContainer[str]
     chunks: _containers.RepeatedCompositeFieldContainer[BundleChunk]
     def __init__(self, stack: _Optional[str] = ..., manifest: _Optional[_Iterable[str]] = ..., chunks: _Optional[_Iterable[_Union[BundleChunk, _Mapping]]] = ...) -> None: ...
+
+class SetUpBackupsRequest(_message.Message):
+    __slots__ = ("to", "secret", "secret_data", "schedule", "new_repository")
+    TO_FIELD_NUMBER: _ClassVar[int]
+    SECRET_FIELD_NUMBER: _ClassVar[int]
+    SECRET_DATA_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULE_FIELD_NUMBER: _ClassVar[int]
+    NEW_REPOSITORY_FIELD_NUMBER: _ClassVar[int]
+    to: str
+    secret: str
+    secret_data: bytes
+    schedule: _objects_pb2.DataBackupSpec
+    new_repository: bool
+    def __init__(self, to: _Optional[str] = ..., secret: _Optional[str] = ..., secret_data: _Optional[bytes] = ..., schedule: _Optional[_Union[_objects_pb2.DataBackupSpec, _Mapping]] = ..., new_repository: _Optional[bool] = ...) -> None: ...
+
+class SetUpBackupsResponse(_message.Message):
+    __slots__ = ("secret", "schedule", "warnings")
+    SECRET_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULE_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    secret: str
+    schedule: _objects_pb2.DataBackupSpec
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, secret: _Optional[str] = ..., schedule: _Optional[_Union[_objects_pb2.DataBackupSpec, _Mapping]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...

@@ -164,12 +164,6 @@ def _protection(spec: VolumeSpec) -> Problems:
             "every and failover: these need a copy on another node: set `copies: 2`",
             names_field=True,
         )
-    if not copied and not backup and (spec.before or spec.after):
-        yield FieldProblem(
-            ("before",),
-            "before and after: these commands run only for copies and backups: set `copies: 2` or `backup`",
-            names_field=True,
-        )
     if spec.every and spec.every < LEAST_COPY_EVERY:
         yield FieldProblem(("every",), f"must be {LEAST_COPY_EVERY:.0f}s or more")
     if spec.failover is not None and spec.failover < LEAST_FAILOVER:

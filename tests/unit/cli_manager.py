@@ -278,4 +278,5 @@ def _facts(node_id: str) -> ManagerInfo:
         locked=lambda cluster, rotate: cluster,
         unlock_key=lambda cluster: "",
         apply_autolock=lambda cluster: None,
+        send_state=lambda cluster: asyncio.sleep(0),
     )

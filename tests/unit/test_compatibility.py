@@ -44,7 +44,7 @@ def features_of(node):
         ("0.2.0.1", {}, set()),
         ("0.3.0rc1", FIELDS_0_3, ADDED_IN_0_3),
         ("0.3.0", FIELDS_0_3, ADDED_IN_0_3),
-        ("0.4.0", FIELDS_0_4, OF_NODES - {"IMAGE_BACKUPS", "INHERITED_VOLUMES"}),
+        ("0.4.0", FIELDS_0_4, OF_NODES - {"CLUSTER_BACKUPS", "IMAGE_BACKUPS", "INHERITED_VOLUMES"}),
         ("0.5.0.1", FIELDS_0_4, OF_NODES),
         ("0.10.0", FIELDS_0_4, OF_NODES),
         ("9.0", FIELDS_0_4, OF_NODES),
@@ -59,6 +59,7 @@ def test_a_node_has_the_features_of_its_release(version, fields, expected):
 
 def test_a_node_without_a_description_blocks_no_domain_and_has_nothing_else():
     assert features_of(Node(id="n")) == {
+        "CLUSTER_BACKUPS",
         "DOMAINS",
         "IMAGE_BACKUPS",
         "INHERITED_VOLUMES",

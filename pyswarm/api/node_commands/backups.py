@@ -33,6 +33,11 @@ class BackUpVolume(NodeRequest[BackedUp]):
     volume with the same name (that is, of another series)."""
     expects_repository: bool = False
     """Fail if the repository is missing, instead of creating it. Agents before 0.5.0 ignore this field."""
+    shared: bool = False
+    """Whether `to` is the cluster's data repository."""
+    stack: str = ""
+    """The volume's stack, if all stacks share the repository. It is recorded with the backup, so that a volume of
+    another stack cannot reach the backup by taking the same name."""
 
 
 class GroupBackedUp(TypedDict):
@@ -75,6 +80,8 @@ class ListBackups(NodeRequest[Sequence[Backup]]):
     name: str
     to: str = ""
     secret: str = ""
+    stack: str = ""
+    """See `BackUpVolume.stack`. The manager fills it in."""
 
 
 class Verified(TypedDict):
@@ -97,6 +104,8 @@ class VerifyBackup(NodeRequest[Verified]):
     secret: str = ""
     series: str = ""
     """The volume's series, which decides what "latest" is. The manager fills it in."""
+    stack: str = ""
+    """See `BackUpVolume.stack`. The manager fills it in."""
 
 
 class Restored(TypedDict):
@@ -116,6 +125,17 @@ class RestoreVolume(NodeRequest[Restored]):
     snapshot: str
     number: str = ""
     """The id of this transfer. Data that has already arrived under this id is not downloaded again."""
+    stack: str = ""
+    """See `BackUpVolume.stack`. The manager fills it in."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckRepository(NodeRequest[str]):
+    """Check that the node can read and write a restic repository, and return the repository's id."""
+
+    verb = "backup.check"
+    to: str
+    secret: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -81,6 +81,8 @@ RPCS = (
     Rpc("+ + - + + - -", "Control.Variables", api.VariablesRequest(stack="shop")),
     Rpc("- + - + + - -", "Control.Variables", api.VariablesRequest(stack="shop", reveal=True)),
     Rpc("- + - + + - -", "Control.ChangeVariables", api.ChangeVariablesRequest(stack="shop", values={"A": "1"})),
+    Rpc("- - - - + - -", "Control.SetUpBackups", api.SetUpBackupsRequest(to="/b", secret="none"), fails="not exist"),
+    Rpc("- - - - + - -", "Control.SendState", fails="no backup destination"),
     Rpc("- - - - + - -", "Control.Channels"),
     Rpc("- - - - + - -", "Control.AddChannel", api.AddChannelRequest(name="a", url="http://$outside", heartbeat=60)),
     Rpc("- - - - + - -", "Control.RemoveChannel", api.ChannelRequest(name="pager")),
@@ -132,6 +134,7 @@ RPCS = (
 )
 
 ADMIN_VERBS = """
+    backup.check
     docker.bind-compare docker.call docker.image docker.secret docker.volume-compare docker.volume-export
     docker.volume-import docker.volume-swap
     image.backup image.restore

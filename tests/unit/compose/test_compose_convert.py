@@ -661,6 +661,12 @@ def test_volume_replication_and_backup_settings_are_converted(stack: Convert) ->
     assert spec.backup == BackupSpec(to="/b", secret="s", every=86400.0, keep={"daily": "7"})
 
 
+def test_a_volume_opts_out_of_the_clusters_backups(stack: Convert) -> None:
+    for snippet, label in (("{backup: false}", "false"), ("{backup: true, before: sync}", None)):
+        (spec,) = stack(KEPT.format(snippet)).volumes
+        assert (spec.backup, spec.labels.get("pyswarm.backup")) == (None, label)
+
+
 @pytest.mark.parametrize(
     ("snippet", "words"),
     [
@@ -668,7 +674,7 @@ def test_volume_replication_and_backup_settings_are_converted(stack: Convert) ->
         ("{every: 5m}", "set `copies: 2`"),
         ("{copies: 2, every: 1s}", "every: must be 10s or more"),
         ("{copies: 2, failover: 5s}", "failover: must be 30s or more"),
-        ("{before: sync}", "run only for copies and backups"),
+        ("{backup: never}", "is not true or false"),
         ("{backup: {to: backups, secret: s}}", "is not a valid backup destination"),
         ("{backup: {to: /b, secret: s, keep: {secondly: 1}}}", "secondly"),
         ("{backup: {to: /b}}", "secret"),

@@ -1,0 +1,130 @@
+"""Sets the cluster's backup destination, turns it off, and backs everything up on request."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import show_warning
+from cli.backups import volumes as volume_backup
+from cli.commands.trust import cluster_of
+from compose.units import format_duration
+from pyswarm.api import SetUpBackupsRequest
+from pyswarm.compatibility import Feature
+from pyswarm.errors import Conflict, Invalid, PyswarmError
+from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec
+from pyswarm.status.backups import backup_settings, exclusion
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+def request_of(
+    to: str,
+    secret: str,
+    secret_file: Path | None,
+    every: float | None,
+    keep: Sequence[str],
+    *,
+    new_repository: bool,
+) -> SetUpBackupsRequest:
+    """Convert the options of `backup --to` to a request."""
+    if bool(secret) == (secret_file is not None):
+        raise click.UsageError("--to needs either --secret or --secret-file")
+    if not to or every == 0:
+        raise click.UsageError(
+            "--to and --every cannot be empty or 0: `pyswarm backup --off` stops the backups"
+        )
+    try:
+        data = secret_file.read_bytes() if secret_file is not None else b""
+    except OSError as error:
+        raise Invalid(f"--secret-file: cannot read {secret_file}: {error.strerror}") from None
+    if secret_file is not None and not data:
+        raise Invalid(f"--secret-file: {secret_file} is empty: it needs a line RESTIC_PASSWORD=...")
+    schedule = DataBackupSpec(every=every or 0.0, keep=_retention(keep))
+    return SetUpBackupsRequest(
+        to=to, secret=secret, secret_data=data, schedule=schedule, new_repository=new_repository
+    )
+
+
+def _retention(values: Sequence[str]) -> Mapping[str, str]:
+    rules = [rule.strip().partition("=") for value in values for rule in value.split(",")]
+    if not all(equals for _, equals, _ in rules):
+        raise click.UsageError("--keep takes PERIOD=COUNT, such as daily=7,weekly=4")
+    return {period: count for period, _, count in rules}
+
+
+async def turn_on(client: Client, request: SetUpBackupsRequest) -> None:
+    try:
+        done = await client.set_up_backups(request)
+    except Feature.BACKUP_SETUP.refusal:
+        raise Conflict("the managers are too old for `backup --to`: run `pyswarm upgrade` first") from None
+    keep = ",".join(f"{period}={count}" for period, count in sorted(done.schedule.keep.items()))
+    every = format_duration(round(done.schedule.every * 1e9))
+    click.echo(
+        f"Backups are on, and the first ones have started. The state follows each change; volumes and built images "
+        f"are backed up every {every}, keeping {keep}.\n\n"
+        "Keep these outside the cluster, because nothing can be restored without them:\n"
+        f"  - the destination, {request.to}\n"
+        f"  - the content of the secret {done.secret}, with its RESTIC_PASSWORD"
+    )
+    if request.to.startswith("sftp:"):
+        click.echo("  - an SSH key for the server")
+    click.echo(
+        f"\nTo restore on a new machine: pyswarm restore --from {request.to} --secret-file FILE --take-over\n"
+        "To wait for a complete backup: pyswarm backup --now"
+    )
+    for warning in done.warnings:
+        show_warning(warning)
+    await _warn_of_left_out(client, (await cluster_of(client)).spec)
+
+
+async def _warn_of_left_out(client: Client, cluster: ClusterSpec) -> None:
+    left_out = [volume for volume in await client.volumes() if backup_settings(volume, cluster) is None]
+    for kind, cause in (
+        ("per-node", "each node has its own data"),
+        ("external", "they name a type or device"),
+    ):
+        if names := ", ".join(volume.spec.name for volume in left_out if exclusion(volume) == kind):
+            show_warning(f"these volumes are not backed up, because {cause}: {names}")
+
+
+async def turn_off(client: Client) -> None:
+    cluster = await cluster_of(client)
+    await client.update(cluster, replace(cluster.spec, backup=BackupSpec(to="", secret="")))
+    click.echo("The cluster's backups are off. Existing backups stay at the destination.")
+    if own := ", ".join(v.spec.name for v in await client.volumes() if v.spec.backup is not None):
+        click.echo(f"These volumes keep their own settings: {own}")
+
+
+async def recreate_data_repository(client: Client) -> None:
+    """Create the data repository again if the cluster uses one, and it has vanished."""
+    if (await cluster_of(client)).spec.data_backup is not None:
+        await client.set_up_backups(SetUpBackupsRequest(new_repository=True))
+        click.echo("The repository for volumes and images is ready.")
+
+
+async def back_up_now(client: Client) -> None:
+    """Back up every protected volume, and then the state. Raises Conflict at the end if any of them failed."""
+    cluster, failures = (await cluster_of(client)).spec, list[str]()
+    for group in await volume_backup.groups(client):
+        if protected := [volume for volume in group if backup_settings(volume, cluster) is not None]:
+            try:
+                await volume_backup.backed_up(client, protected[0])
+                click.echo(f"Backed up {', '.join(volume.spec.name for volume in protected)}.")
+            except PyswarmError as error:
+                failures.append(str(error))
+    try:
+        await client.send_state()
+        click.echo("Backed up the cluster's state.")
+        if cluster.data_backup is None:
+            show_warning("the destination gets only the state: `pyswarm backup --to` adds volumes and images")
+    except PyswarmError as error:
+        failures.append(f"the cluster's state was not backed up: {error}")
+    await _warn_of_left_out(client, cluster)
+    if failures:
+        raise Conflict("\n  ".join(["the backup is incomplete:", *failures]))

@@ -1,0 +1,162 @@
+"""The Control methods that set the cluster's backup destination, and send the state to it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from manager.auth import reserved_secrets
+from manager.auth.redaction import has_password
+from manager.changes import desired
+from manager.changes.factory import ObjectFactory
+from manager.control.cluster import cluster_of
+from manager.control.manager_info import ManagerInfo
+from manager.control.permissions import Permissions
+from manager.controller import Controller
+from manager.dispatcher.broker import LogBroker
+from manager.planner import Transaction
+from manager.state import View
+from manager.state_backups.checks import Candidate, prepare_destination, shares_disk
+from pyswarm.api import Empty, SetUpBackupsRequest, SetUpBackupsResponse
+from pyswarm.compatibility import Feature, supports
+from pyswarm.errors import Conflict, Invalid
+from pyswarm.host.restic import Repository
+from pyswarm.objects import Secret
+from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec
+from pyswarm.status.backups import data_location, in_data_repository
+from pyswarm.transport.rpc import Peer
+from pyswarm.validation import validate
+
+DEFAULT_SCHEDULE = DataBackupSpec(
+    every=86_400.0, keep={"last": "5", "daily": "7", "weekly": "4", "monthly": "6"}
+)
+SECRET_NAME = "cluster-backups"
+"""The name of a secret that the request creates. It gets a number if it is taken."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Setting:
+    """What a request would change."""
+
+    spec: ClusterSpec
+    state: BackupSpec
+    schedule: DataBackupSpec
+    secret: SecretSpec
+    """With its content in plain text."""
+
+
+@dataclass(frozen=True)
+class BackupService:
+    controller: Controller
+    permissions: Permissions
+    factory: ObjectFactory
+    broker: LogBroker
+    manager: ManagerInfo
+    _setting_up: asyncio.Lock = field(init=False, default_factory=asyncio.Lock)
+    """Two processes that create a repository at the same time corrupt it."""
+
+    async def send_state(self, request: Empty, peer: Peer) -> Empty:
+        await self.manager.send_state(await self.controller.read_latest(cluster_of))
+        return Empty()
+
+    async def set_up(self, request: SetUpBackupsRequest, peer: Peer) -> SetUpBackupsResponse:
+        async with self._setting_up:
+            candidate = await self.controller.read_latest(lambda view: self._candidate(view, request))
+            created = await prepare_destination(self.broker, candidate)
+            response = await self.controller.submit(
+                self.permissions.authorized(peer, lambda tx: self._apply(tx, request, created))
+            )
+        if await asyncio.to_thread(shares_disk, candidate.state.to, Path(self.manager.state_dir)):
+            warning = "the destination is on the manager's own disk, so the backups would be lost with it"
+            return replace(response, warnings=(warning, *response.warnings))
+        return response
+
+    def _setting(self, view: View, request: SetUpBackupsRequest) -> _Setting:
+        """Return the settings after the request. Raises Invalid or Conflict if they cannot be used."""
+        current = view.settings
+        state, schedule = (
+            current.backup or BackupSpec(to="", secret=""),
+            current.data_backup or DEFAULT_SCHEDULE,
+        )
+        if not (to := request.to or state.to):
+            raise Conflict("the cluster has no backup destination: set one with `pyswarm backup --to`")
+        if has_password(to):
+            raise Invalid(
+                "a stack's users can see the destination, so it must not contain a password: put "
+                "RESTIC_REST_USERNAME and RESTIC_REST_PASSWORD in the secret"
+            )
+        if request.secret_data:
+            secret = self._secret_with(view, request.secret_data, state.secret)
+        else:
+            existing = desired.backup_secret(view, request.secret if request.to else state.secret)
+            secret = replace(existing.spec, data=self.factory.content(existing))
+        state = replace(state, to=to, secret=secret.name)
+        schedule = DataBackupSpec(
+            every=request.schedule.every or schedule.every, keep=request.schedule.keep or schedule.keep
+        )
+        spec = replace(current, backup=state, data_backup=schedule)
+        validate.secret(secret)
+        validate.cluster(spec)
+        reserved_secrets.check_new(view, current, spec)
+        return _Setting(spec, state, schedule, secret)
+
+    def _secret_with(self, view: View, data: bytes, current: str) -> SecretSpec:
+        """Return the current secret if it has this content, or else a secret to create."""
+        existing = view.by_name(Secret, current)
+        if existing is not None and self.factory.content(existing) == data:
+            return SecretSpec(name=current, data=data)
+        name, number = SECRET_NAME, 1
+        while view.by_name(Secret, name) is not None:
+            number += 1
+            name = f"{SECRET_NAME}-{number}"
+        return SecretSpec(name=name, data=data)
+
+    def _candidate(self, view: View, request: SetUpBackupsRequest) -> Candidate:
+        setting, cluster = self._setting(view, request), cluster_of(view)
+        if old := [view.hostname(n.id) for n in view.nodes() if not supports(n, Feature.CLUSTER_BACKUPS)]:
+            raise Invalid(
+                f"these nodes are too old for `backup --to`: {', '.join(old)}. Run `pyswarm upgrade` first"
+            )
+        to, before = setting.state.to, cluster.spec
+        same = before.backup is not None and before.backup.to == to
+        used = any(volume.backups.destination == data_location(to) for volume in view.volumes())
+        return Candidate(
+            state=Repository(to=to, secret=setting.secret.data.decode(errors="replace")),
+            nodes={node.id: view.hostname(node.id) for node in view.nodes() if view.is_ready(node.id)},
+            leader=view.hostname(self.manager.node_id),
+            expects_state=same and not cluster.new_backup_repository and not request.new_repository,
+            expects_data=(used or (same and before.data_backup is not None)) and not request.new_repository,
+        )
+
+    def _apply(self, tx: Transaction, request: SetUpBackupsRequest, created: bool) -> SetUpBackupsResponse:
+        setting, cluster = self._setting(tx.view, request), cluster_of(tx.view)
+        if tx.view.by_name(Secret, setting.secret.name) is None:
+            self.factory.secret(tx, setting.secret)
+        if request.new_repository:
+            cluster = replace(cluster, new_backup_repository=True)
+        desired.update_cluster(tx, cluster, setting.spec, lambda unchanged: unchanged)
+        for volume in list(tx.view.volumes()):
+            if created and volume.backups.destination == data_location(setting.state.to):
+                lost = replace(volume.backups, at=0.0, snapshot="", asked=tx.now)
+                tx.put(replace(volume, backups=lost))
+        return SetUpBackupsResponse(
+            secret=setting.secret.name, schedule=setting.schedule, warnings=tuple(_warnings(tx.view, setting))
+        )
+
+
+def _warnings(view: View, setting: _Setting) -> Iterator[str]:
+    if down := [view.hostname(node.id) for node in view.nodes() if not view.is_ready(node.id)]:
+        yield f"the destination was not checked from these nodes, which are down: {', '.join(down)}"
+    for volume in view.volumes():
+        own = volume.spec.backup
+        if (
+            own is not None
+            and own.secret == setting.secret.name
+            and not in_data_repository(own, setting.spec)
+        ):
+            yield (
+                f"volume {volume.spec.name} names the same secret in its own settings, so its node gets the "
+                "password of the cluster's state: remove those settings, or give them another secret"
+            )

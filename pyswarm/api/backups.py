@@ -1,0 +1,31 @@
+"""Messages of the Control service about the cluster's backup destination."""
+
+from __future__ import annotations
+
+from dataclasses import field
+
+from pyswarm.specs import DataBackupSpec
+from pyswarm.transport.message import Message, dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SetUpBackupsRequest(Message):
+    """Check a destination from every node, create its data repository, and back everything up to it from then on."""
+
+    to: str = ""
+    """The destination; "" keeps the current destination and its secret."""
+    secret: str = ""
+    """The name of the secret with restic's variables."""
+    secret_data: bytes = field(default=b"", repr=False)
+    """Instead of `secret`: the content of a secret to create."""
+    schedule: DataBackupSpec = field(default_factory=DataBackupSpec)
+    """An empty `every` or `keep` keeps the current value, or else selects the default."""
+    new_repository: bool = False
+    """Create the repositories even if the cluster has used them before, and they have vanished."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SetUpBackupsResponse(Message):
+    secret: str = ""
+    schedule: DataBackupSpec = field(default_factory=DataBackupSpec)
+    warnings: tuple[str, ...] = ()

@@ -1,0 +1,165 @@
+"""`backup --to`, `--now` and `--off`, with a manager in this process and agents that run the real restic."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+from contextlib import contextmanager, nullcontext
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from manager.volumes.backups import list_request
+from node_agent.commands.volumes import VolumeCommands
+from node_agent.volumes.backup import VolumeBackups
+from pyswarm.api import AnswerMessage, NodeReply
+from pyswarm.api import node_commands as ask
+from pyswarm.concurrency import run_concurrently
+from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.host.restic import Repository, run_once
+from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus, Secret, Volume
+from pyswarm.specs import STACK_LABEL, VolumeSpec
+from tests.unit.cli_manager import NODE, CliManager
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
+
+PASSWORD = "the password of the state"
+
+
+class Agent:
+    """A node's volume commands. `mounts` maps a directory to the one that this node has at that path."""
+
+    def __init__(self, root: Path) -> None:
+        self.root, self.mounts, self.received = root, {}, []
+        moves = SimpleNamespace(
+            backups=VolumeBackups(root), data=lambda name: root / name, hold=lambda *_: nullcontext
+        )
+        self.commands = VolumeCommands(None, moves, None, dict)
+
+    async def run(self, command) -> NodeReply:
+        self.received.append(command.args)
+        arguments = command.args
+        for path, own in self.mounts.items():
+            arguments = arguments.replace(path, own)
+        request, handler = {
+            "backup.check": (ask.CheckRepository, self.commands._check_repository),
+            "volume.backup-group": (ask.BackUpVolumes, self.commands._back_up_group),
+            "volume.backups": (ask.ListBackups, self.commands._list_backups),
+        }.get(command.verb, (None, None))
+        try:
+            if request is None:
+                raise Invalid(f"unknown command {command.verb}")
+            return NodeReply(
+                kind="result", text=json.dumps(await handler(ask.read(request, arguments), None))
+            )
+        except PyswarmError as error:
+            return NodeReply.of_error(error)
+
+    async def serve(self, broker, node: str) -> None:
+        async for demand in broker.listen(node):
+
+            async def messages(demand=demand):
+                yield AnswerMessage(demand_id=demand.id)
+                yield AnswerMessage(reply=await self.run(demand.command))
+
+            async for _ in broker.answer(node, messages()):
+                pass
+
+
+def volume(name: str, **labels: str) -> Volume:
+    return Volume(
+        id=name, spec=VolumeSpec(name=name, labels={STACK_LABEL: "shop_eu", **labels}), node_id="w1"
+    )
+
+
+@contextmanager
+def cluster(directory: Path, *volumes: Volume):
+    description = NodeDescription(hostname="w1", engine_version="0.5.0", volume_filesystem="ext4")
+    node = Node(id="w1", description=description, status=NodeStatus(state=NodeState.READY))
+    manager = Node(id=NODE, description=replace(description, hostname="m1"))
+    agent = Agent(directory / "volumes")
+    for each in volumes:
+        (agent.root / each.spec.name).mkdir(parents=True)
+        (agent.root / each.spec.name / "rows").write_text("ten")
+    (directory / "restic.env").write_text(f"RESTIC_PASSWORD={PASSWORD}\n")
+    with CliManager(directory, objects=[Cluster(id="cluster"), node, manager, *volumes]) as swarm:
+        done = asyncio.Event()
+
+        async def work() -> None:
+            async with run_concurrently(
+                agent.serve(swarm.parts.dispatcher.broker, "w1"), swarm.workers["volume backups"]()
+            ):
+                await done.wait()
+
+        running = asyncio.run_coroutine_threadsafe(work(), swarm._loop)
+        try:
+            yield swarm, agent
+        finally:
+            swarm._loop.call_soon_threadsafe(done.set)
+            running.result(60)
+
+
+def test_one_setting_backs_up_the_volumes_without_the_states_password(tmp_path: Path) -> None:
+    rows, cache = volume("shop_eu_rows"), volume("shop_eu_cache", **{"pyswarm.backup": "false"})
+    with cluster(tmp_path, rows, cache) as (swarm, agent):
+        share = tmp_path / "share"
+        setting = ("backup", "--to", str(share), "--secret-file", str(tmp_path / "restic.env"))
+        assert "the secret cluster-backups" in swarm(*setting).stdout
+        output = swarm("backup", "--now").stdout
+        assert "Backed up shop_eu_rows." in output and "cache" not in output
+        assert agent.received and not any(PASSWORD in arguments for arguments in agent.received)
+
+        def listed(each: Volume) -> list[object]:
+            request = swarm.objects(lambda view: list_request(view, each, bytes))
+            return asyncio.run(agent.commands._list_backups(request, None))
+
+        assert listed(rows)
+        assert not listed(volume("shop_eu_rows", **{STACK_LABEL: "shop"})), "another stack, the same name"
+
+        refused = swarm(
+            "swarm", "update", "--backup-to", "/b", "--backup-secret", "cluster-backups", code=None
+        )
+        assert "backup --to" in refused.stderr
+        share.rename(tmp_path / "unmounted")
+        assert "`pyswarm backup --new-repository`" in swarm("backup", "--now", code=1).stderr
+        assert "--new-repository" in swarm(*setting, code=1).stderr and not share.exists()
+        swarm("backup", "--new-repository")
+        assert (share / "volumes" / "config").exists()
+        swarm("backup", "--off")
+        assert swarm.objects(lambda view: view.settings.data_backup) is None
+        assert "has no backups" in swarm("volume", "backup", "shop_eu_rows", code=1).stderr
+
+
+def test_a_refused_setting_changes_nothing(tmp_path: Path) -> None:
+    with cluster(tmp_path) as (swarm, agent):
+        share, secret = tmp_path / "mnt" / "share", tmp_path / "restic.env"
+        before = swarm.objects(lambda view: view.cluster)
+
+        def refused(*options: str) -> str:
+            result = swarm("backup", "--to", str(share), "--secret-file", str(secret), *options, code=None)
+            assert result.exit_code and not share.parent.exists()
+            assert swarm.objects(lambda view: (view.cluster, list(view.all(Secret)))) == (before, [])
+            return result.stderr
+
+        assert "must be 60s or more" in refused("--every", "5s")
+        assert "secondly" in refused("--keep", "secondly=1")
+        assert "must not contain a password" in refused("--to", "rest:http://user:password@127.0.0.1/")
+        agent.mounts[str(share)] = str(tmp_path / "own disk")
+        assert "on w1: the directory is not the one that the leader has" in refused()
+        secret.write_text("AWS_ACCESS_KEY_ID=1\n")
+        assert "RESTIC_PASSWORD" in refused()
+
+
+async def test_a_check_ends_at_the_first_retry(tmp_path: Path, monkeypatch) -> None:
+    """The warning is that of restic 0.18, which would go on for 15 minutes."""
+    warning = (
+        "Stat(<config/>) returned error, retrying after 1.08s: Stat: The request signature does not match"
+    )
+    (tmp_path / "restic").write_text(f"#!/bin/sh\necho '{warning}' >&2\nexec sleep 900\n")
+    (tmp_path / "restic").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    with pytest.raises(Invalid, match=r"^restic: Stat: The request signature does not match$"):
+        await run_once(Repository(to="/b", secret="RESTIC_PASSWORD=1"), "cat", "config")
