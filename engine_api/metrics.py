@@ -28,7 +28,7 @@ from pyswarm.status import health
 from pyswarm.status.domains import has_domains
 from pyswarm.status.replica_counts import ServiceCounts, counts_of
 from pyswarm.status.up_to_date import Known
-from pyswarm.status.volume_state import copied_at, failing, last_freeze, late
+from pyswarm.status.volume_state import copied_at, failing, last_freeze, late, with_settings
 
 _SWARM = "container_label_com_docker_swarm_"
 _LABELS = (
@@ -234,7 +234,7 @@ def _volumes(scrape: Scrape) -> Iterator[Metric]:
         "Seconds for which the volume's last snapshot paused its containers",
         labels=("volume",),
     )
-    for volume in scrape.volumes:
+    for volume in (with_settings(stored, scrape.info.cluster) for stored in scrape.volumes):
         if seconds := last_freeze(volume):
             frozen.add_metric((volume.spec.name,), seconds)
         kinds = (
@@ -246,6 +246,8 @@ def _volumes(scrape: Scrape) -> Iterator[Metric]:
                 failed.add_metric((volume.spec.name, kind), kind in failing(volume))
                 newest.add_metric((volume.spec.name, kind), timestamp)
                 overdue.add_metric((volume.spec.name, kind), kind in late(volume, scrape.now))
+        if volume.spec.backup is not None and volume.verification.tried:
+            failed.add_metric((volume.spec.name, "verification"), "verification" in failing(volume))
     yield from (failed, newest, overdue, frozen)
 
 

@@ -439,6 +439,7 @@ class Manager:
             apply_autolock=self._lock,
             send_state=self._backups.send_now,
             inner_socket=str(inner_socket(config)),
+            state_backup=self._backups.status,
         )
 
 

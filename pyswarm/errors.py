@@ -26,6 +26,10 @@ def path_text(path: FieldPath) -> str:
     return "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path).removeprefix(".")
 
 
+class NoSpace(Invalid):
+    """The node's disk has no room for the operation."""
+
+
 class FieldProblem(NamedTuple):
     """One invalid field of a spec. Code uses `path` to locate the field; `text` is only shown to users."""
 
@@ -175,7 +179,7 @@ def reworded(error: PyswarmError, text: str) -> PyswarmError:
 _CLASSES = (Invalid, NotFound, Conflict, Locked, Unavailable, PermissionDenied, Removed, Fatal)
 """The error classes that every release of pyswarm knows. Older releases treat any other class name as a plain
 `PyswarmError`."""
-_KINDS = (NoSuchObject, NoSuchFile, AlreadyExists, InUse, Cloned, Contested, NotAdmitted, Taken)
+_KINDS = (NoSuchObject, NoSuchFile, AlreadyExists, InUse, Cloned, Contested, NotAdmitted, Taken, NoSpace)
 """The error subclasses that were added after those in `_CLASSES`. When such an error is sent to another process, its
 class name goes into a separate field, which older releases ignore."""
 _BY_NAME: Mapping[str, type[PyswarmError]] = {cls.__name__: cls for cls in (*_CLASSES, *_KINDS)} | {

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
+
 from aiohttp import web
 
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Volume
 from pyswarm.remote.node_client import ready
+from pyswarm.remote.protection import fetch_protection
 from pyswarm.remote.volume_deletion import remove_volume
 from pyswarm.remote.volumes import Copy, all_copies
 from web.request import Call, Route, json_response
@@ -31,6 +34,14 @@ def _copy(copy: Copy, volume: Volume) -> dict[str, object]:
         "use": copy.use(volume),
         "copied_at": copy.copied_at,
     }
+
+
+async def protection(call: Call) -> web.StreamResponse:
+    """Return the status of the backups, as `pyswarm backup --status` shows it."""
+    entries = await fetch_protection(call.client, call.clock.now())
+    return json_response(
+        {"protection": [{**asdict(entry), "problem": entry.is_problem} for entry in entries]}
+    )
 
 
 async def _target(call: Call) -> str:
@@ -78,6 +89,7 @@ async def remove(call: Call) -> web.StreamResponse:
 
 ROUTES = (
     Route("GET", "/api/volumes/copies", copies),
+    Route("GET", "/api/volumes/protection", protection),
     Route("POST", "/api/volumes/{id}/move", move, needs="operator"),
     Route("POST", "/api/volumes/{id}/fail-over", fail_over, needs="operator"),
     Route("POST", "/api/volumes/{id}/restore", restore, needs="operator"),

@@ -20,12 +20,13 @@ from pyswarm.client import Client, unbox
 from pyswarm.clock import Clock
 from pyswarm.concurrency import Background, run_concurrently
 from pyswarm.errors import PyswarmError
-from pyswarm.objects import KINDS, Finding, Node, Object, Service, Task, Volume, kind_of
+from pyswarm.objects import KINDS, Cluster, Finding, Node, Object, Service, Task, Volume, kind_of
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.status import diagnosis, health
 from pyswarm.status.codes import Code
 from pyswarm.status.peer_paths import PathMap
 from pyswarm.status.up_to_date import Known
+from pyswarm.status.volume_state import with_settings
 from pyswarm.status.wording import MOVE_STEPS
 from web import dismissal, fixes
 from web.fixes import Fix
@@ -352,7 +353,8 @@ class Watch:
             viewer.wakeup.set()
 
     def _volume_status(self, volume: Volume) -> Status:
-        answer = diagnosis.volume(volume, self._cluster(()))
+        record = next(iter(cast("dict[str, Cluster]", self._objects.get("cluster", {})).values()), None)
+        answer = diagnosis.volume(with_settings(volume, record), self._cluster(()))
         progress = {"step": MOVE_STEPS.get(volume.move.phase, volume.move.phase)} if volume.move else None
         return Status(
             progress,

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.app import current_app, warn
+from cli.app import current_app, format_option, warn
 from cli.backups.rehearsal import warn_if_rehearsal
 from cli.lazy import GoCommand
 from cli.parsing.parameters import DURATION
@@ -55,6 +55,10 @@ PASSPHRASE = click.option(
 @click.option("--images", is_flag=True, help="Also save the needed images that no registry has.")
 @click.option("--volumes", is_flag=True, help="Also save the data of volumes.")
 @click.option("--list", "show_list", is_flag=True, help="List this manager's automatic backups instead.")
+@click.option(
+    "--status", "show_status", is_flag=True, help="Show when the state, volumes and images were backed up."
+)
+@format_option
 @click.option("--take-over", is_flag=True, help="Succeed the lost cluster that this one was restored from.")
 @click.option(
     "--new-repository",
@@ -71,6 +75,8 @@ def backup(
     now: bool,
     off: bool,
     show_list: bool,
+    show_status: bool,
+    format: str,
     take_over: bool,
     new_repository: bool,
     encrypt: bool,
@@ -90,14 +96,20 @@ def backup(
     from cli.backups import setting
 
     repairs = take_over or (new_repository and to is None)
-    if [file is not None, show_list, to is not None, now, off, repairs].count(True) != 1:
+    if [file is not None, show_list, show_status, to is not None, now, off, repairs].count(True) != 1:
         raise click.UsageError(
-            "specify either FILE or --list, or one of --to, --now, --off, --take-over and --new-repository"
+            "specify either FILE or --list, or one of --to, --status, --now, --off, --take-over and --new-repository"
         )
     if to is None and (secret or secret_file or every is not None or keep):
         raise click.UsageError("--secret, --secret-file, --every and --keep need --to")
-    if (to is not None or now or off) and (encrypt or passphrase_file or images or volumes):
+    if (to is not None or now or off or show_status) and (encrypt or passphrase_file or images or volumes):
         raise click.UsageError("--encrypt, --passphrase-file, --images and --volumes need FILE")
+    if show_status:
+        from cli.backups import status
+
+        click.get_current_context().exit(status.show(format))
+    if format:
+        raise click.UsageError("--format needs --status")
     if to is not None:
         request = setting.request_of(to, secret, secret_file, every, keep, new_repository=new_repository)
         current_app().run(lambda client: setting.turn_on(client, request))

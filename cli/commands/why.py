@@ -24,6 +24,7 @@ from pyswarm.status.domains import has_domains
 from pyswarm.status.encryption import plain_text_warnings
 from pyswarm.status.failures import describe, past_failure, past_failures
 from pyswarm.status.up_to_date import Known
+from pyswarm.status.volume_state import with_settings
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -77,7 +78,7 @@ async def _fetch_cluster(client: Client, now: float) -> Cluster:
         known=known,
         tasks=await client.tasks(),
         now=now,
-        volumes=await client.volumes(),
+        volumes=[with_settings(volume, info.cluster) for volume in await client.volumes()],
         domains=domains,
         repositories=repositories,
         revisions=revisions,
@@ -102,7 +103,8 @@ async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Ans
     with suppress(NotFound):
         return [diagnosis.task(await client.get(Task, name), cluster)]
     with suppress(NotFound):
-        return [diagnosis.volume(await client.get(Volume, name), cluster)]
+        volume = await client.get(Volume, name)
+        return [diagnosis.volume(with_settings(volume, (await client.info()).cluster), cluster)]
     if found := [
         domain for domain in cluster.domains if name.rstrip("/") in (domain.host, domain.address, domain.url)
     ]:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import App, current_app, warn
+from cli.backups import status as backup_status
 from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.machine import doctor_fix, tunnels
@@ -22,15 +23,19 @@ from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Finding, Node, NodeState
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
+from pyswarm.remote.protection import fetch_protection
 from pyswarm.status import domains, rehearsal
 from pyswarm.status.domains import has_domains
 from pyswarm.status.encryption import plain_text_finding
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
+    from pyswarm.status.protection import Protection
 
 Report = Mapping[str, Sequence[Finding]]
 """Findings by heading, which is usually a node's name."""
+MANAGER_TIMEOUT = 3.0
+"""Seconds for which a check of this machine waits for its manager to report on the backups."""
 
 
 @click.command(cls=GoCommand)
@@ -42,19 +47,25 @@ Report = Mapping[str, Sequence[Finding]]
 def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
     """Check this machine or the cluster's nodes for problems.
 
-    Checks the kernel, cgroups, required programs, disk, memory, clock, certificate, DNS, etcd, quorum, and the ports
-    and packets between nodes. Each problem comes with a fix. The exit code is 1 if there is any. With a remote
+    Checks the kernel, cgroups, required programs, disk, memory, clock, certificate, DNS, etcd, quorum, backups, and the
+    ports and packets between nodes. Each problem comes with a fix. The exit code is 1 if there is any. With a remote
     context or --host, all nodes of that cluster are checked instead of this machine.
 
     With NODE or --all, --fix repairs those nodes' network interfaces, addresses and nftables rules. Otherwise it
     loads kernel modules, installs missing packages and starts the daemons on this machine."""
     app = current_app()
     if names or everywhere or not app.is_local:
-        report = app.run(lambda client: _check_nodes(app, client, names, fix))
+        report, backups = app.run(lambda client: _check_cluster(app, client, names, fix))
     else:
         if fix:
             doctor_fix.fix_this_machine(app.state_dir)
-        report = _check_this_machine(app)
+        report, backups = _check_this_machine(app), asyncio.run(_local_protection(app))
+    if backups:
+        for line in backup_status.overview(backups, app.now()):
+            click.echo(line)
+        reported = {finding.text for findings in report.values() for finding in findings}
+        if problems := [each for each in backup_status.findings(backups) if each.text not in reported]:
+            report = {**report, "backups": problems}
     click.echo("\n".join(format_report(report)))
     return int(any(report.values()))
 
@@ -102,6 +113,25 @@ def _check_this_machine(app: App) -> Report:
     return {
         socket.gethostname(): (*more, *_read(health.examine(config, now, Examine(now=now, ways=connections))))
     }
+
+
+async def _local_protection(app: App) -> Sequence[Protection]:
+    """Return the status of the backups if a manager on this machine answers. No daemon is started for this."""
+    from pyswarm.client import Client
+
+    with contextlib.suppress(PyswarmError, TimeoutError):
+        async with asyncio.timeout(MANAGER_TIMEOUT), Client.local(app.socket) as client:
+            return await fetch_protection(client, app.now())
+    return ()
+
+
+async def _check_cluster(
+    app: App, client: Client, names: Sequence[str], fix: bool
+) -> tuple[Report, Sequence[Protection]]:
+    report = await _check_nodes(app, client, names, fix)
+    if names or (await client.info()).cluster is None:
+        return report, ()
+    return report, await fetch_protection(client, app.now())
 
 
 async def _check_nodes(app: App, client: Client, names: Sequence[str], fix: bool) -> Report:

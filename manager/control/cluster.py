@@ -71,6 +71,7 @@ class ClusterService:
             state_dir=self.manager.state_dir,
             run_dir=self.manager.run_dir,
             user=next((redacted_user(user) for user in users_of(view) if user.id == access.user_id), None),
+            state_backup=self.manager.state_backup(),
         )
 
     async def join_tokens(self, request: RotateRequest, peer: Peer) -> JoinTokensResponse:

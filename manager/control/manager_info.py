@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 
-from pyswarm.api import RotateCARequest, RotateRequest
+from pyswarm.api import RotateCARequest, RotateRequest, StateBackup
 from pyswarm.objects import Cluster
 
 
@@ -45,5 +45,6 @@ class ManagerInfo:
     after a crash the manager does not ask for a key that the user has discarded."""
     send_state: Callable[[Cluster], Awaitable[None]]
     """Sends the state to the backup destination of a cluster record, and returns when it has arrived."""
+    state_backup: Callable[[], StateBackup | None] = lambda: None
     inner_socket: str = ""
     """The path of the socket on which this manager's own processes call the control API."""

@@ -18,6 +18,7 @@ from manager.git import builds as git_builds
 from manager.releases import reading
 from manager.state import View
 from manager.volumes.backups import REPOSITORY_VERBS, with_repository
+from manager.volumes.verification import record_manual_verification
 from pyswarm.api import (
     AnswerInput,
     Demand,
@@ -28,7 +29,7 @@ from pyswarm.api import (
     NodeCommand,
     NodeReply,
 )
-from pyswarm.api.node_commands import BuildImage, LoadImages, PruneImages, RemoveImages
+from pyswarm.api.node_commands import BuildImage, LoadImages, PruneImages, RemoveImages, VerifyBackup
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Object, Task, TaskState
@@ -111,6 +112,8 @@ class AgentStreams:
                         note(reply)
                         if first.verb in (RemoveImages.verb, LoadImages.verb):
                             self.on_images_changed()
+                        if first.verb == VerifyBackup.verb:
+                            await record_manual_verification(self.controller, first, reply)
                         yield await self._filter_reply(first.verb, reply, peer)
                         if reply.kind in ("result", "error"):
                             return

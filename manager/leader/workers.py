@@ -21,6 +21,7 @@ from manager.volumes.backups import BackupScheduler
 from manager.volumes.copy import Locks
 from manager.volumes.mover import VolumeMover
 from manager.volumes.replicator import VolumeReplicator
+from manager.volumes.verification import BackupVerifier
 from pyswarm.status.rehearsal import is_rehearsal
 
 Worker = Callable[[], Coroutine[None, None, None]]
@@ -51,6 +52,9 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
         "volume moves": VolumeMover(controller, broker, clock, parts.ids, locks, factory.unseal).run,
         "volume replicas": VolumeReplicator(controller, broker, clock, parts.ids, locks, factory.unseal).run,
         "volume backups": BackupScheduler(controller, broker, clock, parts.ids, locks, factory.unseal).run,
+        "backup verification": BackupVerifier(
+            controller, broker, clock, parts.ids, locks, factory.unseal
+        ).run,
         **writers,
         "certificates": CertificateWorker(controller, clock, proxies, factory.seal, factory.unseal).run,
         "releases": parts.supervisor.run,

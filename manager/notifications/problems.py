@@ -46,7 +46,7 @@ from pyswarm.status.tasks import (
     running,
 )
 from pyswarm.status.up_to_date import Known
-from pyswarm.status.volume_state import failures, late
+from pyswarm.status.volume_state import failures, late, with_settings
 from pyswarm.workloads import REPORTS_CRASHES
 
 CRASH_LOOP_THRESHOLD = 3
@@ -88,7 +88,8 @@ def find(
 ) -> dict[str, Problem]:
     """Return the problems by their keys. `reports` has the latest report of each node's proxy."""
     known = Known({each.id: each for each in view.nodes()}, {each.id: each for each in view.services()})
-    cluster = Cluster(known=known, tasks=(), now=now, volumes=list(view.volumes()))
+    volumes = [with_settings(volume, view.cluster) for volume in view.volumes()]
+    cluster = Cluster(known=known, tasks=(), now=now, volumes=volumes)
     found = (
         *(problem for node in view.nodes() for problem in _node_problems(view, node, cluster)),
         *(problem for service in view.services() for problem in _service_problems(view, service, cluster)),
@@ -272,6 +273,8 @@ def _volume_problems(cluster: Cluster) -> Iterator[Problem]:
         failed = failures(volume)
         for kind in {*failed, *late(volume, cluster.now)}:
             title = f"The {kind} of volume {volume.spec.name} {'has failed' if kind in failed else 'is late'}"
+            if kind in failed and failed[kind].code == Code.BACKUP_UNREADABLE:
+                title = f"The backup of volume {volume.spec.name} is unreadable"
             stack = volume.spec.labels.get(STACK_LABEL, "")
             yield Problem(
                 f"volume/{volume.id}/{kind}",

@@ -132,4 +132,7 @@ def _volume(volume: Volume, shift: _Shift) -> Volume:
         copies=tuple(replace(copy, at=shift(copy.at)) for copy in volume.copies),
         started_from=shift(volume.started_from),
         backups=backups,
+        verification=replace(
+            volume.verification, at=shift(volume.verification.at), tried=shift(volume.verification.tried)
+        ),
     )

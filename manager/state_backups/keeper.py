@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 import shutil
 from collections.abc import Mapping, Sequence
@@ -15,15 +16,18 @@ from manager.keys.sealer import Sealer
 from manager.state_backups import destination, files
 from manager.store import Batch, Compacted, Put, Records, backup
 from manager.store.etcd import EtcdStore
+from pyswarm.api import StateBackup
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.host import durable, full_disk, manager_findings
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.host.restic import Repository
+from pyswarm.images.access import without_password
 from pyswarm.objects import Channel, Cluster, Kind, Secret, Service, StoredChunk
 from pyswarm.specs import BackupSpec
 from pyswarm.status.image_backups import state_tags
+from pyswarm.status.volume_state import BACKUP_GRACE
 from pyswarm.transport.wire import decode
 
 log = logging.getLogger(__name__)
@@ -38,6 +42,8 @@ PRUNE_PERIOD = 86_400.0
 RETRY = 30.0
 SEND_ATTEMPTS = 2
 """Consecutive failures after which a destination that has worked is reported. A volume's backup may have locked it."""
+LAST_SENT = "last-sent.json"
+"""The file, beside the automatic backups, with the destination and the time of the last successful send."""
 
 
 def needs_backup(batch: Batch) -> bool:
@@ -77,13 +83,34 @@ class BackupKeeper:
         self._created: BackupSpec | None = None
         """The new destination that has received its first backup."""
         self._created_changed = asyncio.Event()
+        self._sent_to, self._sent_at = "", 0.0
+        with suppress(OSError, ValueError, TypeError):
+            self._sent_to, self._sent_at = json.loads((self._directory / LAST_SENT).read_bytes())
+        self._responsible_since = 0.0
+        """When this manager got the destination, or became the leader."""
+        self._send_error = ""
 
     def follow(self, cluster: Cluster) -> None:
         """Use the destination from the cluster's record."""
         target = _destination_of(cluster)
         if target != self._destination:
             self._destination, self._unsent = target, True
-            self._destination_changed.set()
+            self._start_sending()
+
+    def _start_sending(self) -> None:
+        self._responsible_since, self._send_error = self._clock.now(), ""
+        self._destination_changed.set()
+
+    def status(self) -> StateBackup | None:
+        """Report on the destination, if there is one. Only the leader's report is current."""
+        if self._destination is None:
+            return None
+        spec = self._destination.spec
+        to = without_password(spec.to)
+        sent_at = self._sent_at if self._sent_to == to else 0.0
+        allowed = REFRESH_PERIOD + 1.5 * (spec.every or SEND_PERIOD) + BACKUP_GRACE
+        late_at = max(sent_at, self._responsible_since) + allowed
+        return StateBackup(destination=to, sent_at=sent_at, late_at=late_at, error=self._send_error)
 
     async def keep_saving(self) -> None:
         while True:
@@ -158,9 +185,12 @@ class BackupKeeper:
             except (PyswarmError, OSError) as error:
                 self._unsent, pause, attempts_left = True, RETRY, attempts_left - 1
                 if attempts_left <= 0:
+                    self._send_error = (
+                        f"the cluster's state cannot be sent to its backup destination: {error}"
+                    )
                     self._report(
                         "backup-destination",
-                        f"the cluster's state cannot be sent to its backup destination: {error}",
+                        self._send_error,
                         "check the destination, or change it with `pyswarm backup --to`",
                     )
             if await within(pause, self._destination_changed.wait()):
@@ -173,8 +203,12 @@ class BackupKeeper:
         try:
             async with self._sending:
                 await self.send(target)
-        except OSError as error:
-            raise Conflict(f"the cluster's state cannot be backed up: {error}") from None
+        except (PyswarmError, OSError) as error:
+            self._unsent = True
+            self._destination_changed.set()  # `keep_sending` retries, and reports the failure
+            if isinstance(error, OSError):
+                raise Conflict(f"the cluster's state cannot be backed up: {error}") from None
+            raise
 
     async def _is_leader(self) -> bool:
         if (leader := await self._store.leader()) is None:
@@ -196,6 +230,7 @@ class BackupKeeper:
         finally:
             key.unlink(missing_ok=True)
             await asyncio.to_thread(shutil.rmtree, staging, ignore_errors=True)
+        await self._note_sent(target.spec.to)
         if target.is_new:
             self._created = target.spec
             self._created_changed.set()
@@ -203,9 +238,16 @@ class BackupKeeper:
             await destination.prune(repository, target.spec.keep)
             self._prune_at = self._clock.monotonic() + PRUNE_PERIOD
 
+    async def _note_sent(self, to: str) -> None:
+        self._sent_to, self._sent_at, self._send_error = without_password(to), self._clock.now(), ""
+        record = json.dumps([self._sent_to, self._sent_at]).encode()
+        with suppress(OSError):  # the backup has arrived, even if this disk is full
+            await asyncio.to_thread(durable.write, self._directory / LAST_SENT, record)
+
     async def keep_recording(self, records: Records) -> None:
         """Record when a new repository exists, so that no manager creates it again. This runs on the leader, which
         alone may write `records`."""
+        self._start_sending()  # a new leader does not know when its predecessor last sent the state
         while True:
             await self._created_changed.wait()
             self._created_changed.clear()

@@ -14,7 +14,7 @@ from node_agent.volumes.blocks import FICLONE
 from node_agent.volumes.programs import shell
 from node_agent.volumes.trash import Trash
 from pyswarm.docker.human import decimal_size
-from pyswarm.errors import Invalid
+from pyswarm.errors import NoSpace
 
 RESERVE_SHARE = 0.05
 MAX_RESERVE = 1 << 30
@@ -28,11 +28,11 @@ def reserve(directory: Path) -> int:
 
 
 def require_space(directory: Path, need: int, purpose: str) -> None:
-    """Raise Invalid unless `need` bytes can be written without using the free space that is reserved for services."""
+    """Raise NoSpace unless `need` bytes can be written without using the free space that is reserved for services."""
     disk = os.statvfs(directory)
     free, reserved = disk.f_bavail * disk.f_frsize, reserve(directory)
     if need > free - reserved:
-        raise Invalid(
+        raise NoSpace(
             f"No space left for {purpose}: {decimal_size(need)} needed, {decimal_size(free)} free, "
             f"{decimal_size(reserved)} of that reserved for services"
         )
@@ -41,7 +41,7 @@ def require_space(directory: Path, need: int, purpose: str) -> None:
 async def make_space(directory: Path, need: int, purpose: str, trash: Trash | None) -> None:
     """Make sure that `need` bytes can be written, deleting volumes from the trash if that frees enough space.
 
-    Raises Invalid otherwise.
+    Raises NoSpace otherwise.
     """
     disk = await in_thread(os.statvfs, directory)
     short = need + await in_thread(reserve, directory) - disk.f_bavail * disk.f_frsize

@@ -333,6 +333,20 @@ class EventMessage(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class StateBackup(Message):
+    """The leader's report on sending the cluster's state to its destination. It is not stored in the state, because
+    each change of it would need another backup."""
+
+    destination: str
+    """The repository, without any password in its URL."""
+    sent_at: float = 0.0
+    """When this manager last sent the state there; 0 if it never has."""
+    late_at: float = 0.0
+    """When the next backup is overdue."""
+    error: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class InfoResponse(Message):
     """Describes the responding manager, with counts of the cluster's objects."""
 
@@ -354,3 +368,5 @@ class InfoResponse(Message):
     run_dir: str = ""
     user: User | None = None
     """The calling user; None for an administrator without a user record."""
+    state_backup: StateBackup | None = None
+    """None without a backup destination, or from a leader before 0.5.0."""

@@ -81,10 +81,10 @@ def _is_server(url: str) -> bool:
 
 
 def without_password(url: str) -> str:
-    """Return a proxy's URL with its password hidden, for display."""
+    """Return a URL with its password hidden, for display."""
     scheme, _, rest = url.partition("://")
-    login, at, host = rest.rpartition("@")
-    return f"{scheme}://{login.partition(':')[0]}:***@{host}" if at else url
+    login, _, host = rest.rpartition("@")
+    return f"{scheme}://{login.partition(':')[0]}:***@{host}" if ":" in login else url
 
 
 def certificate_directory(host: str) -> Path | None:

@@ -87,6 +87,18 @@ class VolumeBackups(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Verification(Message):
+    """The outcome of restoring a volume's newest backup as a test, on a schedule or on request."""
+
+    at: float = 0.0
+    """When a backup was last found intact."""
+    tried: float = 0.0
+    """When the last attempt ended, whatever its outcome."""
+    reason: Reason | None = None
+    """Why the last verification failed."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RemovedNode(Message):
     """A node that stored a volume's data and has since been removed from the cluster. The volume's record keeps these
     details about it."""
@@ -138,6 +150,7 @@ class Volume(Message):
     removed_home: RemovedNode | None = None
     """Details of the node that held the volume's data (its home node), recorded when that node was removed from the
     cluster. They are out of date once the field `node_id` names a different node."""
+    verification: Verification = field(default_factory=Verification)
 
 
 SLOT_OF_LABEL = "pyswarm.slot-of"

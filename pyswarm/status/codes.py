@@ -143,6 +143,8 @@ class Code(StrEnum):
     FAILOVER_BLOCKED = auto()
     BACKUP_FAILED = auto()
     PRUNE_FAILED = auto()
+    BACKUP_UNREADABLE = auto()
+    BACKUP_UNVERIFIED = auto()
     PROTECTION_LATE = auto()
     VOLUME_UNPROTECTED = auto()
     MOVE_FAILED = auto()

@@ -442,7 +442,14 @@ def domain(found: Domain, cluster: Cluster) -> Answer:
 
 
 _FAILURE_INTRO: Mapping[str, str] = dict.fromkeys(
-    (Code.FAILOVER_BLOCKED, Code.VOLUME_UNPROTECTED, Code.PRUNE_FAILED), "The volume needs attention"
+    (
+        Code.FAILOVER_BLOCKED,
+        Code.VOLUME_UNPROTECTED,
+        Code.PRUNE_FAILED,
+        Code.BACKUP_UNREADABLE,
+        Code.BACKUP_UNVERIFIED,
+    ),
+    "The volume needs attention",
 )
 
 
@@ -467,10 +474,13 @@ def volume(found: Volume, cluster: Cluster) -> Answer:
     for kind, when in (("copy", copied_at(found)), ("backup", found.backups.at)):
         if when and not (kind == "copy" and home_lost):
             sentences.append(f"Its newest {kind} is from {cluster.ago(when)}.")
+    if found.verification.at and "verification" not in failed:
+        sentences.append(f"A backup was last verified {cluster.ago(found.verification.at)}.")
     data = tuple(_failover(found, cluster))
     sentences += [*_freeze_cost(found, cluster), *data]
     retry = {
         "backup": f"To try again, run `pyswarm volume backup {name}`.",
+        "verification": f"Fix the cause, then run `pyswarm volume backup {name}` and `pyswarm volume verify {name}`.",
         "copy": "The copy is retried automatically. Check the nodes with `pyswarm doctor --all`.",
     }
     retried = [

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from pyswarm.objects import Node, Reason, Volume
+from pyswarm.objects import Cluster, Node, Reason, Volume
 from pyswarm.specs import COPY_EVERY
+from pyswarm.status.backups import backup_settings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure, copy_failure, reason
 
@@ -18,11 +19,22 @@ COPY_GRACE, BACKUP_GRACE = 60.0, 600.0
 backup after one and a half backup intervals plus `BACKUP_GRACE`."""
 
 
+def with_settings(volume: Volume, cluster: Cluster | None) -> Volume:
+    """Return the volume as if the backup settings that it gets from the cluster were its own. The other functions here
+    expect that. The result is for display, and must not be stored."""
+    if cluster is None or (settings := backup_settings(volume, cluster.spec)) is volume.spec.backup:
+        return volume
+    # The first backup is not late before the cluster has had its settings for long enough.
+    meta = replace(volume.meta, updated_at=max(volume.meta.updated_at, cluster.meta.updated_at))
+    return replace(volume, meta=meta, spec=replace(volume.spec, backup=settings))
+
+
 def failures(volume: Volume) -> Mapping[str, Reason]:
-    """Return why the volume's last backup and last replication failed, under the keys `backup` and `copy`. A key is
-    present only if the volume's spec enables that operation and it has failed."""
+    """Return why the volume's last backup, verification and replication failed, under the keys `backup`,
+    `verification` and `copy`. A key is present only if the volume's spec enables that operation and it has failed."""
     found = {
         "backup": backup_failure(volume.backups) if volume.spec.backup is not None else None,
+        "verification": volume.verification.reason if volume.spec.backup is not None else None,
         "copy": copy_failure(volume) if volume.spec.copies > 1 else None,
     }
     if volume.scattered and not volume.node_id:
@@ -64,8 +76,7 @@ def lacks_reflinks(node: Node) -> bool:
 
 
 def failing(volume: Volume) -> Mapping[str, str]:
-    """Return the error texts of the volume's last backup and last replication, under the keys `backup` and `copy`. A
-    key is present only if that operation failed (see `failures`)."""
+    """Return the error texts of the volume's failed operations, under the keys of `failures`."""
     return {kind: why.text for kind, why in failures(volume).items()}
 
 

@@ -220,6 +220,8 @@ TEXT: dict[str, Template] = {
     Code.FAILOVER_BLOCKED: "failover cannot take effect: {detail}",
     Code.BACKUP_FAILED: "{detail}",
     Code.PRUNE_FAILED: "the backup was made, but old backups were not removed: {detail}",
+    Code.BACKUP_UNREADABLE: "its backup cannot be restored: {detail}",
+    Code.BACKUP_UNVERIFIED: "its backup could not be verified: {detail}",
     Code.PROTECTION_LATE: "its {kind} is overdue",
     Code.VOLUME_UNPROTECTED: "each node has its own volume of this name, so none of them is replicated or backed up",
     Code.MOVE_FAILED: "volume {volume}: {detail}",

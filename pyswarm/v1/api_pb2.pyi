@@ -339,8 +339,20 @@ class EventMessage(_message.Message):
     stack: str
     def __init__(self, action: _Optional[str] = ..., time: _Optional[float] = ..., revision: _Optional[int] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., object: _Optional[_Union[ObjectBox, _Mapping]] = ..., by: _Optional[str] = ..., found: _Optional[_Union[ListResponse, _Mapping]] = ..., abridged: _Optional[bool] = ..., stack: _Optional[str] = ...) -> None: ...
 
+class StateBackup(_message.Message):
+    __slots__ = ("destination", "sent_at", "late_at", "error")
+    DESTINATION_FIELD_NUMBER: _ClassVar[int]
+    SENT_AT_FIELD_NUMBER: _ClassVar[int]
+    LATE_AT_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    destination: str
+    sent_at: float
+    late_at: float
+    error: str
+    def __init__(self, destination: _Optional[str] = ..., sent_at: _Optional[float] = ..., late_at: _Optional[float] = ..., error: _Optional[str] = ...) -> None: ...
+
 class InfoResponse(_message.Message):
-    __slots__ = ("cluster", "node_id", "node_addr", "is_leader", "version", "raft_version", "managers", "nodes", "services", "tasks_running", "tasks_paused", "tasks", "manager_addresses", "state_dir", "run_dir", "user")
+    __slots__ = ("cluster", "node_id", "node_addr", "is_leader", "version", "raft_version", "managers", "nodes", "services", "tasks_running", "tasks_paused", "tasks", "manager_addresses", "state_dir", "run_dir", "user", "state_backup")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ADDR_FIELD_NUMBER: _ClassVar[int]
@@ -357,6 +369,7 @@ class InfoResponse(_message.Message):
     STATE_DIR_FIELD_NUMBER: _ClassVar[int]
     RUN_DIR_FIELD_NUMBER: _ClassVar[int]
     USER_FIELD_NUMBER: _ClassVar[int]
+    STATE_BACKUP_FIELD_NUMBER: _ClassVar[int]
     cluster: _objects_pb2.Cluster
     node_id: str
     node_addr: str
@@ -373,7 +386,8 @@ class InfoResponse(_message.Message):
     state_dir: str
     run_dir: str
     user: _objects_pb2.User
-    def __init__(self, cluster: _Optional[_Union[_objects_pb2.Cluster, _Mapping]] = ..., node_id: _Optional[str] = ..., node_addr: _Optional[str] = ..., is_leader: _Optional[bool] = ..., version: _Optional[str] = ..., raft_version: _Optional[str] = ..., managers: _Optional[int] = ..., nodes: _Optional[int] = ..., services: _Optional[int] = ..., tasks_running: _Optional[int] = ..., tasks_paused: _Optional[int] = ..., tasks: _Optional[int] = ..., manager_addresses: _Optional[_Iterable[str]] = ..., state_dir: _Optional[str] = ..., run_dir: _Optional[str] = ..., user: _Optional[_Union[_objects_pb2.User, _Mapping]] = ...) -> None: ...
+    state_backup: StateBackup
+    def __init__(self, cluster: _Optional[_Union[_objects_pb2.Cluster, _Mapping]] = ..., node_id: _Optional[str] = ..., node_addr: _Optional[str] = ..., is_leader: _Optional[bool] = ..., version: _Optional[str] = ..., raft_version: _Optional[str] = ..., managers: _Optional[int] = ..., nodes: _Optional[int] = ..., services: _Optional[int] = ..., tasks_running: _Optional[int] = ..., tasks_paused: _Optional[int] = ..., tasks: _Optional[int] = ..., manager_addresses: _Optional[_Iterable[str]] = ..., state_dir: _Optional[str] = ..., run_dir: _Optional[str] = ..., user: _Optional[_Union[_objects_pb2.User, _Mapping]] = ..., state_backup: _Optional[_Union[StateBackup, _Mapping]] = ...) -> None: ...
 
 class SourceFile(_message.Message):
     __slots__ = ("name", "kind", "data", "source")

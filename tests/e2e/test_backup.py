@@ -88,6 +88,9 @@ def test_a_backup_is_restored_on_another_machine(swarm: LabCluster, tmp_path: Pa
     assert swarm.cli("exec", "shop_db.1", "cat", "/settings") == "shipped"
     swarm.cli("exec", "shop_db.1", "sh", "-c", "echo thirty >> /more/rows")
     snapshot = swarm.cli("volume", "backup", "shop_more").split()[1]
+    swarm.cli("volume", "verify", "shop_more")
+    verified = swarm.cli("backup", "--status", "--format", "{{if .VerifiedAt}}{{.Name}}{{end}}")
+    assert verified.split() == ["shop_more"]
     swarm.cli("exec", "shop_db.1", "rm", "/more/rows")
     # The restore must wait for the stopped task's cleanup, which these files slow down.
     swarm.cli("exec", "shop_db.1", "sh", "-c", "mkdir /cache && cd /cache && seq 30000 | xargs mkdir")

@@ -15,6 +15,7 @@ from manager.control.streams import AgentStreams
 from pyswarm.api import LogMessage
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
+    Cluster,
     Endpoint,
     Meta,
     Service,
@@ -62,6 +63,7 @@ NODE_DOWN = reason(
 
 def objects(now):
     return (
+        Cluster(id="c"),
         *NODES,
         *(Service(id=name, spec=ServiceSpec(name=name, task=SPEC)) for name in ("app", "db", "cache")),
         Service(
@@ -167,6 +169,12 @@ def test_a_moving_volume_shows_its_step_and_elapsed_time(page):
         "moving to borea copying the data while the services run"
     )
     expect(page.locator("elapsed-time")).to_contain_text(" min ")
+
+
+def test_a_volume_without_backups_is_shown_as_not_protected(page):
+    visit(page, "/volumes")
+    expect(page.get_by_role("row").filter(has_text="media")).to_contain_text("not protected")
+    expect(page.get_by_role("region", name="Other backups")).to_contain_text("pyswarm backup --to")
 
 
 def test_a_dialog_stays_open_when_the_request_fails(page):

@@ -1,4 +1,4 @@
-// The Volumes view: each volume's node, size and services.
+// The Volumes view: each volume's node, size, services and backups, and the backups of the state and images.
 
 import { act, fetchJson, posting } from "./api.js";
 import { cluster, nameOf } from "./cluster.js";
@@ -23,13 +23,55 @@ function describeCopy(copy) {
   return copy.use && copy.copied_at ? [`${text} from `, since(copy.copied_at), " ago"] : text;
 }
 
+const PROTECTION_REFRESH = 5; // seconds; a backup can become late, and the state is sent, without an event
+const PROTECTION_TONES = { protected: "good", pending: "busy" };
+
+function describeProtection(entry) {
+  return [
+    h("p", { key: "status" }, badge({ tone: entry.problem ? "bad" : (PROTECTION_TONES[entry.status] ?? ""), label: entry.status })),
+    entry.backed_up_at > 0 && h("p", { key: "backup", class: "muted" }, "backed up ", since(entry.backed_up_at), " ago"),
+    entry.backed_up_at > 0 && entry.kind === "volume" && h("p", { key: "verified", class: "muted" }, entry.verified_at ? ["verified ", since(entry.verified_at), " ago"] : "never verified"),
+    entry.detail && h("p", { key: "detail", class: `small break ${entry.problem ? "bad-text" : "muted"}` }, entry.detail),
+  ];
+}
+
+function otherBackups(entries) {
+  const rows = entries.map((entry) =>
+    h(
+      "tr",
+      { key: `${entry.kind}/${entry.name}` },
+      h("td", { class: "strong break", title: entry.name }, entry.kind === "state" ? "The cluster's state" : `Image ${entry.name.replace(/@sha256:(.{12}).*/, "@$1")}`),
+      h("td", { "data-label": "Destination", class: "break" }, entry.destination || (entry.remedy && h("span", { class: "muted" }, "Set one with ", h("code", {}, "pyswarm backup --to")))),
+      h("td", { "data-label": "Backup" }, h("div", {}, describeProtection(entry))),
+    ),
+  );
+  const head = h("tr", {}, ["State and images", "Destination", "Backup"].map((each) => h("th", { scope: "col" }, each)));
+  return h("section", { class: "card", "aria-label": "Other backups" }, h("table", { class: "list folds" }, h("thead", {}, head), h("tbody", {}, rows)));
+}
+
 customElements.define(
   "view-volumes",
   class extends View {
-    watches = ["volume", "service", "node", "status"];
+    watches = ["volume", "service", "node", "cluster", "status"];
     ticks = true;
     #copies = null; // the copies that the nodes last reported
     #loadedVersion = "";
+    #protection = [];
+    #protectionVersion = "";
+
+    #loadProtection() {
+      const version = `${cluster.version("volume")} ${cluster.version("cluster")} ${Math.floor(cluster.now() / PROTECTION_REFRESH)}`;
+      if (this.#protectionVersion === version || !cluster.synced) return;
+      this.#protectionVersion = version;
+      const show = (entries) => {
+        this.#protection = entries;
+        this.update();
+      };
+      fetchJson("GET", "/api/volumes/protection").then(
+        (found) => show(found.protection),
+        () => show([]),
+      );
+    }
 
     #loadCopies() {
       const version = `${cluster.version("volume")} ${cluster.all("node").map(stateOfNode)}`;
@@ -46,6 +88,7 @@ customElements.define(
 
     render() {
       this.#loadCopies();
+      this.#loadProtection();
       const [name] = this.route.parts;
       title(name ?? "Volumes");
       const volumes = cluster.all("volume").filter((each) => name === undefined || each.spec.name === name);
@@ -53,29 +96,34 @@ customElements.define(
       return [
         h("div", { class: "row title" }, h("h1", { class: "grow" }, name ?? "Volumes"), name !== undefined && h("a", { class: "button quiet", href: "/volumes" }, "All volumes")),
         volumes.length === 0 && cluster.synced && empty("There are no volumes."),
-        volumes.length > 0 &&
-          h(
-            "section",
-            { class: "card", "aria-label": "Volumes" },
-            h(
-              "table",
-              { class: "list folds" },
-              h("thead", {}, h("tr", {}, ["Volume", "Data", "Used by", "Last written"].map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
-              h("tbody", {}, volumes.map((volume) => this.#row(volume))),
-            ),
-          ),
+        h("div", { class: "stack" }, volumes.length > 0 && this.#table(volumes), name === undefined && this.#protection.length > 0 && otherBackups(this.#protection.filter((entry) => entry.kind !== "volume"))),
       ];
+    }
+
+    #table(volumes) {
+      return h(
+        "section",
+        { class: "card", "aria-label": "Volumes" },
+        h(
+          "table",
+          { class: "list folds" },
+          h("thead", {}, h("tr", {}, ["Volume", "Data", "Backup", "Used by", "Last written"].map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
+          h("tbody", {}, volumes.map((volume) => this.#row(volume))),
+        ),
+      );
     }
 
     #row(volume) {
       const copies = (this.#copies ?? []).filter((each) => each.volume === volume.spec.name);
       const last = copies.reduce((a, b) => (b.written_at > (a?.written_at ?? 0) ? b : a), null);
       const stack = stackOf(volume);
+      const protection = this.#protection.find((entry) => entry.kind === "volume" && entry.name === volume.spec.name);
       return h(
         "tr",
         { key: volume.id },
         h("td", {}, h("a", { class: "strong break", href: linkTo.volume(volume) }, volume.spec.name), stack && h("p", { class: "small" }, h("a", { href: linkTo.stack(stack) }, stack))),
-        h("td", { "data-label": "Data" }, h("div", {}, this.#location(volume, copies))),
+        h("td", { "data-label": "Data" }, h("div", {}, this.#location(volume, copies, protection))),
+        h("td", { "data-label": "Backup" }, h("div", {}, protection && describeProtection(protection))),
         h("td", { "data-label": "Used by" }, h("div", {}, servicesUsing(volume).map((service) => h("p", { key: service.id }, h("a", { href: linkTo.service(service) }, service.spec.name))))),
         h("td", { "data-label": "Last written", class: "muted" }, last?.open ? `by ${last.writer} (running)` : last?.written_at ? h("span", {}, since(last.written_at), ` ago by ${last.writer}`) : ""),
         h(
@@ -92,7 +140,7 @@ customElements.define(
       );
     }
 
-    #location(volume, copies) {
+    #location(volume, copies, protection) {
       const rows = copies.map((copy) => h("p", { key: copy.node }, nodeLink(copy.node), " ", h("span", { class: "muted" }, describeCopy(copy))));
       if (rows.length === 0) rows.push(volume.node_id ? h("p", {}, nodeLink(volume.node_id), this.#copies === null ? h("span", { class: "muted" }, " …") : "") : h("p", { class: "muted" }, "not on any node yet"));
       const { progress, problem } = cluster.status("volume", volume.id);
@@ -101,9 +149,9 @@ customElements.define(
         rows.push(h("p", { key: "move" }, badge({ tone: volume.move.error ? "bad" : "busy", label }), ` ${progress?.step ?? ""} `, elapsed(volume.move.since)));
       }
       if (volume.trouble) rows.push(h("p", { key: "error", class: "bad-text small" }, volume.trouble));
-      if (volume.backups?.at) rows.push(h("p", { key: "backup", class: "muted" }, "backed up ", since(volume.backups.at), " ago"));
       if (volume.started_from) rows.push(h("p", { key: "failover", class: "muted" }, `failed over to a copy from ${new Date(volume.started_from * 1000).toLocaleString()}`));
-      if (problem) rows.push(h("p", { key: "failing", class: "bad-text small" }, problem.lines[0]));
+      const inBackupColumn = protection?.problem && problem?.lines[0].includes(protection.detail);
+      if (problem && !inBackupColumn) rows.push(h("p", { key: "failing", class: "bad-text small" }, problem.lines[0]));
       const lost = homeIsLost(volume) && !volume.move;
       rows.push(h("div", { key: "fixes", class: "row fixes" }, fixButtons(lost ? [["fail_over", volume.id], ["restore_volume", volume.id]] : problem?.fixes)));
       return rows;

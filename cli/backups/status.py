@@ -1,0 +1,111 @@
+"""Formats the protection of the state, volumes and images for `backup --status` and `doctor`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import click
+
+from cli.app import current_app
+from cli.output.table import Layout, formatted, row
+from cli.output.wrap import paragraph
+from pyswarm.clock import rfc3339
+from pyswarm.docker import human
+from pyswarm.objects import Finding
+from pyswarm.remote.protection import fetch_protection
+from pyswarm.status.protection import Protection, Status
+
+LAYOUT = Layout(
+    columns=("Kind", "Name", "Status", "BackedUp", "Verified"),
+    others=("BackedUpAt", "VerifiedAt", "Destination", "Detail", "Problem"),
+)
+MAX_NAMED = 10
+
+
+def table(entries: Sequence[Protection], now: float, format: str = "") -> str:
+    def age(time: float) -> str:
+        return human.ago(time, now) if time else "-"
+
+    def timestamp(time: float) -> str:
+        return f"{rfc3339(time)[:19]}Z" if time else ""
+
+    rows = [
+        row(
+            Kind=entry.kind,
+            Name=entry.name if format else _short_name(entry),
+            Status=entry.status.value,
+            BackedUp=age(entry.backed_up_at),
+            BackedUpAt=timestamp(entry.backed_up_at),
+            Verified=age(entry.verified_at),
+            VerifiedAt=timestamp(entry.verified_at),
+            Destination=entry.destination,
+            Detail=entry.detail,
+            Problem=entry.is_problem,
+        )
+        for entry in entries
+    ]
+    return formatted(rows, LAYOUT, format)
+
+
+def show(format: str) -> int:
+    """Run `backup --status`. Returns the exit code, which is 1 if a backup is late, failed or unreadable."""
+    app = current_app()
+    entries = app.run(lambda client: fetch_protection(client, app.now()))
+    if format in ("", "table"):
+        click.echo("\n".join(_report(entries, app.now())))
+    else:
+        click.echo(table(entries, app.now(), format), nl=False)
+    return int(any(entry.is_problem for entry in entries))
+
+
+def _report(entries: Sequence[Protection], now: float) -> Iterator[str]:
+    """Yield the table, the destination, and each cause and remedy."""
+    yield table(entries, now)
+    yield from (
+        f"Destination: {entry.destination}"
+        for entry in entries
+        if entry.kind == "state" and entry.destination
+    )
+    for entry in entries:
+        if entry.detail:
+            yield paragraph(_cause(entry), "", "  ")
+        if entry.is_problem and entry.remedy:
+            yield paragraph(entry.remedy, "  > ", "    ")
+    yield from _advice(entries)
+
+
+def overview(entries: Sequence[Protection], now: float) -> Iterator[str]:
+    """Yield the notes of `doctor`: the table, or only a reminder if the cluster has no backup settings."""
+    if any(entry.destination for entry in entries):
+        yield table(entries, now).rstrip("\n")
+    else:
+        names = [e.name for e in entries if e.kind == "volume" and e.status == Status.UNPROTECTED]
+        more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
+        volumes = f", nor are these volumes: {', '.join(names[:MAX_NAMED])}{more}" if names else ""
+        yield paragraph(
+            f"Note: the cluster's state is not protected by a backup destination{volumes}.", "", ""
+        )
+    yield from _advice(entries)
+
+
+def findings(entries: Sequence[Protection]) -> Sequence[Finding]:
+    return [
+        Finding(check=f"{entry.kind} {_short_name(entry)}", text=entry.detail, remedy=entry.remedy)
+        for entry in entries
+        if entry.is_problem
+    ]
+
+
+def _advice(entries: Sequence[Protection]) -> Iterator[str]:
+    for remedy in dict.fromkeys(entry.remedy for entry in entries if entry.remedy and not entry.is_problem):
+        yield paragraph(f"{remedy}.", "", "")
+
+
+def _cause(entry: Protection) -> str:
+    return f"{entry.kind} {_short_name(entry)}: {entry.detail}"
+
+
+def _short_name(entry: Protection) -> str:
+    """Return the name, with an image's digest shortened."""
+    name, marker, digest = entry.name.partition("@sha256:")
+    return f"{name}@{digest[:12]}" if marker else name

@@ -1,0 +1,146 @@
+"""Computes how well the cluster's state, each volume and each image is backed up. Does no I/O.
+
+`pyswarm backup --status`, `doctor` and the web UI all show this result."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from typing import Literal
+
+from pyswarm.api import StateBackup
+from pyswarm.docker.human import natural
+from pyswarm.images.access import without_password
+from pyswarm.objects import Cluster, Service, Volume
+from pyswarm.specs import BackupSpec
+from pyswarm.status.backups import Exclusion, data_settings, exclusion
+from pyswarm.status.codes import Code
+from pyswarm.status.image_backups import pending_images
+from pyswarm.status.volume_state import failures, late, with_settings
+
+
+class Status(StrEnum):
+    PROTECTED = "protected"
+    PENDING = "pending"
+    """The first backup to the destination is still to come."""
+    ON_REQUEST = "on request"
+    """A backup exists, but no schedule."""
+    IN_REGISTRY = "in a registry"
+    LATE = "late"
+    FAILED = "failed"
+    UNREADABLE = "unreadable"
+    UNVERIFIED = "unverified"
+    """The verification could not run, for example for lack of disk space."""
+    OPTED_OUT = "opted out"
+    UNPROTECTED = "not protected"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Protection:
+    kind: Literal["state", "volume", "image"]
+    name: str
+    status: Status
+    destination: str = ""
+    """The restic repository, without any password in its URL."""
+    backed_up_at: float = 0.0
+    verified_at: float = 0.0
+    detail: str = ""
+    remedy: str = ""
+
+    @property
+    def is_problem(self) -> bool:
+        """Whether the backups that a user has set up do not work."""
+        return self.status in (Status.LATE, Status.FAILED, Status.UNREADABLE, Status.UNVERIFIED)
+
+
+_SET_UP = "`pyswarm backup --to DESTINATION` backs up the state, all volumes and the built images"
+_EXCLUDED: Mapping[Exclusion, str] = {
+    "per-node": "each node has its own data",
+    "external": "its driver options name a type or device",
+    "kept": "it holds the replaced data of another volume",
+}
+
+
+def protection(
+    cluster: Cluster,
+    state: StateBackup | None,
+    volumes: Iterable[Volume],
+    services: Iterable[Service],
+    now: float,
+) -> Sequence[Protection]:
+    """Return the protection of the state, then of the volumes, then of the images. `state` is the leader's report."""
+    if cluster.spec.backup is None and state is not None:  # clients do not get settings with a password
+        backup = BackupSpec(to=state.destination, secret="")
+        cluster = replace(cluster, spec=replace(cluster.spec, backup=backup))
+    by_name = sorted(volumes, key=lambda volume: natural(volume.spec.name))
+    return (
+        _of_state(cluster, state, now),
+        *(_of_volume(with_settings(volume, cluster), now) for volume in by_name),
+        *_of_images(cluster, services),
+    )
+
+
+def _of_state(cluster: Cluster, state: StateBackup | None, now: float) -> Protection:
+    settings = cluster.spec.backup
+    result = Protection(kind="state", name="cluster", status=Status.PENDING)
+    if settings is None or not settings.to:
+        return replace(result, status=Status.UNPROTECTED, remedy=_SET_UP)
+    result = replace(result, destination=without_password(settings.to))
+    if state is None:
+        return replace(result, detail="the leader has not reported on it")
+    result = replace(result, backed_up_at=state.sent_at)
+    remedy = "check the destination, then run `pyswarm backup --now`"
+    if state.error:
+        return replace(result, status=Status.FAILED, detail=state.error, remedy=remedy)
+    if now > state.late_at:
+        return replace(result, status=Status.LATE, detail="its backup is overdue", remedy=remedy)
+    return replace(result, status=Status.PROTECTED) if state.sent_at else result
+
+
+def _of_volume(volume: Volume, now: float) -> Protection:
+    name, settings, backups = volume.spec.name, volume.spec.backup, volume.backups
+    result = Protection(
+        kind="volume",
+        name=name,
+        status=Status.UNPROTECTED,
+        backed_up_at=backups.at,
+        verified_at=volume.verification.at,
+    )
+    if settings is None:
+        if (excluded := exclusion(volume)) == "opted-out":
+            return replace(result, status=Status.OPTED_OUT)
+        return replace(result, detail=_EXCLUDED[excluded]) if excluded else replace(result, remedy=_SET_UP)
+    result, failed = replace(result, destination=without_password(settings.to)), failures(volume)
+    retry = f"fix the cause, then run `pyswarm volume backup {name}`"
+    if why := failed.get("backup"):
+        return replace(result, status=Status.FAILED, detail=why.text, remedy=retry)
+    if why := failed.get("verification"):
+        status = Status.UNREADABLE if why.code == Code.BACKUP_UNREADABLE else Status.UNVERIFIED
+        return replace(
+            result, status=status, detail=why.text, remedy=f"{retry} and `pyswarm volume verify {name}`"
+        )
+    if why := late(volume, now).get("backup"):
+        return replace(result, status=Status.LATE, detail=why.text, remedy=f"see `pyswarm why {name}`")
+    if backups.at and without_password(backups.destination) in ("", result.destination):
+        return replace(result, status=Status.PROTECTED if settings.every else Status.ON_REQUEST)
+    if not settings.every:
+        return replace(result, detail="its backup settings have no `every`")
+    return replace(result, status=Status.PENDING, detail="" if volume.node_id else "it has no data yet")
+
+
+def _of_images(cluster: Cluster, services: Iterable[Service]) -> Iterator[Protection]:
+    if (settings := data_settings(cluster.spec)) is None:
+        return
+    blank = Protection(
+        kind="image", name="", status=Status.PENDING, destination=without_password(settings.to)
+    )
+    for image in cluster.image_backups:
+        result = replace(blank, name=image.reference, backed_up_at=image.at)
+        if image.reason is not None:
+            yield replace(result, status=Status.FAILED, detail=image.reason.text)
+        elif image.in_registry:
+            yield replace(result, status=Status.IN_REGISTRY, destination="")
+        else:
+            yield replace(result, status=Status.PROTECTED)
+    yield from (replace(blank, name=reference) for reference in pending_images(cluster, services))

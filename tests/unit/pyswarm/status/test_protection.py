@@ -1,0 +1,120 @@
+"""The status of the backups, and how `backup --status`, `doctor`, `why` and notifications show it."""
+
+import json
+import time
+from dataclasses import replace
+
+import pytest
+
+from manager.notifications import problems
+from pyswarm.api import StateBackup
+from pyswarm.objects import Cluster, ImageBackup, Meta, Service, Verification, Volume, VolumeBackups
+from pyswarm.specs import (
+    BackupSpec,
+    ClusterSpec,
+    ContainerSpec,
+    DataBackupSpec,
+    ServiceSpec,
+    TaskSpec,
+    VolumeSpec,
+)
+from pyswarm.status.codes import Code
+from pyswarm.status.protection import protection
+from pyswarm.status.reasons import reason
+from tests.unit.cli_manager import CliManager
+
+NOW, DAY = time.time(), 86_400.0
+OLD = Meta(updated_at=NOW - 9 * DAY)
+STATE_ONLY = Cluster(id="c", meta=OLD, spec=ClusterSpec(backup=BackupSpec(to="/b", secret="s")))
+ALL = replace(STATE_ONLY, spec=replace(STATE_ONLY.spec, data_backup=DataBackupSpec(every=DAY)))
+DONE = VolumeBackups(at=NOW - 7300, snapshot="1", destination="/b/volumes")
+DATA = Volume(id="v", meta=OLD, spec=VolumeSpec(name="data"), node_id="n1", backups=DONE)
+NEVER = replace(DATA, backups=VolumeBackups())
+LATE = replace(DATA, backups=replace(DONE, at=NOW - 2 * DAY))
+FAILED = replace(DATA, backups=replace(DONE, trouble="full"))
+UNREADABLE = replace(DATA, verification=Verification(reason=reason(Code.BACKUP_UNREADABLE, detail="bad")))
+UNSCHEDULED = VolumeSpec(name="data", backup=BackupSpec(to="/b/volumes", secret="s"))
+
+
+@pytest.mark.parametrize(
+    ("cluster", "volume", "status"),
+    [
+        (ALL, DATA, "protected"),
+        (STATE_ONLY, DATA, "not protected"),
+        (STATE_ONLY, UNREADABLE, "not protected"),
+        (ALL, replace(DATA, spec=VolumeSpec(labels={"pyswarm.backup": "false"})), "opted out"),
+        (ALL, replace(DATA, spec=VolumeSpec(per_node=True)), "not protected"),
+        (ALL, replace(NEVER, node_id=""), "pending"),
+        (replace(ALL, meta=Meta(updated_at=NOW)), NEVER, "pending"),
+        (ALL, replace(DATA, backups=replace(DONE, destination="/former/volumes")), "pending"),
+        (ALL, NEVER, "late"),
+        (ALL, LATE, "late"),
+        (ALL, FAILED, "failed"),
+        (ALL, UNREADABLE, "unreadable"),
+        (ALL, replace(DATA, verification=Verification(reason=reason(Code.BACKUP_UNVERIFIED))), "unverified"),
+        (ALL, replace(LATE, spec=UNSCHEDULED), "on request"),
+        (ALL, replace(NEVER, spec=UNSCHEDULED), "not protected"),
+    ],
+)
+def test_the_status_of_a_volume(cluster, volume, status):
+    assert protection(cluster, None, [volume], (), NOW)[1].status == status
+
+
+@pytest.mark.parametrize(
+    ("report", "status"),
+    [
+        ({"late_at": NOW + 1}, "pending"),
+        ({"late_at": NOW + 1, "sent_at": NOW}, "protected"),
+        ({"late_at": NOW - 1, "sent_at": 1.0}, "late"),
+        ({"late_at": NOW + 1, "sent_at": NOW, "error": "refused"}, "failed"),
+    ],
+)
+def test_the_status_of_the_state(report, status):
+    assert protection(ALL, StateBackup(destination="/b", **report), (), (), NOW)[0].status == status
+
+
+def test_a_destination_that_is_hidden_for_its_password_still_protects():
+    hidden = replace(ALL, spec=replace(ALL.spec, backup=None))
+    volume = replace(DATA, backups=replace(DONE, destination="rest:https://u:pw@h/volumes"))
+    report = StateBackup(destination="rest:https://u:***@h", sent_at=NOW, late_at=NOW)
+    entries = protection(hidden, report, [volume], (), NOW)
+    assert [entry.status for entry in entries] == ["protected"] * 2 and ":pw@" not in str(entries)
+
+
+def test_the_status_of_images():
+    images = (
+        ImageBackup(reference="built", snapshot="1", at=NOW),
+        ImageBackup(reference="lost", reason=reason(Code.BACKUP_FAILED, detail="gone")),
+        ImageBackup(reference="pulled", in_registry=True),
+    )
+    service = Service(id="s", spec=ServiceSpec(name="s", task=TaskSpec(container=ContainerSpec(image="new"))))
+    entries = protection(replace(ALL, image_backups=images), None, (), [service], NOW)[1:]
+    assert [entry.status for entry in entries] == ["protected", "failed", "in a registry", "pending"]
+
+
+def test_a_cluster_without_settings_gets_a_note_and_no_problem(tmp_path):
+    with CliManager(tmp_path, objects=[Cluster(id="c"), NEVER]) as pyswarm:
+        assert "volume data not protected" in " ".join(pyswarm("backup", "--status").stdout.split())
+        assert "nor are these volumes: data." in " ".join(pyswarm("doctor", "--all").stdout.split())
+        assert "--format needs --status" in pyswarm("backup", "--list", "--format", "json", code=None).stderr
+
+
+@pytest.mark.parametrize(
+    ("volume", "status", "title"),
+    [
+        (LATE, "late", "is late"),
+        (FAILED, "failed", "has failed"),
+        (UNREADABLE, "unreadable", "is unreadable"),
+    ],
+)
+def test_a_problem_under_the_clusters_settings_is_shown_and_notified(tmp_path, volume, status, title):
+    with CliManager(tmp_path, objects=[ALL, volume]) as pyswarm:
+        rows = map(json.loads, pyswarm("backup", "--status", "--format", "json", code=1).stdout.splitlines())
+        assert [(row["Status"], row["Problem"]) for row in rows if row["Name"] == "data"] == [(status, True)]
+        for command in (("doctor", "--all"), ("doctor",)):
+            assert "backups: 1 problem\n  - volume data: " in pyswarm(*command, code=1).stdout
+        pyswarm("why", "data", code=1)
+        notices = [
+            each.notice for each in pyswarm.objects(lambda view: problems.find(view, {}, NOW)).values()
+        ]
+        assert [notice.title for notice in notices] == [f"The backup of volume data {title}"]
