@@ -11,6 +11,7 @@ from compose.convert import StackSpecs
 from deployer.anonymous_volumes import with_renewal
 from manager import query
 from manager.changes.data_warnings import data_warnings
+from manager.changes.nodes import volumes_held_by
 from manager.changes.volumes import notes_on_protection, request_backup, with_new_spec
 from manager.dispatcher.records import merged, report
 from manager.orchestrator.volume_replication import replica_shortfall
@@ -407,3 +408,28 @@ def test_a_replica_returns_to_a_volume_that_a_removed_services_task_reports_late
     assert [(task.node_id, mounted(task)) for task in running(stage)] == [
         ("n1", [(record.spec.name, "/data")])
     ]
+
+
+def held_by(stage, node_id):
+    return [volume.name for volume in volumes_held_by(stage.view, node_id).volumes]
+
+
+@pytest.mark.parametrize(
+    ("options", "lines", "needed"), [("", [], True), ("", ["scale db 0"], True), ("mode=global", [], False)]
+)
+def test_a_node_cannot_leave_with_a_replicas_anonymous_volume(stage, options, lines, needed):
+    play(stage, f"create db image=a:1 {options}")
+    task = running(stage)[0]
+    name = write(stage, task)
+    play(stage, *lines)
+    assert held_by(stage, task.node_id) == ([name] if needed else [])
+
+
+def test_a_node_can_leave_with_an_anonymous_volume_that_was_superseded(stage):
+    play(stage, "create db image=a:1")
+    (old,) = running(stage)
+    play(stage, "down n1")
+    (new,) = running(stage)
+    used = write(stage, new)
+    reconnect_after_write(stage, old)
+    assert (held_by(stage, "n1"), held_by(stage, new.node_id)) == ([], [used])
