@@ -8,6 +8,7 @@ from manager.planner import Transaction
 from manager.state import View
 from pyswarm.errors import Conflict
 from pyswarm.objects import Cluster, Object, Volume, VolumeBackups, VolumeMove
+from pyswarm.status.backup_reference import BackupReference
 from pyswarm.status.backup_series import copy_of, descends_from, is_copy, same_writer, taken_over
 from pyswarm.status.backups import backup_settings, in_data_repository
 
@@ -39,6 +40,8 @@ def after_restore(volume: Volume, move: VolumeMove, writer: str, now: float) -> 
 
     A volume keeps its own series. Only a new volume, whose backups are still provisional, becomes a copy."""
     backups, series = volume.backups, series_of(volume)
+    if BackupReference.parse(move.snapshot).volume:  # series are related only within one volume name
+        return replace(backups, provisional_until=0.0)
     is_new = not (backups.series or backups.snapshot) or now < backups.provisional_until
     related = descends_from(series, move.series) or descends_from(move.series, series)
     if is_new and not related and not same_writer(series, move.series):

@@ -138,4 +138,5 @@ class Feature:
     BACKUP_SETUP = Refused("0.5.0", "`backup --to` is refused", UnknownRequest)
     CLUSTER_BACKUPS = _by_version("0.5.0", "`backup --to` is refused")
     IMAGE_BACKUPS = _by_version("0.5.0", "another node backs up its images, or their backup fails")
+    RENAMED_RESTORES = _by_version("0.5.0", "a restore from another volume's backups is refused")
     HELD_REPLICAS = Refused("0.5.0", "`docker stop` of a Compose-style replica is refused", Invalid)

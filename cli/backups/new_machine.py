@@ -32,6 +32,8 @@ class Restore:
     passphrase: str
     destination: Repository | None
     """The repository from which `file` was fetched."""
+    at: int | None
+    """The Unix time after which backups of volumes are ignored."""
     take_over: bool
     lost: tuple[str, ...]
     alive: tuple[str, ...]
@@ -75,7 +77,7 @@ async def _restore_services(
     finally:
         await recovery.activate(client)
     for group in groups:
-        await recovery.fetch(client, plan, group, settings)
+        await recovery.fetch(client, plan, group, settings, request.at)
     for line in recovery.restored_lines(plan, clock.now()):
         click.echo(line)
     if request.take_over:

@@ -16,7 +16,8 @@ from pyswarm.objects import Node, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import arrived
 from pyswarm.specs import ClusterSpec
-from pyswarm.status.backups import LATEST, backup_settings, choose_backup
+from pyswarm.status.backup_reference import BackupReference
+from pyswarm.status.backups import backup_settings, choose_backup
 from pyswarm.status.domains import utc
 
 
@@ -89,10 +90,11 @@ async def activate(client: Client) -> None:
 
 
 async def fetch(
-    client: Client, recovery: VolumeRecovery, group: Sequence[Volume], cluster: ClusterSpec
+    client: Client, recovery: VolumeRecovery, group: Sequence[Volume], cluster: ClusterSpec, at: int | None
 ) -> None:
-    """Restore a group's needed volumes that the backup file did not have to this node, from their repositories."""
-    local = await client.get(Node, "self")
+    """Restore a group's needed volumes that the backup file did not have to this node, from their repositories.
+    Backups after the Unix time `at` are ignored."""
+    local, wanted = await client.get(Node, "self"), BackupReference(at=at)
     backed_up = [volume for volume in group if backup_settings(volume, cluster) is not None]
     missing = [v for v in group if v.spec.name in recovery.needed and v.spec.name not in recovery.restored]
     recovery.lost.update({v.spec.name: "it has no backup" for v in missing if v not in backed_up})
@@ -102,15 +104,16 @@ async def fetch(
     for volumes in [[volume] for volume in restorable] if only else filter(None, [restorable]):
         names = [volume.spec.name for volume in volumes]
         try:
-            await arrived(client, await client.restore(volumes[0], LATEST, local.id, only=only))
+            await arrived(client, await client.restore(volumes[0], str(wanted), local.id, only=only))
         except PyswarmError as error:
-            retry = f"To try again, run `pyswarm volume restore --node {local.id} {names[0]}`"
+            flags = f"--node {local.id}" + ("" if at is None else f" --at {at}")
+            retry = f"To try again, run `pyswarm volume restore {flags} {names[0]}`"
             recovery.lost.update(dict.fromkeys(names, f"{error}. {retry}"))
         else:
-            recovery.restored.update(dict.fromkeys(names, await _backup_time(client, volumes[0])))
+            recovery.restored.update(dict.fromkeys(names, await _backup_time(client, volumes[0], wanted)))
 
 
-async def _backup_time(client: Client, volume: Volume) -> float:
+async def _backup_time(client: Client, volume: Volume, wanted: BackupReference) -> float:
     """Return the time of the backup that was restored, or 0 if the repository does not answer.
 
     Warns of a newer backup, which an earlier recovery that did not take over may have made."""
@@ -119,8 +122,9 @@ async def _backup_time(client: Client, volume: Volume) -> float:
         backups = await node_client.ask(client, ListBackups(name=name))
         # The restored volume may have been backed up already.
         backups = [backup for backup in backups if backup["series"] != volume.backups.series]
-        restored = choose_backup(backups, LATEST, volume.backups.series)
-        if newer := [b for b in backups if b["time"] > restored["time"] and not b["provisional"]]:
+        restored = choose_backup(backups, str(wanted), volume.backups.series)
+        newer = [b for b in backups if b["time"] > restored["time"] and not b["provisional"]]
+        if newer and wanted.at is None:
             warn(
                 f"volume {name} has the data of its latest backup, but another volume of this name made a newer one: "
                 f"`pyswarm volume restore --snapshot {newer[-1]['id'][:8]} {name}` restores that instead"

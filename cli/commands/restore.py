@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import current_app
+from cli.backups.selection import at_option, parse_time
 from cli.commands.backup import PASSPHRASE, read_passphrase
 from cli.lazy import GoCommand
 from cli.parsing.parameters import DURATION
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
     help="File with the content of the destination's secret.",
 )
 @click.option("--snapshot", default="", help="The destination's restic snapshot (default: the newest).")
+@at_option
 @click.option(
     "--force", is_flag=True, help="Replace the state of a manager that is intact, or one of several."
 )
@@ -74,6 +76,7 @@ def restore(
     source: str,
     secret_file: Path | None,
     snapshot: str,
+    at: str | None,
     force: bool,
     take_over: bool,
     lost: tuple[str, ...],
@@ -102,7 +105,9 @@ def restore(
 
     if bool(file) == bool(source) or bool(source) != bool(secret_file) or (snapshot and not source):
         raise click.UsageError("specify either FILE, or --from with --secret-file")
-    app = current_app()
+    if at is not None and not source:
+        raise click.UsageError("--at needs --from, because a file holds only one point in time")
+    app, until = current_app(), None if at is None else parse_time(at)
     if app.host.startswith("ssh://"):
         raise Invalid(
             f"`restore` only restores onto the machine that it runs on: copy {file or secret_file} to the server, "
@@ -113,7 +118,7 @@ def restore(
         assert secret_file is not None
         to = source if ":" in source else str(Path(source).absolute())
         repository = Repository(to=to, secret=secret_file.read_text(errors="replace"))
-        file = _download(repository, snapshot)
+        file = _download(repository, snapshot, until)
     passphrase = _read_or_prompt_passphrase(file, passphrase_file)
     if (app.state_dir / "node.json").exists():
         config = nodeconfig.load(app.state_dir)
@@ -125,6 +130,7 @@ def restore(
         file=file,
         passphrase=passphrase,
         destination=repository,
+        at=until,
         take_over=take_over,
         lost=lost,
         alive=alive,
@@ -150,7 +156,7 @@ def rejoin(remote: str, force: bool) -> None:
     click.echo(f"This node ({config.node_id}) rejoined its swarm.")
 
 
-def _download(repository: Repository, snapshot: str) -> Path:
+def _download(repository: Repository, snapshot: str, at: int | None) -> Path:
     """Fetch a backup from a destination into a directory that lasts until the command ends."""
     import tempfile
 
@@ -158,7 +164,7 @@ def _download(repository: Repository, snapshot: str) -> Path:
 
     scratch = tempfile.TemporaryDirectory(prefix="pyswarm-restore.", dir="/var/tmp")
     directory = Path(click.get_current_context().with_resource(scratch))
-    return asyncio.run(destination.fetch(repository, snapshot, directory))
+    return asyncio.run(destination.fetch(repository, snapshot, directory, at))
 
 
 def _read_or_prompt_passphrase(file: Path, passphrase_file: Path | None) -> str:

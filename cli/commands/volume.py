@@ -23,6 +23,7 @@ from cli.app import (
     warn,
     works_locally,
 )
+from cli.backups.selection import at_option, selected_backup
 from cli.backups.volumes import backed_up
 from cli.commands.completion import complete
 from cli.lazy import Entry, LazyGroup, unsupported_option
@@ -42,8 +43,9 @@ from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
 from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of
 from pyswarm.specs import Driver, VolumeSpec
+from pyswarm.status.backup_reference import LATEST
 from pyswarm.status.backup_series import is_copy, same_writer
-from pyswarm.status.backups import LATEST, choose_backup
+from pyswarm.status.backups import choose_backup
 from pyswarm.status.data_loss import second_writer_warning
 from pyswarm.status.wording import MOVE_STEPS
 
@@ -76,9 +78,13 @@ REPLICA_LAYOUT = LAYOUT.with_columns(*LAYOUT.columns, *REPLICA_COLUMNS)
 @click.group(
     cls=LazyGroup,
     entries={
+        "extract": Entry(
+            "cli.commands.volume_extract:extract",
+            "Copy a file or directory from a volume's backup to this machine",
+        ),
         "trash": Entry(
             "cli.commands.volume_trash:trash", "List the trash of all nodes, or restore a volume from it"
-        )
+        ),
     },
 )
 def volume() -> None:
@@ -377,6 +383,13 @@ async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
 @volume.command()
 @click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
 @click.option("--snapshot", default=LATEST, show_default=True, help="Backup to restore.")
+@at_option
+@click.option(
+    "--from-volume",
+    metavar="VOLUME",
+    shell_complete=complete("volume"),
+    help="Restore this other volume's backup.",
+)
 @click.option(
     "--node",
     default="",
@@ -386,13 +399,27 @@ async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
 @click.option("--only", is_flag=True, help="Do not restore the other volumes of the same services.")
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the restore to finish.")
 @connected
-async def restore(client: Client, ref: str, snapshot: str, node: str, only: bool, detach: bool) -> None:
+async def restore(
+    client: Client,
+    ref: str,
+    snapshot: str,
+    at: str | None,
+    from_volume: str | None,
+    node: str,
+    only: bool,
+    detach: bool,
+) -> None:
     """Restore a backup of a volume, together with the other volumes of its services.
 
     The services keep running until the backups have been fetched, then restart with the restored data. The
     previous content is kept as a separate volume.
+
+    With --from-volume, VOLUME must exist but needs no backups of its own. The other volume is not changed.
     """
-    found = await client.restore(await client.get(Volume, ref), snapshot, node, only=only)
+    if "" in (from_volume, snapshot):
+        raise Invalid("--from-volume and --snapshot cannot be empty")
+    backup = selected_backup(snapshot, at, from_volume or "")
+    found = await client.restore(await client.get(Volume, ref), backup, node, only=only)
     for other in await client.volumes():
         if other.id != found.id and other.move is not None and other.move.group == found.id:
             warn(f"volume {other.spec.name} is also restored, to the same point in time")

@@ -233,6 +233,15 @@ class Access:
         if isinstance(obj, Secret):
             self.authorize_secrets(view, [obj.spec.name])
 
+    def authorize_backups(self, view: View, name: str) -> None:
+        """Raise PermissionDenied unless the user may read the backups of the volume `name`, which need not exist."""
+        volume = view.by_name(Volume, name)
+        if not self.everything and (volume is None or not self.may("operator", stack_of(volume))):
+            raise PermissionDenied(
+                f"{self.name} may not read the backups of volume {name}: this requires the operator role for its "
+                "stack, or the admin role if the cluster has no such volume"
+            )
+
     def authorize_owner(self, obj: Object) -> None:
         """Raise PermissionDenied unless the user may change the object."""
         if self.grants is None:

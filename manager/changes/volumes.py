@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from manager import query, replica_volumes
 from manager.backup_series import destination_of, take_over_volume
+from manager.changes.restore_sources import source_named, sources
 from manager.orchestrator.volume_migration import move_group, stranded_service, users, with_new_move
 from manager.orchestrator.volume_replication import (
     consistency_group,
@@ -27,10 +28,12 @@ from manager.scheduler.volume_affinity import (
 from manager.state import View
 from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL, inherited_at
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
+from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Volume, VolumeMove
 from pyswarm.specs import Mount, VolumeSpec
 from pyswarm.status import reasons
+from pyswarm.status.backup_reference import BackupReference
 from pyswarm.status.backup_series import is_copy
 from pyswarm.status.backups import exclusion
 from pyswarm.status.codes import Code
@@ -139,19 +142,22 @@ def request_backup(
 def restore_volume(
     tx: Transaction, volume: Volume, snapshot: str, node: str, *, only: bool = False
 ) -> Volume:
-    """Start restoring a volume from a backup. Tasks keep running until the backup has been downloaded.
+    """Start restoring a volume from `snapshot`, a `BackupReference`. Tasks keep running until it is downloaded.
 
     Unless `only` is set, the other volumes of the same services are restored to the same point in time. The data is
     restored on `node`. The default is the node that has the volume now, or else any node on which its services can run.
 
     Raises Conflict if the volume has no backup configured, or if there is no suitable node.
     """
-    name = volume.spec.name
-    if not destination_of(tx.view, volume):
-        raise _no_backup(volume)
-    group = (
-        [volume] if only else [v for v in consistency_group(tx.view, volume) if destination_of(tx.view, v)]
-    )
+    name, reference = volume.spec.name, BackupReference.parse(snapshot)
+    if reference.volume == name:
+        reference = replace(reference, volume="")
+    source = source_named(tx.view, volume, reference.volume)
+    if not destination_of(tx.view, source):
+        raise _no_backup(tx.view.get(Volume, source.id) or volume)
+    members = [volume] if only else consistency_group(tx.view, volume)
+    names = sources(tx.view, volume, reference.volume, members)
+    group = [each for each in members if each.id in names]
     if moving := next((each for each in group if each.move is not None and not each.move.snapshot), None):
         raise Conflict(
             f"volume {moving.spec.name} is moving to another node: restore it when the move has finished"
@@ -170,6 +176,8 @@ def restore_volume(
             f"volume {name} cannot be restored on node {hostname}: the node is {reason}; "
             "specify another node with --node"
         )
+    if reference.volume and not supports(to, Feature.RENAMED_RESTORES):
+        raise Conflict(f"node {hostname} cannot restore another volume's backup: run `pyswarm upgrade`")
     # After the loss of all machines no node may fit the services, but restoring the data comes first
     if eligible and to not in eligible:
         raise Conflict(
@@ -180,8 +188,9 @@ def restore_volume(
         raise Conflict(f"volume {name} cannot be restored on node {hostname}: {reason}")
     # A group always fetches first, so that no volume is replaced unless all backups are there.
     phase = "copying" if len(group) > 1 or (in_use and not in_final_sync(volume)) else "stopping"
-    move = VolumeMove(to=to.id, group=volume.id, phase=phase, since=tx.now, snapshot=snapshot)
     for each in group:
+        backup = str(replace(reference, volume=names[each.id]))
+        move = VolumeMove(to=to.id, group=volume.id, phase=phase, since=tx.now, snapshot=backup)
         tx.put(
             replace(
                 each, node_id=each.node_id or to.id, move=move, trouble="", move_reason=None, anywhere=False

@@ -43,6 +43,7 @@ from pyswarm.clock import Clock, encode_id
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Cluster, Config, Kind, Node, Object, Secret, Service, Volume
 from pyswarm.specs import ClusterSpec
+from pyswarm.status.backup_reference import BackupReference
 from pyswarm.status.tasks import last_made
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
@@ -191,6 +192,8 @@ class ObjectService:
                     tx, obj, take_over=request.take_over, new_repository=request.new_repository
                 )
             case Volume() if request.snapshot:
+                if source := BackupReference.parse(request.snapshot).volume:
+                    access.authorize_backups(tx.view, source)
                 return volumes.restore_volume(
                     tx, obj, request.snapshot, request.node or "", only=request.only
                 )

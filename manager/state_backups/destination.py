@@ -14,12 +14,13 @@ from pathlib import Path
 from typing import Any
 
 from manager.state_backups import files
+from pyswarm.clock import rfc3339
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.host import durable
 from pyswarm.host.nodeconfig import SEAL_KEY
 from pyswarm.host.restic import Repository, prepare_repository, run_restic
-from pyswarm.status.backup_series import is_copy, latest_series, own_ids, times_by_series
+from pyswarm.status.backup_series import is_copy, latest_series, own_ids, series_at, times_by_series
 
 _HOST = "--host=pyswarm-state"
 """Separates these snapshots from those of volumes in the same repository. Their first tag is their series."""
@@ -60,12 +61,12 @@ async def prune(repository: Repository, keep: Mapping[str, str]) -> None:
     await _restic(repository, Path("/"), "forget", *chosen, *spans, "--prune")
 
 
-async def fetch(repository: Repository, snapshot: str, target: Path) -> Path:
-    """Download a snapshot, or the newest if it is "", and return its backup file. `target` is an empty directory,
-    which gets the layout of a manager's directory."""
+async def fetch(repository: Repository, snapshot: str, target: Path, at: int | None = None) -> Path:
+    """Download a snapshot and return its backup file. "" selects the newest, up to the Unix time `at` if it is given.
+    `target` is an empty directory, which gets the layout of a manager's directory."""
     if not snapshot:
         output = await _restic(repository, target, "snapshots", "--no-lock", "--json", _HOST)
-        snapshot = _newest(json.loads(output or "[]") or (), repository.to)
+        snapshot = _newest(json.loads(output or "[]") or (), repository.to, at)
     directory = target / files.DIRECTORY.name
     await _restic(repository, target, "restore", "--no-lock", f"--target={directory}", "--", snapshot)
     backups, key = files.listed(directory), next(directory.rglob(SEAL_KEY.name), None)
@@ -75,9 +76,10 @@ async def fetch(repository: Repository, snapshot: str, target: Path) -> Path:
     return backups[0].path
 
 
-def _newest(snapshots: Sequence[Mapping[str, Any]], to: str) -> str:  # Any: restic's JSON
+def _newest(snapshots: Sequence[Mapping[str, Any]], to: str, at: int | None) -> str:  # Any: restic's JSON
     newest = {s["tags"][0]: s for s in sorted(snapshots, key=lambda s: parse_rfc3339(s["time"]))}
-    chosen = latest_series(times_by_series((s["tags"][0], parse_rfc3339(s["time"])) for s in snapshots))
+    times = times_by_series((s["tags"][0], parse_rfc3339(s["time"])) for s in snapshots)
+    chosen = latest_series(times)
     if not chosen:
         raise NotFound(f"{to} has no backup of a cluster's state")
     if len(chosen) > 1:
@@ -86,7 +88,13 @@ def _newest(snapshots: Sequence[Mapping[str, Any]], to: str) -> str:  # Any: res
             for id in chosen
         )
         raise Invalid(f"{to} has backups of several clusters: choose one with --snapshot: {choices}")
-    return newest[chosen[0]]["id"]
+    if at is None:
+        return newest[chosen[0]]["id"]
+    ids = series_at(times, chosen[0], at)
+    made = ((parse_rfc3339(s["time"]), s["id"]) for s in snapshots if s["tags"][0] in ids)
+    if not (earlier := [(time, id) for time, id in made if time < at + 1]):
+        raise NotFound(f"{to} has no backup of the cluster's state from {rfc3339(at)[:19]}Z or earlier")
+    return max(earlier)[1]
 
 
 async def _restic(repository: Repository, directory: Path, *arguments: str) -> str:

@@ -23,6 +23,7 @@ from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import (
     BackUpVolume,
     BackUpVolumes,
+    ExtractBackup,
     GroupBackedUp,
     ListBackups,
     VerifyBackup,
@@ -32,7 +33,8 @@ from pyswarm.clock import rfc3339
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import NoSuchObject, NotFound, PyswarmError
 from pyswarm.objects import Volume, VolumeBackups
-from pyswarm.status.backups import LATEST, choose_backup
+from pyswarm.status.backup_reference import LATEST
+from pyswarm.status.backups import choose_backup
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_backup_failure
 
@@ -43,7 +45,7 @@ SLOT_TIMEOUT = 30.0
 LOOKUP_TIMEOUT = 8.0
 """Seconds that a deploy waits to learn whether its new volumes already have backups."""
 
-REPOSITORY_VERBS = (ListBackups.verb, VerifyBackup.verb)
+REPOSITORY_VERBS = (ExtractBackup.verb, ListBackups.verb, VerifyBackup.verb)
 Unseal = Callable[[bytes], bytes]
 
 
@@ -153,7 +155,12 @@ def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCom
     Both come from the volume's settings, and replace any that the client gave. If the client named no node to run the
     command, the node with the volume's data is chosen if it is ready, because it is known to reach the repository.
     """
-    request = read(VerifyBackup, command.args)  # VerifyBackup's arguments cover both commands
+    # VerifyBackup's arguments cover those of ListBackups.
+    request = (
+        read(ExtractBackup, command.args)
+        if command.verb == ExtractBackup.verb
+        else read(VerifyBackup, command.args)
+    )
     volume = view.by_name(Volume, request.name)
     if volume is None:
         raise NoSuchObject("volume", request.name)

@@ -275,7 +275,7 @@ class Copy:
         await ask_node(self._broker, self._target, DiscardVolume(name=self.name))
 
     async def restore(self, request: BackUpVolume, snapshot: str, number: str) -> str:
-        """Make the target node download a backup of the volume, and return the backup's series id.
+        """Make the target node download a backup that `request` made, and return the backup's series id.
 
         A series id distinguishes one volume's backups from those of an earlier volume with the same name.
         """
@@ -283,12 +283,13 @@ class Copy:
             self._broker,
             self._target,
             RestoreVolume(
-                name=request.name,
+                name=self.name,
                 to=request.to,
                 secret=request.secret,
                 snapshot=snapshot,
                 number=number,
                 stack=request.stack,
+                source="" if request.name == self.name else request.name,
             ),
         )
         return restored.get("series", "")  # agents before 0.3.0 report none

@@ -15,6 +15,7 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
 
 from manager.backup_series import destination_of, series_of
+from manager.changes.restore_sources import source_of
 from manager.orchestrator.volume_migration import users
 from manager.orchestrator.volume_replication import copy_on
 from manager.planner import Transaction
@@ -27,7 +28,8 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import Background, within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Volume, VolumeMove
-from pyswarm.status.backups import LATEST, choose_group
+from pyswarm.status.backup_reference import LATEST, BackupReference
+from pyswarm.status.backups import choose_group
 
 log = logging.getLogger(__name__)
 
@@ -134,7 +136,9 @@ class VolumeMover(VolumeWork):
 
         A restore takes this lock instead of the semaphore that limits how many volumes move at once (`_turns`), so that
         a hung restore cannot block the moves of other volumes."""
-        lock = self._locks[await self._controller.read(lambda view: destination_of(view, volume))]
+        lock = self._locks[
+            await self._controller.read(lambda view: destination_of(view, source_of(view, volume)))
+        ]
         held = await within(REPOSITORY_WAIT, lock.acquire())
         try:
             yield
@@ -187,7 +191,9 @@ class VolumeMover(VolumeWork):
         """Make the target node of a restore download the backup, without replacing the volume's data yet. The download
         is skipped if the node already has it from an earlier step of the same restore. Returns the backup's series id,
         which all successive backups of one volume's data share."""
-        arguments = await self._controller.read(lambda view: backup_of(view, volume, self._unseal))
+        arguments = await self._controller.read(
+            lambda view: backup_of(view, source_of(view, volume), self._unseal)
+        )
         return await copy.restore(arguments, move.backup or move.snapshot, f"{move.snapshot} {move.since}")
 
     async def _choose_backup(self, volume: Volume, move: VolumeMove) -> str:
@@ -197,18 +203,22 @@ class VolumeMover(VolumeWork):
         All volumes of the group must be restored to the same point in time. This method is called separately for each
         of them, but finds the same point in time for all, because no new backups are made during the restore."""
 
+        reference = BackupReference.parse(move.snapshot)
+
         def requests(view: View) -> tuple[Volume | None, Sequence[ListBackups]]:
             group = [v for v in view.volumes() if v.move is not None and v.move.group == move.group]
             can_list = supports(view.node(move.to), Feature.BACKUP_SERIES)
-            needed = can_list if move.snapshot == LATEST else len(group) > 1
+            needed = can_list if reference.snapshot == LATEST else len(group) > 1 or bool(reference.volume)
             named = next((v for v in group if needed and (v.id == move.group or len(group) == 1)), None)
-            return named, [list_request(view, v, self._unseal) for v in group]
+            listing = [list_request(view, source_of(view, v), self._unseal) for v in group]
+            return named and source_of(view, named), listing
 
         named, list_requests = await self._controller.read(requests)
         if named is None:
             return ""
         backups = {each.name: await ask_node(self._broker, move.to, each) for each in list_requests}
-        return choose_group(backups, named.spec.name, move.snapshot, series_of(named))[volume.spec.name]["id"]
+        chosen = choose_group(backups, named.spec.name, move.snapshot, series_of(named))
+        return chosen[reference.volume or volume.spec.name]["id"]
 
     async def _last(self, copy: Copy, volume: Volume, move: VolumeMove) -> str:
         known = await copy.transfer(self._ids.new_id(), move.known)

@@ -72,6 +72,7 @@ class VolumeCommands:
             **on(ask.BackUpVolumes, self._back_up_group),
             **on(ask.ListBackups, self._list_backups),
             **on(ask.VerifyBackup, self._verify),
+            **on(ask.ExtractBackup, self._extract),
             **on(ask.RestoreVolume, self._restore),
             **on(ask.CheckRepository, self._check_repository),
         }
@@ -276,11 +277,23 @@ class VolumeCommands:
         )
         return await self._moves.backups.verify(repository, request.snapshot)
 
+    async def _extract(self, request: ask.ExtractBackup, exchange: Exchange) -> ask.Extracted:
+        repository = Repository(
+            to=request.to,
+            secret=request.secret,
+            volume=request.name,
+            series=request.series,
+            stack=request.stack,
+        )
+        return await self._moves.backups.extract(repository, request.snapshot, request.path, exchange.send)
+
     async def _restore(self, request: ask.RestoreVolume, exchange: Exchange) -> ask.Restored:
         repository = Repository(
-            to=request.to, secret=request.secret, volume=request.name, stack=request.stack
+            to=request.to, secret=request.secret, volume=request.source or request.name, stack=request.stack
         )
-        return {"series": await self._moves.restore(repository, request.snapshot, request.number)}
+        return {
+            "series": await self._moves.restore(request.name, repository, request.snapshot, request.number)
+        }
 
 
 def _freeze_hooks(freeze: ask.Still) -> FreezeHooks:

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncGenerator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import partial
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Any
 
 from node_agent.threads import in_thread
@@ -23,11 +23,11 @@ from node_agent.volumes.copy import MIRROR, Freeze, VolumeSender, mirror
 from node_agent.volumes.programs import shell
 from node_agent.volumes.store import remove_tree
 from node_agent.volumes.trash import Trash
-from pyswarm.api.node_commands import Backup, Verified
+from pyswarm.api.node_commands import Backup, Extracted, Verified
 from pyswarm.clock import RandomIds
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.host.restic import Repository, prepare_repository, run_restic
+from pyswarm.host.restic import Repository, prepare_repository, run_restic, stream_restic
 from pyswarm.specs import KEEP
 from pyswarm.status.backup_series import own_ids
 from pyswarm.status.backups import choose_backup
@@ -178,6 +178,44 @@ class VolumeBackups:
                     f"backup {backup['id'][:8]} is damaged: it restores different content than the volume had"
                 )
         return {"backup": backup, "size": size}
+
+    async def extract(
+        self, repository: Repository, snapshot: str, path: str, send: Callable[[bytes], Awaitable[None]]
+    ) -> Extracted:
+        """Pass a file of a backup to `send`, or a directory as a tar archive. Nothing is stored on this node. Raises
+        NotFound if the backup lacks `path`, and Invalid if it is of another kind."""
+        if "\0" in path or ".." in path.split("/"):
+            raise Invalid(f"invalid path {path!r}: name a file or directory within the volume, without `..`")
+        backup = choose_backup(await self.list(repository), snapshot, repository.series)
+        inside = str(PurePosixPath("/", MIRROR, path.lstrip("/")))
+        entry = await self._entry(repository, backup["id"], inside)
+        if entry is None:
+            raise NotFound(f"backup {backup['id'][:8]} of volume {repository.volume} does not contain {path}")
+        if entry["type"] not in ("file", "dir"):
+            raise Invalid(f"{path} is a {entry['type']}: name a file, or the directory that contains it")
+        async with aclosing(self._stream(repository, "dump", "--no-lock", backup["id"], inside)) as chunks:
+            async for chunk in chunks:
+                await send(chunk)
+        return {
+            "backup": backup,
+            "directory": entry["type"] == "dir",
+            "mode": entry.get("mode", 0) & 0o777,
+            "modified": parse_rfc3339(entry["mtime"]),
+        }
+
+    async def _entry(self, repository: Repository, id: str, path: str) -> Mapping[str, Any] | None:
+        """Return restic's JSON for a path. restic goes on to list a directory's entries, which may be millions."""
+        rest = b""
+        async with aclosing(self._stream(repository, "ls", "--no-lock", "--json", id, path)) as chunks:
+            async for chunk in chunks:
+                *lines, rest = (rest + chunk).split(b"\n")
+                for entry in map(json.loads, lines):
+                    if entry.get("path") == path:
+                        return entry
+        return None
+
+    def _stream(self, repository: Repository, *arguments: str) -> AsyncGenerator[bytes]:
+        return stream_restic(repository, self._root.parent / "restic", *arguments)
 
     @asynccontextmanager
     async def _restored(

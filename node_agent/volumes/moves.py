@@ -185,14 +185,14 @@ class VolumeMoves:
         """Return a function that pauses the containers which use these volumes; see `VolumeFreezer.hold`."""
         return partial(self._freezer.hold, hooks, report)
 
-    async def restore(self, repository: Repository, snapshot: str, number: str = "") -> str:
-        """Download a backup into a directory next to the volume's data. A later call to `settle` swaps it into place.
+    async def restore(self, name: str, repository: Repository, snapshot: str, number: str = "") -> str:
+        """Download a backup next to the data of the volume `name`. A later call to `settle` swaps it into place.
 
         `number` identifies the restore, so that a repeated request does not download the backup again. Returns the
         backup's series id, which all backups of the same volume share."""
-        home = self._root / check_name(repository.volume)
+        home = self._root / check_name(name)
         received, mark = home / RECEIVED, f"restored {number}\n"
-        async with self._receive_locks[repository.volume]:
+        async with self._receive_locks[name]:
             if number and (previous := await in_thread(_read_mark, received)).startswith(mark):
                 return previous.removeprefix(mark)
             await asyncio.to_thread(durable.remove, received)

@@ -8,12 +8,12 @@ import os
 import re
 import shutil
 import signal
-from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from pyswarm.concurrency import both, first_result, unbroken, within
+from pyswarm.concurrency import both, first_result, run_concurrently, unbroken, within
 from pyswarm.errors import Invalid, MissingProgram
 from pyswarm.host.subprocesses import spawn
 
@@ -23,6 +23,7 @@ _PROGRESS = 16 * 1024
 """How many bytes restic must read or write for that to count as progress. It is more than zero, because even an idle Go
 program does a little I/O on an internal pipe.
 """
+_CHUNK = 256 * 1024
 _GRACE = 5.0
 """Seconds that an interrupted restic gets to remove its lock."""
 CHECK_TIMEOUT = 45.0
@@ -82,23 +83,49 @@ async def run_restic(
 ) -> str:
     """Run restic and return its standard output. Raises Invalid if restic fails or stops making progress, and without
     `retry` as soon as one of its requests fails."""
+    errors = bytearray()
+    async with _spawn(repository, cache, directory, arguments) as process:
+        output = await first_result(_communicate(process, errors, retry), _until_stalled(process.pid))
+    if output is None or process.returncode:
+        raise _failure(errors, None if output is None else process.returncode)
+    return output.decode(errors="replace")
+
+
+async def stream_restic(repository: Repository, cache: Path, *arguments: str) -> AsyncGenerator[bytes]:
+    """Yield restic's standard output in chunks, at the reader's pace. Raises Invalid like `run_restic`."""
+    async with _spawn(repository, cache, Path("/"), arguments) as process:
+        assert process.stdout is not None and process.stderr is not None, "both are pipes"
+        async with run_concurrently(process.stderr.read()) as (errors,):
+            while chunk := await first_result(process.stdout.read(_CHUNK), _until_stalled(process.pid)):
+                yield chunk
+            if chunk is None:
+                raise _failure(b"", None)
+            if code := await process.wait():
+                raise _failure(await errors, code)
+
+
+@asynccontextmanager
+async def _spawn(
+    repository: Repository, cache: Path, directory: Path, arguments: Sequence[str]
+) -> AsyncGenerator[asyncio.subprocess.Process]:
     program = shutil.which("restic")
     if program is None:
         raise MissingProgram("restic", "restic", "pyswarm needs it for backups")
     environment = repository.environment(cache)
-    errors = bytearray()
     async with spawn(program, "--quiet", *arguments, cwd=directory, env=environment) as process:
         try:
-            output = await first_result(_communicate(process, errors, retry), _until_stalled(process.pid))
+            yield process
         finally:
             await unbroken(_interrupt(process))
+
+
+def _failure(errors: bytes | bytearray, code: int | None) -> Invalid:
+    """Return the error for restic's exit code, which is None if restic has stalled."""
     lines = errors.decode(errors="replace").strip().splitlines()
-    if output is None:
+    if code is None:
         cause = lines[-1] if lines else "check that the backup server answers"
-        raise Invalid(f"restic made no progress for {STALL_TIMEOUT:.0f} s: {cause}")
-    if process.returncode:
-        raise Invalid("restic: " + ("; ".join(lines[-3:]) or f"exited with code {process.returncode}"))
-    return output.decode(errors="replace")
+        return Invalid(f"restic made no progress for {STALL_TIMEOUT:.0f} s: {cause}")
+    return Invalid("restic: " + ("; ".join(lines[-3:]) or f"exited with code {code}"))
 
 
 async def _communicate(process: asyncio.subprocess.Process, errors: bytearray, retry: bool) -> bytes:

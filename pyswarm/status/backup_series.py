@@ -72,6 +72,15 @@ def latest_series(times: Times, own: str = "") -> Sequence[str]:
     ]
 
 
+def series_at(times: Times, current: str, at: int) -> Sequence[str]:
+    """Return the ids of the series that held the data of `current` in the second `at`: its own if it had a backup by
+    then, or else those of the nearest series that it was restored from. Copies and unrelated series never count."""
+    earlier = [series for series in times if min(times[series]) < at + 1]
+    line = [series for series in earlier if same_writer(current, series) or descends_from(current, series)]
+    nearest = max(line, key=len, default="")
+    return [series for series in line if same_writer(series, nearest)]
+
+
 def times_by_series(backups: Iterable[tuple[str, float]]) -> Times:
     times: dict[str, list[float]] = {}
     for series, time in backups:

@@ -14,9 +14,9 @@ from pyswarm.docker.labels import BACKUP_LABEL, KEPT_OF
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Volume
 from pyswarm.specs import BackupSpec, ClusterSpec
-from pyswarm.status.backup_series import is_copy, latest_series, same_writer, times_by_series
+from pyswarm.status.backup_reference import LATEST, BackupReference
+from pyswarm.status.backup_series import is_copy, latest_series, same_writer, series_at, times_by_series
 
-LATEST = "latest"
 Exclusion = Literal["opted-out", "per-node", "external", "kept"]
 """Why the cluster's backups leave a volume out. An `external` volume has the driver option `type` or `device`."""
 
@@ -89,14 +89,15 @@ def _data_password(password: str) -> str:
     return hashlib.scrypt(password.encode(), salt=b"pyswarm-volumes", n=16384, r=8, p=1, dklen=32).hex()
 
 
-def latest_candidates(backups: Sequence[Backup], series: str) -> Sequence[Backup]:
+def latest_candidates(backups: Sequence[Backup], series: str, at: int | None = None) -> Sequence[Backup]:
     """Return the backups whose newest is "latest" for the volume that writes `series`. Raises NotFound if they could be
-    those of several volumes.
+    those of several volumes, or if all are newer than the Unix time `at`.
 
     Provisional backups are skipped, unless there are no others. A new volume's first scheduled backups are provisional.
     So if a volume was removed and then recreated under the same name, "latest" still selects the old volume's data."""
     backups = [each for each in backups if not each["provisional"]] or backups
-    chosen = latest_series(times_by_series((each["series"], each["time"]) for each in backups), series)
+    times = times_by_series((each["series"], each["time"]) for each in backups)
+    chosen = latest_series(times, series)
     if len(chosen) > 1:
         newest = {each["series"]: each for each in backups}
         choices = ", ".join(
@@ -104,21 +105,30 @@ def latest_candidates(backups: Sequence[Backup], series: str) -> Sequence[Backup
             for id in chosen
         )
         raise NotFound(f"several volumes of this name have backups: choose one with --snapshot: {choices}")
-    return [each for each in backups if same_writer(each["series"], chosen[0])]
+    if at is None or not chosen:
+        return [each for each in backups if same_writer(each["series"], chosen[0])]
+    if not (ids := series_at(times, chosen[0], at)):
+        raise NotFound(
+            f"the volume has no backup from {rfc3339(at)[:19]}Z or earlier: `pyswarm volume backups` lists them"
+        )
+    return [each for each in backups if each["series"] in ids and each["time"] < at + 1]
 
 
 def choose_backup(backups: Sequence[Backup], wanted: str, series: str = "") -> Backup:
-    """Return the backup whose id starts with `wanted`, or the "latest" for the volume that writes `series`. `backups`
+    """Return the backup that `wanted` names (see `BackupReference`) for the volume that writes `series`. `backups`
     are sorted oldest first. Raises NotFound."""
-    if wanted in ("", LATEST):
-        found = latest_candidates(backups, series)[-1:]
+    reference = BackupReference.parse(wanted)
+    if reference.snapshot == LATEST:
+        found = latest_candidates(backups, series, reference.at)[-1:]
     else:
-        found = [each for each in backups if each["id"].startswith(wanted)]
+        found = [each for each in backups if each["id"].startswith(reference.snapshot)]
     if len(found) != 1:
         last = (
             ", ".join(f"{each['id'][:8]} ({rfc3339(each['time'])[:16]})" for each in backups[-5:]) or "none"
         )
-        raise NotFound(f"{len(found) or 'no'} backups match the id {wanted!r}; the most recent are: {last}")
+        raise NotFound(
+            f"{len(found) or 'no'} backups match the id {reference.snapshot!r}; the most recent are: {last}"
+        )
     return found[0]
 
 
@@ -132,19 +142,21 @@ def choose_group(
     by_time = {
         name: {each["time"]: each for each in volume_backups} for name, volume_backups in backups.items()
     }
-    candidates = latest_candidates(backups[named], series) if wanted == LATEST else backups[named]
+    reference = BackupReference.parse(wanted)
+    latest = reference.snapshot == LATEST
+    candidates = latest_candidates(backups[named], series, reference.at) if latest else backups[named]
     complete = [
         each
         for each in candidates
         if all(each["time"] in volume_backups for volume_backups in by_time.values())
     ]
-    if wanted == LATEST and all(
+    if latest and all(
         volume_backups and not any(each["series"] for each in volume_backups)
         for volume_backups in backups.values()
     ):
         # 0.2.0 backed up each volume separately.
-        return {name: volume_backups[-1] for name, volume_backups in backups.items()}
-    chosen = choose_backup(complete if wanted == LATEST and complete else candidates, wanted, series)
+        return {name: choose_backup(volume_backups, wanted) for name, volume_backups in backups.items()}
+    chosen = choose_backup(complete if latest and complete else candidates, wanted, series)
     if missing := [name for name, volume_backups in by_time.items() if chosen["time"] not in volume_backups]:
         raise NotFound(
             f"volume {', '.join(missing)} has no backup from the same moment as backup {chosen['id'][:8]} of "

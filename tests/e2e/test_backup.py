@@ -97,6 +97,7 @@ def test_a_backup_is_restored_on_another_machine(swarm: LabCluster, tmp_path: Pa
     assert swarm.cli("volume", "restore", "--snapshot", snapshot, "shop_more") == "shop_more\n"
     swarm.wait_running("shop_db", 1)
     assert swarm.cli("exec", "shop_db.1", "cat", "/more/rows") == "twenty\nthirty\n"
+    _backups_are_used_elsewhere(swarm, tmp_path)
     until(
         lambda: nodeconfig.locked(nodeconfig.load(other.state)), "the restored manager's keys are locked too"
     )
@@ -113,3 +114,15 @@ def test_a_backup_is_restored_on_another_machine(swarm: LabCluster, tmp_path: Pa
     )
     config = swarm.lab.machine("m1")
     assert config.daemons() == []
+
+
+def _backups_are_used_elsewhere(swarm: LabCluster, tmp_path: Path) -> None:
+    """Read the newest backup of shop_more by its time: into another volume, and as single files."""
+    at = ("--at", swarm.cli("volume", "backups", "--format", "{{.Time}}", "shop_more").split()[0])
+    swarm.cli("volume", "create", "staging")
+    swarm.cli("volume", "restore", "--from-volume", "shop_more", *at, "staging")
+    assert (swarm.state / "agent/volumes/staging/_data/rows").read_text() == "twenty\nthirty\n"
+    assert swarm.cli("volume", "extract", *at, "shop_more", "rows", "-") == "twenty\nthirty\n"
+    swarm.cli("volume", "extract", "shop_more", "/", str(tmp_path))
+    assert (tmp_path / "shop_more/rows").read_text() == "twenty\nthirty\n"
+    assert "exists" in swarm.run_cli("volume", "extract", "shop_more", "rows", f"{tmp_path}/shop_more").stderr

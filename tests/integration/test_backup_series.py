@@ -1,6 +1,8 @@
 """With real restic, a copy leaves the original's backups alone, and a vanished repository is not created again."""
 
+import io
 import json
+import tarfile
 from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
@@ -9,7 +11,7 @@ import pytest
 
 from manager.state_backups import destination
 from node_agent.volumes.backup import BackupJob, VolumeBackups
-from pyswarm.errors import Invalid
+from pyswarm.errors import Invalid, NotFound
 from pyswarm.host.nodeconfig import SEAL_KEY
 from pyswarm.host.restic import Repository, run_restic
 
@@ -72,3 +74,36 @@ async def test_the_state_has_its_own_series_in_a_repository_that_must_stay(tmp_p
     snapshots = json.loads(await run_restic(original, tmp_path, tmp_path, "snapshots", "--json"))
     assert [each["tags"] for each in snapshots] == [["A"], ["A+x"]]
     assert (await destination.fetch(original, "", target)).read_text() == "A+x"
+
+
+async def test_files_and_directories_are_read_from_a_backup(tmp_path: Path) -> None:
+    backups, data = VolumeBackups(tmp_path / "volumes"), tmp_path / "data"
+    (data / "a/[b]/c").mkdir(parents=True)
+    (data / "a/[b]/c/é *").write_bytes(content := bytes(range(256)) * 4096)
+    (data / "a/[b]/c/é *").chmod(0o4640)
+    (data / "link").symlink_to("a")
+    repository = Repository(to=f"{tmp_path}/share", secret="RESTIC_PASSWORD=1", volume="data", series="A")
+    await backups.save([BackupJob(repository=repository, data=data, expects_repository=False)], nullcontext)
+
+    async def extract(path: str):
+        output = io.BytesIO()
+
+        async def send(chunk: bytes) -> None:
+            output.write(chunk)
+
+        done = await backups.extract(repository, "latest", path, send)
+        output.seek(0)
+        return done, output
+
+    done, output = await extract("/a/[b]/c/é *")
+    assert (done["directory"], done["mode"], output.read()) == (False, 0o640, content)
+    done, output = await extract("a/[b]/")
+    with tarfile.open(fileobj=output) as tar:
+        assert done["directory"] and tar.extractfile("volume/a/[b]/c/é *").read() == content
+    for path, problem in (
+        ("a/b", "does not contain a/b"),
+        ("link", "is a symlink"),
+        ("../x", "invalid path"),
+    ):
+        with pytest.raises((Invalid, NotFound), match=problem):
+            await extract(path)

@@ -371,7 +371,7 @@ async def test_backing_up_and_restoring_a_volume(node: Node) -> None:
         saved = await node.moves.backups.save([job], nullcontext)
     (backup,) = saved or await node.moves.backups.save([job], nullcontext)
     with node.swapping():
-        await node.moves.restore(repository, backup)
+        await node.moves.restore(repository.volume, repository, backup)
         await node.moves.settle("data", {})
     assert_no_secret(node.directory / "volumes")
 
@@ -381,7 +381,7 @@ async def test_backing_up_and_restoring_a_volume(node: Node) -> None:
         repository, node.directory / "restic", forged, "backup", "--host=pyswarm", "--tag=data", "volume"
     )
     with pytest.raises(NotFound, match="does not contain volume data"):
-        await node.moves.restore(repository, "latest")
+        await node.moves.restore(repository.volume, repository, "latest")
 
 
 async def test_trashing_measuring_and_deleting_a_volume(node: Node) -> None:

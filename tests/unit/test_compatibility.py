@@ -44,7 +44,11 @@ def features_of(node):
         ("0.2.0.1", {}, set()),
         ("0.3.0rc1", FIELDS_0_3, ADDED_IN_0_3),
         ("0.3.0", FIELDS_0_3, ADDED_IN_0_3),
-        ("0.4.0", FIELDS_0_4, OF_NODES - {"CLUSTER_BACKUPS", "IMAGE_BACKUPS", "INHERITED_VOLUMES"}),
+        (
+            "0.4.0",
+            FIELDS_0_4,
+            OF_NODES - {"CLUSTER_BACKUPS", "IMAGE_BACKUPS", "INHERITED_VOLUMES", "RENAMED_RESTORES"},
+        ),
         ("0.5.0.1", FIELDS_0_4, OF_NODES),
         ("0.10.0", FIELDS_0_4, OF_NODES),
         ("9.0", FIELDS_0_4, OF_NODES),
@@ -64,6 +68,7 @@ def test_a_node_without_a_description_blocks_no_domain_and_has_nothing_else():
         "IMAGE_BACKUPS",
         "INHERITED_VOLUMES",
         "PROXY_OPTIONS",
+        "RENAMED_RESTORES",
         "UI_DOMAIN",
     }
     assert features_of(None) == set()

@@ -108,6 +108,32 @@ class VerifyBackup(NodeRequest[Verified]):
     """See `BackUpVolume.stack`. The manager fills it in."""
 
 
+class Extracted(TypedDict):
+    backup: Backup
+    directory: bool
+    mode: int
+    """The permission bits."""
+    modified: float
+    """The Unix time of the last modification."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ExtractBackup(NodeRequest[Extracted]):
+    """Stream a file's content from a backup, or a directory as a tar archive whose names start with `volume/PATH`.
+
+    The manager fills in `to`, `secret`, `series` and `stack`, as for `VerifyBackup`."""
+
+    verb = "volume.extract"
+    name: str
+    path: str
+    """Relative to the volume's root."""
+    snapshot: str = "latest"
+    to: str = ""
+    secret: str = ""
+    series: str = ""
+    stack: str = ""
+
+
 class Restored(TypedDict):
     series: str
     """The series of the backup; "" if it has none."""
@@ -125,6 +151,8 @@ class RestoreVolume(NodeRequest[Restored]):
     snapshot: str
     number: str = ""
     """The id of this transfer. Data that has already arrived under this id is not downloaded again."""
+    source: str = ""
+    """The name of the volume that was backed up, if it is not `name`."""
     stack: str = ""
     """See `BackUpVolume.stack`. The manager fills it in."""
 

@@ -194,6 +194,7 @@ VERBS = (
     Verb("- + - + + - -", "volume.fill", VOLUME),
     Verb("- + - + + - -", "volume.backups", VOLUME, fails="no `backup` setting"),
     Verb("- + - + + - -", "volume.verify", VOLUME, fails="no `backup` setting"),
+    Verb("- + - + + - -", "volume.extract", VOLUME | {"path": "f"}, fails="no `backup` setting"),
     Verb("- + - + + - -", "volume.rm", VOLUME),
     Verb("- - - + + - -", "volume.prune"),
     Verb("+ - - + + - -", "trash.ls"),

@@ -1,0 +1,100 @@
+"""`pyswarm volume extract`: gets a file or directory out of a volume's backup."""
+
+from __future__ import annotations
+
+import os
+import sys
+import tarfile
+import tempfile
+from pathlib import Path, PurePosixPath
+from typing import IO, TYPE_CHECKING
+
+import click
+
+from cli.app import current_app
+from cli.backups.selection import at_option, selected_backup
+from cli.commands.completion import complete
+from cli.commands.volume import repository_node_option
+from cli.containers import extraction
+from cli.lazy import GoCommand
+from pyswarm.api.node_commands import ExtractBackup, Extracted
+from pyswarm.clock import rfc3339
+from pyswarm.errors import Conflict, Invalid, NoSuchObject
+from pyswarm.objects import Volume
+from pyswarm.remote import node_client
+from pyswarm.status.backup_reference import LATEST
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+@click.command(cls=GoCommand)
+@click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
+@click.argument("path")
+@click.argument("destination", default=".", metavar="[DEST_PATH|-]")
+@click.option("--snapshot", default=LATEST, show_default=True, help="Backup to read.")
+@at_option
+@repository_node_option
+def extract(ref: str, path: str, destination: str, snapshot: str, at: str | None, node: str) -> None:
+    """Copy a file or directory from a volume's backup to this machine. The volume is not changed.
+
+    PATH is relative to the volume's root. DEST_PATH is a new name, or a directory to copy into (default: the current
+    one). Nothing is overwritten. With -, a file's content or a directory's tar archive goes to standard output."""
+    backup = selected_backup(snapshot, at)
+
+    def download(output: IO[bytes]) -> Extracted:
+        async def stream(client: Client) -> Extracted:
+            name = (await client.get(Volume, ref)).spec.name
+            request = ExtractBackup(name=name, path=path or "/", snapshot=backup)
+            return await node_client.ask_streaming(client, request, output.write, node=node)
+
+        return current_app().run(stream)
+
+    if destination == "-":
+        download(sys.stdout.buffer)
+        return
+    inside = PurePosixPath("volume", path.lstrip("/"))
+    target = _new_path(destination, inside.name if inside.parent.name else ref)
+    # The result gets its name only when it is complete.
+    with tempfile.TemporaryDirectory(prefix=".pyswarm-extract.", dir=target.parent) as scratch:
+        result = Path(scratch, "content")
+        with result.open("w+b") as content:
+            done = download(content)
+            if done["directory"]:
+                _unpack(content, inside, result := Path(scratch, "directory"))
+        _publish(result, target, done)
+    made = f"{rfc3339(done['backup']['time'])[:19]}Z"
+    click.echo(f"Extracted {target} from backup {done['backup']['id'][:8]} of {made}")
+
+
+def _new_path(destination: str, name: str) -> Path:
+    """Return the path to create. Raises Conflict if it exists, and NotFound if its directory does not."""
+    target = Path(destination)
+    if target.is_dir() or destination.endswith("/"):
+        target /= name
+    if not target.parent.is_dir():
+        raise NoSuchObject("directory", str(target.parent))
+    _refuse_existing(target)
+    return target
+
+
+def _refuse_existing(target: Path) -> None:
+    if os.path.lexists(target):
+        raise Conflict(f"{target} exists: remove it, or specify another destination")
+
+
+def _unpack(archive: IO[bytes], inside: PurePosixPath, directory: Path) -> None:
+    directory.mkdir()  # restic's archive has no entry for the directory itself
+    archive.seek(0)
+    try:
+        with tarfile.open(fileobj=archive, mode="r:") as tar:
+            extraction.extract(tar, str(inside), directory)
+    except tarfile.TarError as error:
+        raise Invalid(f"cannot read the archive that the node sent: {error}") from None
+
+
+def _publish(result: Path, target: Path, done: Extracted) -> None:
+    _refuse_existing(target)
+    result.chmod(done["mode"] & 0o777 | (0o200 if done["directory"] else 0))  # else it cannot be moved
+    os.utime(result, (done["modified"], done["modified"]))
+    result.rename(target)

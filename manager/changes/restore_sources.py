@@ -1,0 +1,53 @@
+"""Decides whose backups a restore reads: the volume's own, or those of a volume with another name. Does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from manager.backup_series import destination_of
+from manager.state import View
+from pyswarm.objects import Volume, VolumeBackups
+from pyswarm.specs import STACK_LABEL
+from pyswarm.status.backup_reference import BackupReference
+
+
+def source_named(view: View, target: Volume, name: str) -> Volume:
+    """Return the volume whose backups are read for `target`; "" names the target itself.
+
+    A volume that was removed, or belongs to another cluster, is looked for in the target's repository."""
+    if not name:
+        return target
+    absent = replace(target, spec=replace(target.spec, name=name), backups=VolumeBackups())
+    return view.by_name(Volume, name) or absent
+
+
+def source_of(view: View, target: Volume) -> Volume:
+    """Return the volume whose backups the running restore of `target` reads."""
+    return source_named(
+        view, target, BackupReference.parse(target.move.snapshot if target.move else "").volume
+    )
+
+
+def _stack_of(volume: Volume) -> str:
+    return volume.spec.labels.get(STACK_LABEL, "")
+
+
+def sources(view: View, target: Volume, name: str, group: Sequence[Volume]) -> Mapping[str, str]:
+    """Return the source's name by id of each volume of `group` that is restored when `target` is restored from `name`.
+
+    Other volumes pair up by their key in the Compose file: with staging_db from shop_db, staging_wal comes from
+    shop_wal. They must be in the same stack as `name`, for which the user was authorized, and have backups."""
+    if not name:
+        return {volume.id: "" for volume in group if destination_of(view, volume)}
+    prefix, source = f"{_stack_of(target)}_", source_named(view, target, name)
+    names, key = {target.id: name}, target.spec.name.removeprefix(prefix)
+    for volume in group if name.endswith(f"_{key}") else ():
+        if volume.spec.name.startswith(prefix):
+            paired = source_named(
+                view, volume, name.removesuffix(key) + volume.spec.name.removeprefix(prefix)
+            )
+            alike = (paired.id == volume.id, _stack_of(paired)) == (source.id == target.id, _stack_of(source))
+            if alike and destination_of(view, paired):
+                names[volume.id] = paired.spec.name
+    return names
