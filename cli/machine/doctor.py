@@ -20,7 +20,7 @@ from cli.output.wrap import paragraph
 from pyswarm import hostport, node_addresses
 from pyswarm.api.node_commands import Examine, Way
 from pyswarm.errors import NotFound, PyswarmError
-from pyswarm.objects import Finding, Node, NodeState
+from pyswarm.objects import Cluster, Finding, Node, NodeState
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.remote.protection import fetch_protection
@@ -59,7 +59,9 @@ def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
     else:
         if fix:
             doctor_fix.fix_this_machine(app.state_dir)
-        report, backups = _check_this_machine(app), asyncio.run(_local_protection(app))
+        own = _check_this_machine(app)
+        paused, backups = asyncio.run(_ask_local_manager(app))
+        report = {**own, **paused}
     if backups:
         for line in backup_status.overview(backups, app.now()):
             click.echo(line)
@@ -115,14 +117,20 @@ def _check_this_machine(app: App) -> Report:
     }
 
 
-async def _local_protection(app: App) -> Sequence[Protection]:
-    """Return the status of the backups if a manager on this machine answers. No daemon is started for this."""
+async def _ask_local_manager(app: App) -> tuple[Report, Sequence[Protection]]:
+    """Return a rehearsal's report and the status of the backups, if a manager on this machine answers. No daemon is
+    started for this."""
     from pyswarm.client import Client
 
     with contextlib.suppress(PyswarmError, TimeoutError):
         async with asyncio.timeout(MANAGER_TIMEOUT), Client.local(app.socket) as client:
-            return await fetch_protection(client, app.now())
-    return ()
+            return _check_rehearsal((await client.info()).cluster), await fetch_protection(client, app.now())
+    return {}, ()
+
+
+def _check_rehearsal(cluster: Cluster | None) -> Report:
+    findings = rehearsal.findings(cluster)
+    return {"cluster": findings} if findings else {}
 
 
 async def _check_cluster(
@@ -154,7 +162,7 @@ async def _check_nodes(app: App, client: Client, names: Sequence[str], fix: bool
         **found,
         "between the nodes": (*cluster_findings(nodes), *filter(None, [plain_text]), *paths),
         **await _check_domains(app, client),
-        **({"cluster": paused} if (paused := rehearsal.findings(cluster)) else {}),
+        **_check_rehearsal(cluster),
     }
 
 

@@ -3,6 +3,7 @@
 import asyncio
 from dataclasses import replace
 
+from cli.machine import doctor
 from manager.backup_series import as_copy
 from manager.certificates import status
 from manager.certificates.worker import CertificateWorker
@@ -55,8 +56,10 @@ async def test_only_acme_certificates_wait_for_the_takeover(monkeypatch) -> None
         assert await ordered.get() == "shop.test"
 
 
-def test_commands_say_what_is_paused_until_the_takeover(tmp_path) -> None:
-    commands = (("why",), ("doctor", "--all"), ("notification", "ls"), ("stack", "git", "ls"))
+def test_commands_say_what_is_paused_until_the_takeover(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(doctor, "_check_this_machine", lambda app: {})
+    monkeypatch.setattr(doctor, "MANAGER_TIMEOUT", 60.0)
+    commands = (("why",), ("doctor",), ("doctor", "--all"), ("notification", "ls"), ("stack", "git", "ls"))
     with CliManager(tmp_path, objects=[as_copy(Cluster(id="c1"), "x")]) as swarm:
 
         def warned() -> set[bool]:
