@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -18,9 +19,13 @@ from pyswarm.compatibility import Feature
 from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec
 from pyswarm.status.backups import backup_settings, exclusion
+from pyswarm.status.image_backups import service_images
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
+    from pyswarm.objects import ImageBackup
+
+IMAGE_POLL = 0.5
 
 
 def request_of(
@@ -108,8 +113,19 @@ async def recreate_data_repository(client: Client) -> None:
         click.echo("The repository for volumes and images is ready.")
 
 
+async def _image_backups(client: Client) -> Sequence[ImageBackup]:
+    """Wait until the leader, which uploads images as soon as services use them, has reported on each of them."""
+    while (cluster := await cluster_of(client)).spec.data_backup is not None:
+        reported = {backup.reference for backup in cluster.image_backups}
+        if reported >= service_images(await client.services()).keys():
+            return cluster.image_backups
+        await asyncio.sleep(IMAGE_POLL)
+    return ()
+
+
 async def back_up_now(client: Client) -> None:
-    """Back up every protected volume, and then the state. Raises Conflict at the end if any of them failed."""
+    """Back up the protected volumes, wait for the images, and then back up the state, which records both. Raises
+    Conflict at the end if anything failed."""
     cluster, failures = (await cluster_of(client)).spec, list[str]()
     for group in await volume_backup.groups(client):
         if protected := [volume for volume in group if backup_settings(volume, cluster) is not None]:
@@ -118,6 +134,11 @@ async def back_up_now(client: Client) -> None:
                 click.echo(f"Backed up {', '.join(volume.spec.name for volume in protected)}.")
             except PyswarmError as error:
                 failures.append(str(error))
+    for image in await _image_backups(client):
+        if image.reason is not None:
+            failures.append(f"image {image.reference} was not backed up: {image.reason.text}")
+        elif image.snapshot:
+            click.echo(f"Backed up image {image.reference.partition('@')[0]}.")
     try:
         await client.send_state()
         click.echo("Backed up the cluster's state.")

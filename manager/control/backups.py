@@ -136,6 +136,8 @@ class BackupService:
             self.factory.secret(tx, setting.secret)
         if request.new_repository:
             cluster = replace(cluster, new_backup_repository=True)
+        if created or cluster.spec.backup is None or cluster.spec.backup.to != setting.state.to:
+            cluster = replace(cluster, image_backups=())
         desired.update_cluster(tx, cluster, setting.spec, lambda unchanged: unchanged)
         for volume in list(tx.view.volumes()):
             if created and volume.backups.destination == data_location(setting.state.to):

@@ -58,7 +58,7 @@ async def prepare_destination(broker: LogBroker, candidate: Candidate) -> bool:
             await run_once(data, "init")
             id = await check_repository(data)
         except PyswarmError as error:
-            raise _refusal({_cause(data, error): [candidate.leader]}) from None
+            raise _refusal({_cause(error): [candidate.leader]}) from None
         await _check_nodes(broker, candidate.nodes, data, id)
     except PyswarmError:
         await asyncio.to_thread(_remove, new_directories)
@@ -72,7 +72,7 @@ async def _open(repository: Repository, leader: str, *, expected: bool) -> str:
         return await check_repository(repository)
     except PyswarmError as error:
         if not is_missing(error):
-            raise _refusal({_cause(repository, error): [leader]}) from None
+            raise _refusal({_cause(error): [leader]}) from None
         if expected:
             raise Invalid(
                 "the repository of the earlier backups is missing: check that its disk is mounted or its server "
@@ -96,7 +96,7 @@ async def _check_nodes(broker: LogBroker, nodes: Mapping[str, str], data: Reposi
                     causes[_NOT_SHARED].append(nodes[node])
             except PyswarmError as error:
                 if not is_missing(error):
-                    causes[_cause(data, error)].append(nodes[node])
+                    causes[_cause(error)].append(nodes[node])
                 elif id is not None:
                     causes[_NOT_SHARED if data.to.startswith("/") else str(error)].append(nodes[node])
 
@@ -105,10 +105,10 @@ async def _check_nodes(broker: LogBroker, nodes: Mapping[str, str], data: Reposi
         raise _refusal(causes)
 
 
-def _cause(repository: Repository, error: PyswarmError) -> str:
+def _cause(error: PyswarmError) -> str:
     if "wrong password" in str(error):
         return "the destination has backups with another RESTIC_PASSWORD"
-    if repository.to.startswith("sftp:") and "subprocess ssh" in str(error):
+    if "unable to start the sftp session" in str(error):
         return f"{error} ({_SSH_ADVICE})"
     return str(error)
 

@@ -30,6 +30,8 @@ CHECK_TIMEOUT = 45.0
 """Seconds that a destination gets to answer while it is being checked."""
 _RETRY = re.compile(rb"returned error, retrying after \S+ (.*)\n")
 """Matches the warning that restic prints before it repeats a request, which it does for up to 15 minutes."""
+_NO_ACCESS = re.compile(r"dial tcp|x509:|request signature|access key id|access denied", re.IGNORECASE)
+"""Matches errors after which restic 0.14 also asks whether there is a repository, although it could not look."""
 _VARIABLE = re.compile(r"((RESTIC|AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE)_[A-Z0-9_]+|GOGC|GOMEMLIMIT|GOMAXPROCS)\Z")
 """Matches the environment variables that restic reads, and the Go variables that limit its memory."""
 
@@ -191,7 +193,7 @@ def is_missing(error: Exception) -> bool:
     differs between releases.
     """
     text = str(error)
-    if "dial tcp" in text:  # restic 0.14 asks the same question about a server that it cannot reach
+    if _NO_ACCESS.search(text):
         return False
     return "Is there a repository" in text or "The specified bucket does not exist" in text
 

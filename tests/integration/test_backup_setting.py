@@ -19,7 +19,7 @@ from pyswarm.api import AnswerMessage, NodeReply
 from pyswarm.api import node_commands as ask
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.host.restic import Repository, run_once
+from pyswarm.host.restic import Repository, is_missing, run_once
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus, Secret, Volume
 from pyswarm.specs import STACK_LABEL, VolumeSpec
 from tests.unit.cli_manager import NODE, CliManager
@@ -163,3 +163,18 @@ async def test_a_check_ends_at_the_first_retry(tmp_path: Path, monkeypatch) -> N
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     with pytest.raises(Invalid, match=r"^restic: Stat: The request signature does not match$"):
         await run_once(Repository(to="/b", secret="RESTIC_PASSWORD=1"), "cat", "config")
+
+
+@pytest.mark.parametrize(
+    ("cause", "missing"),
+    [
+        ("The specified key does not exist.", True),
+        ("The access key ID you provided does not exist in our records.", False),
+        ("The request signature we calculated does not match the signature you provided.", False),
+    ],
+)
+def test_a_refused_login_is_not_a_missing_repository(cause: str, missing: bool) -> None:
+    text = (
+        f"Fatal: unable to open config file: Stat: {cause}; Is there a repository at the following location?"
+    )
+    assert is_missing(Invalid(text)) == missing
