@@ -31,6 +31,7 @@ from pyswarm.specs import STACK_LABEL
 from pyswarm.status import context_expiry, diagnosis, domains, health, left_data
 from pyswarm.status.codes import Code
 from pyswarm.status.diagnosis import Answer, Cluster
+from pyswarm.status.image_backups import failed_images
 from pyswarm.status.peer_paths import PathMap
 from pyswarm.status.restarts import STABLE
 from pyswarm.status.revisions import current, in_progress, recorded_stack
@@ -95,6 +96,7 @@ def find(
         *(problem for service in view.services() for problem in _service_problems(view, service, cluster)),
         *_path_problems(PathMap.of_nodes(view.nodes(), paths)),
         *_volume_problems(cluster),
+        *_image_backup_problems(view),
         *_empty_starts(cluster),
         *_domain_problems(view, reports, cluster),
         *_update_problems(view),
@@ -280,6 +282,14 @@ def _volume_problems(cluster: Cluster) -> Iterator[Problem]:
                 f"volume/{volume.id}/{kind}",
                 _notice("backup", title, diagnosis.volume(volume, cluster), stack),
             )
+
+
+def _image_backup_problems(view: View) -> Iterator[Problem]:
+    for image in failed_images(view.cluster) if view.cluster is not None else ():
+        title = f"The backup of image {image.reference.partition('@')[0]} has failed"
+        yield Problem(
+            f"image-backup/{image.reference}", Notice(topic="backup", title=title, body=str(image.reason))
+        )
 
 
 def _empty_starts(cluster: Cluster) -> Iterator[Problem]:

@@ -92,6 +92,13 @@ def test_the_status_of_images():
     assert [entry.status for entry in entries] == ["protected", "failed", "in a registry", "pending"]
 
 
+def test_a_failed_backup_of_an_image_is_notified(tmp_path):
+    lost = ImageBackup(reference="web:1@sha256:ab", reason=reason(Code.BACKUP_FAILED, detail="gone"))
+    with CliManager(tmp_path, objects=[replace(ALL, image_backups=(lost,))]) as pyswarm:
+        (problem,) = pyswarm.objects(lambda view: problems.find(view, {}, NOW)).values()
+    assert (problem.notice.title, problem.notice.body) == ("The backup of image web:1 has failed", "gone")
+
+
 def test_a_cluster_without_settings_gets_a_note_and_no_problem(tmp_path):
     with CliManager(tmp_path, objects=[Cluster(id="c"), NEVER]) as pyswarm:
         assert "volume data not protected" in " ".join(pyswarm("backup", "--status").stdout.split())
