@@ -14,7 +14,7 @@ from cli.backups import images, recovery, services, state, survivors, volumes
 from cli.backups.recovery import VolumeRecovery
 from cli.commands.backup import request_state_backup
 from cli.machine import initializing
-from manager.store.backup import is_encrypted
+from manager.store.backup import Backup, is_encrypted
 from manager.store.backup_images import archives
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
@@ -60,20 +60,18 @@ def restore_cluster(app: App, request: Restore, options: initializing.InitOption
         click.echo(
             "The original cluster is still running and keeps its nodes, so all data comes from backups."
         )
-    app.run(lambda client: _restore_services(client, request, survey, backup.created_at))
+    app.run(lambda client: _restore_services(client, request, survey, backup))
 
 
 async def _restore_services(
-    client: Client, request: Restore, survey: survivors.Survey, saved_at: float
+    client: Client, request: Restore, survey: survivors.Survey, backup: Backup
 ) -> None:
     clock, local = SystemClock(), await client.get(Node, "self")
     try:
-        settings = await recovery.use_destination(
-            client, request.destination.to if request.destination else ""
-        )
+        settings = await recovery.use_destination(client, request.destination, recovery.stored_secret(backup))
         groups = await volumes.groups(client)
         plan = recovery.plan(groups, local, survey)
-        lost_images = await _load(client, request, plan, saved_at)
+        lost_images = await _load(client, request, plan, backup.created_at)
     finally:
         await recovery.activate(client)
     for group in groups:

@@ -8,14 +8,17 @@ from dataclasses import dataclass, field, replace
 
 from cli.app import warn
 from cli.backups.survivors import Survey, name_of
+from manager.keys.sealer import Sealer
+from manager.store.backup import Backup
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.client import Client
 from pyswarm.docker import human
 from pyswarm.errors import PyswarmError, Unavailable
-from pyswarm.objects import Node, Volume
+from pyswarm.host.restic import Repository
+from pyswarm.objects import Cluster, Node, Secret, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import arrived
-from pyswarm.specs import ClusterSpec
+from pyswarm.specs import ClusterSpec, SecretSpec
 from pyswarm.status.backup_reference import BackupReference
 from pyswarm.status.backups import backup_settings, choose_backup
 from pyswarm.status.domains import utc
@@ -63,19 +66,41 @@ def _replica_holder(group: Sequence[Volume], survivors: Collection[str]) -> str:
     return max(holders, key=lambda node_id: min(copies[node_id] for copies in times), default="")
 
 
-async def use_destination(client: Client, to: str) -> ClusterSpec:
-    """Make `to`, from which the state was restored, the cluster's destination if it has moved. "" changes nothing.
-    Returns the cluster's settings."""
+def stored_secret(backup: Backup) -> str:
+    """Return the content of the secret with which the backed-up cluster reached its destination, or ""."""
+    names = {obj.spec.backup.secret for obj in backup.objects if isinstance(obj, Cluster) and obj.spec.backup}
+    secret = next((obj for obj in backup.objects if isinstance(obj, Secret) and obj.spec.name in names), None)
+    return Sealer(*backup.seal_keys).open(secret.spec.data).decode(errors="replace") if secret else ""
+
+
+async def use_destination(client: Client, source: Repository | None, stored: str) -> ClusterSpec:
+    """Give the cluster the address and credentials with which its state was fetched, and return its settings.
+
+    The destination may have moved, and a lost server's credentials are often revoked. `stored` is `stored_secret`."""
     cluster = (await client.info()).cluster
     if cluster is None:
         raise Unavailable("the cluster is still initializing: try again in a moment")
     backup = cluster.spec.backup
-    if not to or backup is None or backup.to.rstrip("/") in ("", to.rstrip("/")):
+    if source is None or backup is None or not backup.to:
         return cluster.spec
-    spec = replace(cluster.spec, backup=replace(backup, to=to))
-    await client.update(cluster, spec)
-    warn(f"The cluster's backup destination is now {to}, instead of {backup.to}")
+    if backup.to.rstrip("/") != source.to.rstrip("/"):
+        warn(f"The cluster's backup destination is now {source.to}, instead of {backup.to}")
+        backup = replace(backup, to=source.to)
+    if _variables(source.secret) != _variables(stored):
+        name = f"backup-{(await client.get(Node, 'self')).id[:12]}"
+        await client.create(SecretSpec(name=name, data=source.secret.encode()))
+        warn(
+            f"The cluster's backups now use the secret {name}, because --secret-file differs from {backup.secret}"
+        )
+        backup = replace(backup, secret=name)
+    spec = replace(cluster.spec, backup=backup)
+    if spec != cluster.spec:
+        await client.update(cluster, spec)
     return spec
+
+
+def _variables(secret: str) -> set[str]:
+    return {line for line in map(str.strip, secret.splitlines()) if line and not line.startswith("#")}
 
 
 async def activate(client: Client) -> None:

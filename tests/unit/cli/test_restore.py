@@ -1,5 +1,6 @@
 """A restore prefers a surviving machine's data to a backup, and names everything that it could not bring back."""
 
+import asyncio
 import socket
 import ssl
 import threading
@@ -13,9 +14,13 @@ from cli.backups import recovery, services, survivors
 from cli.backups.survivors import Declared, Survey
 from cli.machine import rejoining
 from manager.bootstrap import disconnected
+from manager.keys.sealer import Sealer
 from manager.orchestrator.volume_replication import backups_due
+from manager.store.backup import Backup
+from pyswarm.client import Client
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.host.restic import Repository
 from pyswarm.objects import (
     Cluster,
     ManagerStatus,
@@ -24,14 +29,16 @@ from pyswarm.objects import (
     NodeDescription,
     NodeStatus,
     RootCA,
+    Secret,
     Volume,
     VolumeCopy,
 )
-from pyswarm.specs import BackupSpec, Mount, VolumeSpec
+from pyswarm.specs import BackupSpec, ClusterSpec, Mount, SecretSpec, VolumeSpec
 from pyswarm.status import diagnosis
 from pyswarm.status.up_to_date import Known
 from pyswarm.transport import pki
 from tests.golden.stage import Stage
+from tests.unit.cli_manager import NODE, CliManager
 
 
 def _node(name, addr="", **fields):
@@ -196,3 +203,30 @@ def test_services_that_need_a_lost_node_are_listed_and_not_awaited():
     assert directory.startswith("directory /srv/files of files")
     assert tied.endswith("pyswarm service update --constraint-add node.id==new files")
     assert list(services.problems(cluster, local, [old], {})) == []
+
+
+@pytest.mark.parametrize(
+    ("to", "given", "changed"),
+    [
+        ("/old/", "# mine\nRESTIC_PASSWORD=1", False),
+        ("/new", "RESTIC_PASSWORD=1\nAWS_ACCESS_KEY_ID=2\n", True),
+    ],
+)
+def test_the_cluster_continues_with_the_destination_that_it_came_from(tmp_path, to, given, changed):
+    sealer, settings = Sealer.create(tmp_path / "key"), BackupSpec(to="/old", secret="restic")
+    secret = Secret(id="s" * 25, spec=SecretSpec(name="restic", data=sealer.seal(b"RESTIC_PASSWORD=1\n")))
+    objects = (Cluster(id="c" * 25, spec=ClusterSpec(backup=settings)), secret, _node(NODE))
+    stored = recovery.stored_secret(Backup(0, 1, objects, sealer.keys))
+
+    async def use():
+        async with Client.local(tmp_path / "pyswarm.sock") as client:
+            await recovery.use_destination(client, Repository(to=to, secret=given), stored)
+
+    with CliManager(tmp_path, objects=objects) as swarm:
+        asyncio.run(use())
+        used = swarm.objects(lambda view: view.settings.backup)
+        if changed:
+            assert used.to == to
+            assert swarm.objects(lambda view: view.by_name(Secret, used.secret)).spec.data == given.encode()
+        else:
+            assert used == settings
