@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import click
@@ -87,7 +88,8 @@ async def _fetch_cluster(client: Client, now: float) -> Cluster:
 
 
 async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Answer]:
-    """Diagnose the stack, service, node, task, volume or domain with this name, looking in that order."""
+    """Diagnose the stack, service, node, task, volume or domain with this name, looking in that order. A
+    volume that shares its name with a service follows it."""
     stacks = {each.spec.labels.get(STACK_LABEL) for each in cluster.known.services.values()}
     stacks |= {revision.stack for revision in cluster.revisions}
     if name in stacks or any(each.id == name and each.settings.follow for each in cluster.repositories):
@@ -97,7 +99,13 @@ async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Ans
         domain_answers = (
             diagnosis.domain(domain, cluster) for domain in cluster.domains if domain.service_id == service.id
         )
-        return [diagnosis.service(service, cluster), *(each for each in domain_answers if not each.well)]
+        namesakes = (
+            replace(diagnosis.volume(volume, cluster), about=f"volume {name}")
+            for volume in cluster.volumes
+            if volume.spec.name == name
+        )
+        unwell = (answer for answer in domain_answers if not answer.well)
+        return [diagnosis.service(service, cluster), *unwell, *namesakes]
     with suppress(NotFound):
         return [diagnosis.node(await client.get(Node, name), cluster)]
     with suppress(NotFound):

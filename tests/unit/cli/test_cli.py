@@ -366,6 +366,13 @@ def test_a_volume_without_data_starts_empty(swarm: CliManager, monkeypatch: pyte
     assert "data: starts empty" in swarm("volume", "update", "--node", "alpha", "data").stderr
 
 
+def test_why_shows_a_service_and_the_volume_of_the_same_name(swarm: CliManager) -> None:
+    swarm("volume", "create", "db")
+    swarm("service", "create", "-d", "--no-resolve-image", "--replicas", "0", "--name", "db", "postgres")
+    shown = swarm("why", "db").stdout
+    assert shown.startswith("db: Healthy") and "\nvolume db: The volume has no home node" in shown
+
+
 def test_volumes(swarm: CliManager) -> None:
     assert swarm("volume", "create", "--label", "a=b", "data").stdout == "data\n"
     assert swarm("volume", "create", "data").stdout == "data\n", (
