@@ -188,9 +188,12 @@ def restore_volume(
         raise Conflict(f"volume {name} cannot be restored on node {hostname}: {reason}")
     # A group always fetches first, so that no volume is replaced unless all backups are there.
     phase = "copying" if len(group) > 1 or (in_use and not in_final_sync(volume)) else "stopping"
+    absent = tx.view.by_name(Volume, source.spec.name) is None
     for each in group:
         backup = str(replace(reference, volume=names[each.id]))
-        move = VolumeMove(to=to.id, group=volume.id, phase=phase, since=tx.now, snapshot=backup)
+        move = VolumeMove(
+            to=to.id, group=volume.id, phase=phase, since=tx.now, snapshot=backup, any_stack=absent
+        )
         tx.put(
             replace(
                 each, node_id=each.node_id or to.id, move=move, trouble="", move_reason=None, anywhere=False

@@ -194,6 +194,8 @@ class VolumeMover(VolumeWork):
         arguments = await self._controller.read(
             lambda view: backup_of(view, source_of(view, volume), self._unseal)
         )
+        if move.any_stack:
+            arguments = replace(arguments, stack="")
         return await copy.restore(arguments, move.backup or move.snapshot, f"{move.snapshot} {move.since}")
 
     async def _choose_backup(self, volume: Volume, move: VolumeMove) -> str:
@@ -211,6 +213,8 @@ class VolumeMover(VolumeWork):
             needed = can_list if reference.snapshot == LATEST else len(group) > 1 or bool(reference.volume)
             named = next((v for v in group if needed and (v.id == move.group or len(group) == 1)), None)
             listing = [list_request(view, source_of(view, v), self._unseal) for v in group]
+            if move.any_stack:
+                listing = [replace(request, stack="") for request in listing]
             return named and source_of(view, named), listing
 
         named, list_requests = await self._controller.read(requests)

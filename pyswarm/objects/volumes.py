@@ -38,6 +38,9 @@ class VolumeMove(Message):
     series: str = ""
     """For a restore: the series of the restored backup (see `VolumeBackups.series`), set once the backup has been
     downloaded."""
+    any_stack: bool = False
+    """For a restore: whether the backup may be that of another stack, because an administrator has named a volume
+    that the cluster does not have."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1801,7 +1801,7 @@ class PathReport(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., paths: _Optional[_Iterable[_Union[PeerPath, _Mapping]]] = ..., applied: _Optional[int] = ..., implementation: _Optional[str] = ...) -> None: ...
 
 class VolumeMove(_message.Message):
-    __slots__ = ("to", "group", "phase", "since", "known", "error", "snapshot", "backup", "series")
+    __slots__ = ("to", "group", "phase", "since", "known", "error", "snapshot", "backup", "series", "any_stack")
     TO_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     PHASE_FIELD_NUMBER: _ClassVar[int]
@@ -1811,6 +1811,7 @@ class VolumeMove(_message.Message):
     SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
     BACKUP_FIELD_NUMBER: _ClassVar[int]
     SERIES_FIELD_NUMBER: _ClassVar[int]
+    ANY_STACK_FIELD_NUMBER: _ClassVar[int]
     to: str
     group: str
     phase: str
@@ -1820,7 +1821,8 @@ class VolumeMove(_message.Message):
     snapshot: str
     backup: str
     series: str
-    def __init__(self, to: _Optional[str] = ..., group: _Optional[str] = ..., phase: _Optional[str] = ..., since: _Optional[float] = ..., known: _Optional[str] = ..., error: _Optional[str] = ..., snapshot: _Optional[str] = ..., backup: _Optional[str] = ..., series: _Optional[str] = ...) -> None: ...
+    any_stack: bool
+    def __init__(self, to: _Optional[str] = ..., group: _Optional[str] = ..., phase: _Optional[str] = ..., since: _Optional[float] = ..., known: _Optional[str] = ..., error: _Optional[str] = ..., snapshot: _Optional[str] = ..., backup: _Optional[str] = ..., series: _Optional[str] = ..., any_stack: _Optional[bool] = ...) -> None: ...
 
 class VolumeCopy(_message.Message):
     __slots__ = ("node_id", "at", "known", "freeze")

@@ -110,6 +110,7 @@ async def test_the_volumes_of_a_service_are_restored_from_their_counterparts(res
         "staging_wal": "shop_wal:latest@7",
     }
     target = started["staging_db"]
+    assert not target.move.any_stack
     assert after_restore(target, replace(target.move, series="A"), "x", 0.0) == VolumeBackups()
 
 
@@ -123,7 +124,8 @@ async def test_only_an_administrator_reads_the_backups_of_a_volume_that_is_not_i
 ) -> None:
     with pytest.raises(PermissionDenied, match="admin role"):
         await restore("old_db:latest", "shop", target="shop_db")
-    assert (await restore("old_db:latest", target="shop_db"))["shop_wal"].move.snapshot == "old_wal:latest"
+    move = (await restore("old_db:latest", target="shop_db"))["shop_wal"].move
+    assert (move.snapshot, move.any_stack) == ("old_wal:latest", True)
 
 
 async def test_refused_restores(restore) -> None:

@@ -21,6 +21,7 @@ from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import (
+    Cluster,
     Node,
     NodeDescription,
     NodeState,
@@ -30,7 +31,7 @@ from pyswarm.objects import (
     VolumeCopy,
     VolumeMove,
 )
-from pyswarm.specs import BackupSpec, SecretSpec, VolumeSpec
+from pyswarm.specs import STACK_LABEL, BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec, VolumeSpec
 from tests.memory_store import MemoryStore
 
 
@@ -373,3 +374,39 @@ async def test_a_restore_keeps_the_newest_replica_of_a_lost_home(
         for record in records:
             await controller.submit(lambda tx, record=record: tx.put(record))
         assert [await asked.get() for _ in expected] == expected
+
+
+@pytest.mark.parametrize(("any_stack", "stack"), [(False, "staging"), (True, "")])
+async def test_a_restore_reads_other_stacks_backups_only_if_that_was_authorized(
+    any_stack, stack, monkeypatch
+):
+    ids, clock = RandomIds(), SystemClock()
+    controller = Controller(MemoryStore(), State(ids), (), clock)
+    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
+    asked: asyncio.Queue[NodeRequest] = asyncio.Queue()
+
+    async def ask_node(broker: LogBroker, node: str, request: NodeRequest) -> dict | list:
+        asked.put_nowait(request)
+        backup = {"id": "1", "time": 1, "series": "s", "provisional": False}
+        return [backup] if request.verb == "volume.backups" else {}
+
+    for module in ("copy", "mover"):
+        monkeypatch.setattr(f"manager.volumes.{module}.ask_node", ask_node)
+    settings = ClusterSpec(backup=BackupSpec(to="/b", secret="key"), data_backup=DataBackupSpec(every=60))
+    move = VolumeMove(to="n", group="v", snapshot="shop_db:latest", any_stack=any_stack)
+    records = [
+        Cluster(id="c", spec=settings),
+        Node(id="n", description=NodeDescription(volume_filesystem="ext4")),
+        Secret(id="s", spec=SecretSpec(name="key", data=b"RESTIC_PASSWORD=1")),
+        Volume(
+            id="v",
+            spec=VolumeSpec(name="staging_db", labels={STACK_LABEL: "staging"}),
+            node_id="n",
+            move=move,
+        ),
+    ]
+    async with asyncio.timeout(30), run_concurrently(controller.run(), mover.run()):
+        await controller.loaded.wait()
+        for record in records:
+            await controller.submit(lambda tx, record=record: tx.put(record))
+        assert [(await asked.get()).stack for _ in range(2)] == [stack, stack]
