@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -17,7 +18,7 @@ from compose.units import format_duration
 from pyswarm.api import SetUpBackupsRequest
 from pyswarm.compatibility import Feature
 from pyswarm.errors import Conflict, Invalid, PyswarmError
-from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec
+from pyswarm.specs import KEEP, BackupSpec, ClusterSpec, DataBackupSpec
 from pyswarm.status.backups import backup_settings, exclusion
 from pyswarm.status.image_backups import service_images
 
@@ -68,11 +69,13 @@ async def turn_on(client: Client, request: SetUpBackupsRequest) -> None:
         done = await client.set_up_backups(request)
     except Feature.BACKUP_SETUP.refusal:
         raise Conflict("the managers are too old for `backup --to`: run `pyswarm upgrade` first") from None
-    keep = ",".join(f"{period}={count}" for period, count in sorted(done.schedule.keep.items()))
-    every = format_duration(round(done.schedule.every * 1e9))
+    keep = ",".join(
+        f"{period}={done.schedule.keep[period]}" for period in KEEP if period in done.schedule.keep
+    )
+    every = re.sub(r"(?<=[hm])(0m)?0s$", "", format_duration(round(done.schedule.every * 1e9)))
     click.echo(
-        f"Backups are on, and the first ones have started. The state follows each change; volumes and built images "
-        f"are backed up every {every}, keeping {keep}.\n\n"
+        "Backups are on. The state is backed up after each change, and built images when services use them.\n"
+        f"Volumes are backed up every {every}, keeping {keep}.\n\n"
         "Keep these outside the cluster, because nothing can be restored without them:\n"
         f"  - the destination, {request.to}\n"
         f"  - the content of the secret {done.secret}, with its RESTIC_PASSWORD"

@@ -41,7 +41,7 @@ PASSPHRASE = click.option(
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
     help="Create the secret for --to from this file.",
 )
-@click.option("--every", type=DURATION, help="Time between backups of volumes and images (default 24h).")
+@click.option("--every", type=DURATION, help="Time between backups of a volume (default 24h).")
 @click.option(
     "--keep",
     multiple=True,

@@ -107,7 +107,8 @@ def test_one_setting_backs_up_the_volumes_without_the_states_password(tmp_path: 
     with cluster(tmp_path, rows, cache) as (swarm, agent):
         share = tmp_path / "share"
         setting = ("backup", "--to", str(share), "--secret-file", str(tmp_path / "restic.env"))
-        assert "the secret cluster-backups" in swarm(*setting).stdout
+        output = swarm(*setting).stdout
+        assert "the secret cluster-backups" in output and "every 24h, keeping last=5,daily=7" in output
         output = swarm("backup", "--now").stdout
         assert "Backed up shop_eu_rows." in output and "cache" not in output
         assert agent.received and not any(PASSWORD in arguments for arguments in agent.received)
