@@ -1,7 +1,8 @@
 """Chooses between Compose's and Swarm's defaults for a stack. Does no I/O.
 
 The first deploy decides, and marks the services with a label. Later deploys keep that choice whatever their form, so
-that using another command restarts nothing."""
+that using another command restarts nothing. A stack that succeeds a Compose project gets Compose's defaults, under
+which its services keep their anonymous volumes and directories."""
 
 from __future__ import annotations
 
@@ -14,14 +15,15 @@ from deployer.loading import Stack
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL, PROJECT_LABEL
 from pyswarm.specs import IMAGE_LABEL, ServiceSpec, with_container
 from pyswarm.status.restarts import IMPLICIT_LABEL, STEP
-from pyswarm.workloads import DEFAULTS_LABEL, STACK, workload_of
+from pyswarm.workloads import DEFAULTS_LABEL, STACK, is_project_service, workload_of
 
 _MAX_DNS_LABEL = 63
 
 
 def applied(stack: Stack, running: Sequence[ServiceSpec]) -> StackSpecs:
     """Return the stack's specs with the defaults that it was created with. `running` are its deployed services."""
-    chosen = any(workload_of(spec) is STACK for spec in running) if running else stack.compose_defaults
+    was_compose = any(workload_of(spec) is STACK for spec in running) or all(map(is_project_service, running))
+    chosen = was_compose if running else stack.compose_defaults
     if not chosen or stack.project is None:
         return stack.specs
     declared = {f"{stack.name}_{name}": service for name, service in stack.project.services.items()}

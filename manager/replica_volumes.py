@@ -14,15 +14,18 @@ from pyswarm.anonymous_volumes import (
     RENEWED_LABEL,
     clean_path,
     generated_name,
+    inherited_spec,
     is_anonymous,
     mounts_of,
     renewal_count,
 )
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL
-from pyswarm.objects import Service, Task, Volume
-from pyswarm.specs import STACK_LABEL, Driver, VolumeSpec
-from pyswarm.status.tasks import ended_at, holds_resources, live, lost, slot_key
-from pyswarm.workloads import keeps_anonymous_volumes
+from pyswarm.objects import Service, Task, Volume, volume_name
+from pyswarm.project_volumes import project_volumes
+from pyswarm.specs import STACK_LABEL, VolumeSpec
+from pyswarm.status.node_paths import pinned_node
+from pyswarm.status.tasks import age_order, ended_at, holds_resources, live, lost, slot_key
+from pyswarm.workloads import is_project_service, keeps_anonymous_volumes
 
 
 def new_records(view: View, task: Task) -> Iterator[Volume]:
@@ -31,16 +34,39 @@ def new_records(view: View, task: Task) -> Iterator[Volume]:
         name = generated_name(task.id, path)
         if not keeps_anonymous_volumes(task) or view.by_name(Volume, name) is not None:
             continue
-        labels = {
-            STACK_LABEL: task.service_labels.get(STACK_LABEL, ""),
-            OWNER_SERVICE_LABEL: task.service_name,
-            OWNER_REPLICA_LABEL: str(task.slot or task.node_id),
-            PATH_LABEL: path,
-        }
-        if renewed := task.spec.container.labels.get(RENEWED_LABEL):
-            labels[RENEWED_LABEL] = renewed
-        spec = VolumeSpec(name=name, labels=labels, driver=Driver(name="local"))
-        yield Volume(id=view.new_id(), spec=spec, node_id=task.node_id)
+        spec = inherited_spec(
+            name,
+            stack=task.service_labels.get(STACK_LABEL, ""),
+            service=task.service_name,
+            replica=str(task.slot or task.node_id),
+            path=path,
+        )
+        yield _record(view, spec, task.node_id, renewal_count(task.spec.container.labels))
+
+
+def project_records(view: View, service: Service) -> list[Volume]:
+    """Return the records that a Compose project's service lacks for its anonymous volumes, for a stack to inherit."""
+    if not is_project_service(service.spec):
+        return []
+    nodes = dict.fromkeys(range(1, service.replicas + 1), pinned_node(service.spec))
+    for task in sorted(view.tasks_of_service(service.id), key=age_order):
+        if task.status.started_at:
+            nodes[task.slot] = task.node_id
+    # They hold newer data than the volumes of an earlier stack of this name, so they must not rank below those.
+    renewed = max(
+        (renewal_count(v.spec.labels) for v in view.inherited_volumes(service.spec.name)), default=0
+    )
+    return [
+        _record(view, spec, node_id, renewed)
+        for slot, node_id in sorted(nodes.items())
+        for spec in project_volumes(service.spec, slot)
+        if view.by_name(Volume, spec.name) is None
+    ]
+
+
+def _record(view: View, spec: VolumeSpec, node_id: str, renewed: int) -> Volume:
+    labels = {**spec.labels, RENEWED_LABEL: str(renewed)} if renewed else spec.labels
+    return Volume(id=view.new_id(), spec=replace(spec, labels=labels), node_id=node_id)
 
 
 def changed_files(view: View, task: Task) -> Iterator[Volume]:
@@ -85,7 +111,8 @@ def of_replica(view: View, service: Service, slot: int, node_id: str) -> dict[st
         for mount in mounts_of(task) if task.status.started_at else ():
             mounted = holds_resources(task) and not lost(view.node(task.node_id))
             until = live(task), mounted, 0.0 if mounted else ended_at(task)
-            last_use[mount.source] = max(until, last_use.get(mount.source, never))
+            name = volume_name(task, mount)
+            last_use[name] = max(until, last_use.get(name, never))
 
     def rank(volume: Volume) -> tuple[int, tuple[bool, bool, float], float, str]:
         renewed = renewal_count(volume.spec.labels)
@@ -99,7 +126,9 @@ def owner(view: View, volume: Volume) -> tuple[Service, int] | None:
     if (replica := labelled_replica(view, volume)) is None:
         return None
     service, slot, node_id = replica
-    return (service, slot) if volume.spec.name in of_replica(view, service, slot, node_id).values() else None
+    named = (spec.name for spec in project_volumes(service.spec, slot))
+    mounted = {*of_replica(view, service, slot, node_id).values(), *named}
+    return (service, slot) if volume.spec.name in mounted else None
 
 
 def labelled_replica(view: View, volume: Volume) -> tuple[Service, int, str] | None:

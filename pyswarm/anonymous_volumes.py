@@ -12,11 +12,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pyswarm.specs import Mount
+from pyswarm.specs import STACK_LABEL, Driver, Mount, VolumeSpec
 
 if TYPE_CHECKING:
     from pyswarm.objects.tasks import Task
 
+ANONYMOUS = "com.docker.volume.anonymous"
+"""Docker's label for anonymous volumes. `volume prune` removes the unused ones."""
 OWNER_SERVICE_LABEL = "pyswarm.anonymous-volume.service"
 """On an inherited volume and its mounts: the name of its service."""
 OWNER_REPLICA_LABEL = "pyswarm.anonymous-volume.replica"
@@ -29,6 +31,8 @@ RENEWED_LABEL = "pyswarm.anonymous-volume.renewed"
 """On a container and the volumes that it wrote: a counter that each `--renew-anon-volumes` raises."""
 DISCARD_LABEL = "pyswarm.anonymous-volume.discard"
 """On a container: its service has `keep_anonymous_volumes: false`."""
+SLOT = "{{.Task.Slot}}"
+"""The placeholder in a volume's name that is replaced by each task's slot (replica) number."""
 
 
 def clean_path(path: str) -> str:
@@ -39,6 +43,17 @@ def clean_path(path: str) -> str:
 def generated_name(owner: str, path: str) -> str:
     """Return the name of the anonymous volume that a task or standalone container creates at a normalized path."""
     return hashlib.sha256(f"{owner} {path}".encode()).hexdigest()
+
+
+def inherited_spec(name: str, *, stack: str, service: str, replica: str, path: str) -> VolumeSpec:
+    """Return the spec of the inherited volume that a replica mounts at a normalized path."""
+    labels = {
+        STACK_LABEL: stack,
+        OWNER_SERVICE_LABEL: service,
+        OWNER_REPLICA_LABEL: replica,
+        PATH_LABEL: path,
+    }
+    return VolumeSpec(name=name, labels=labels, driver=Driver(name="local"))
 
 
 def renewal_count(labels: Mapping[str, str]) -> int:

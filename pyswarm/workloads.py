@@ -142,6 +142,13 @@ def keeps_anonymous_volumes(subject: ServiceSpec | Task) -> bool:
     return by_cluster and not job and DISCARD_LABEL not in container.labels
 
 
+def is_project_service(spec: ServiceSpec) -> bool:
+    """Return whether `compose up` or `migrate` deployed the service as part of a Compose project.
+
+    Only they set the project label on a service. A stack may have it on its containers."""
+    return PROJECT_LABEL in spec.labels and workload_of(spec) is COMPOSE
+
+
 def workload_of(subject: ServiceSpec | Task) -> Workload:
     """Return the kind of a service, or of the service that a task was created from."""
     if isinstance(subject, Task):

@@ -17,6 +17,7 @@ from pyswarm.status.data_loss import bound_paths, device_paths
 from pyswarm.status.image_backups import images_of
 from pyswarm.status.node_paths import only_node
 from pyswarm.status.reasons import task_error
+from pyswarm.status.unsaved_data import node_paths
 from pyswarm.status.up_to_date import Known
 from pyswarm.validation.constraints import NODE_LABEL, node_matches, parse
 
@@ -101,6 +102,8 @@ def _placement_problems(service: Service, cluster: diagnosis.Cluster, nodes: Seq
     pinned = not any(node_matches(constraints, node) for node in nodes)
     remaining = {node.id for node in nodes}
     paths = bound_paths(service.spec) + device_paths(service.spec, cluster.volumes)
+    if pinned:  # such as a migrated project, which also needs the files that it only reads
+        paths = node_paths(service.spec, cluster.volumes)
     if lost := [path for path in paths if service.path_nodes.get(path) not in remaining]:
         yield (
             f"directory {', '.join(lost)} of {name}: backups do not hold a node's directories. Copy it to this "

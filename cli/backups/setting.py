@@ -21,6 +21,7 @@ from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.specs import KEEP, BackupSpec, ClusterSpec, DataBackupSpec
 from pyswarm.status.backups import backup_settings, exclusion
 from pyswarm.status.image_backups import service_images
+from pyswarm.status.unsaved_data import unsaved_data
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -99,6 +100,8 @@ async def _warn_of_left_out(client: Client, cluster: ClusterSpec) -> None:
     ):
         if names := ", ".join(volume.spec.name for volume in left_out if exclusion(volume) == kind):
             show_warning(f"these volumes are not backed up, because {cause}: {names}")
+    for text in unsaved_data([service.spec for service in await client.services()], await client.volumes()):
+        show_warning(text)
 
 
 async def turn_off(client: Client) -> None:

@@ -18,6 +18,7 @@ from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure
+from pyswarm.status.unsaved_data import unsaved_data
 from pyswarm.validation.volume_groups import group_of, replica_specs, users_by_volume
 
 if TYPE_CHECKING:
@@ -89,6 +90,8 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
         saved += [volume.spec.name for volume in group]
     if left_out := await per_node_volumes(client):
         warn(f"These per-node volumes are not in the backup, because each node has its own data: {left_out}")
+    for text in unsaved_data([service.spec for service in await client.services()], await client.volumes()):
+        warn(text)
     return saved
 
 

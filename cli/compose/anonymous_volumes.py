@@ -14,18 +14,18 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Literal
 
 from cli.compose.session import Scope
+from pyswarm.anonymous_volumes import SLOT
 from pyswarm.api.node_commands import InspectImage
 from pyswarm.clock import RandomIds
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import Service, Task
 from pyswarm.remote import node_client
-from pyswarm.remote.volume_deletion import remove_anonymous
+from pyswarm.remote.volume_deletion import remove_anonymous, remove_volume
 from pyswarm.specs import Mount, ServiceSpec, with_container
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
 
-_SLOT = "{{.Task.Slot}}"
 Renewed = Literal["never", "changed", "always"]
 """Which containers get new anonymous volumes: none, those that are being replaced anyway, or all."""
 
@@ -91,7 +91,7 @@ def _name_mounts(spec: ServiceSpec, known: Mapping[str, str], declared: Collecti
     def with_name(mount: Mount) -> Mount:
         if mount.type != "volume" or mount.source:
             return mount
-        source = known.get(mount.target) or f"{ids.new_id()}-{_SLOT}"
+        source = known.get(mount.target) or f"{ids.new_id()}-{SLOT}"
         return replace(mount, source=source, volume_labels={**mount.volume_labels, ANONYMOUS: ""})
 
     return with_container(spec, mounts=tuple(map(with_name, (*mounts, *declared_mounts))))
@@ -103,10 +103,13 @@ async def remove(scope: Scope, services: Sequence[Service], tasks: Iterable[Task
     slots |= {(service.id, slot) for service in services for slot in range(1, service.spec.mode.replicas + 1)}
     by_id = {service.id: service.spec.task.container.mounts for service in services}
     names = {
-        mount.source.replace(_SLOT, str(slot))
+        mount.source.replace(SLOT, str(slot))
         for id, slot in slots
         for mount in by_id.get(id, ())
         if ANONYMOUS in mount.volume_labels
     }
+    for volume in await scope.client.volumes() if names else ():
+        if volume.spec.name in names:  # `migrate` has recorded it
+            await remove_volume(scope.client, volume)
     if names:
         await remove_anonymous(scope.client, names, await scope.node())

@@ -18,12 +18,13 @@ from cli.migration import desired
 from cli.migration.docker_side import DockerSide, for_all
 from cli.migration.inventory import Inventory
 from cli.migration.journal import Journal, Phase, Record, Spare
-from cli.migration.plan import SLOT, Group, Stack, VolumeCopy, copies, names
+from cli.migration.plan import Group, Stack, VolumeCopy, copies, names
 from cli.migration.preparation import Preparation
 from cli.removal import wait_until_gone
 from compose.convert import StackSpecs
 from deployer import loading
 from deployer.deployment import Deployment, Options
+from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api import node_commands as ask
 from pyswarm.clock import Clock
 from pyswarm.docker.labels import ANONYMOUS
@@ -202,15 +203,16 @@ class Cutover:
         known = {volume.spec.name: volume for volume in await self._client.volumes()}
 
         async def install(volume: VolumeCopy) -> None:
-            labels = {ANONYMOUS: ""} if volume.anonymous else dict(known[volume.name].spec.labels)
+            record = known.get(volume.name) if volume.anonymous else known[volume.name]
+            labels = dict(record.spec.labels) if record else {ANONYMOUS: ""}
             if kept := (await self._send_command(volume, ask.SettleVolume(name=volume.name, labels=labels)))[
                 "kept"
             ]:
                 self._report(
                     f"The previous data of pyswarm's volume {volume.name} on {volume.node} is kept as {kept}"
                 )
-            if not (volume.anonymous or volume.per_node):
-                await self._client.bind(known[volume.name], self._record.engine(volume.node).node_id)
+            if record and not volume.per_node:
+                await self._client.bind(record, self._record.engine(volume.node).node_id)
 
         await for_all(self._volumes, install)
 
@@ -342,10 +344,12 @@ class Cutover:
 
     async def _check_homes(self) -> None:
         """Raise Conflict if a pyswarm volume was removed, or is no longer on the machine of its Docker original."""
-        for volume in (each for each in self._volumes if not (each.anonymous or each.per_node)):
+        for volume in (each for each in self._volumes if not each.per_node):
             try:
                 home = (await self._client.get(Volume, volume.name)).node_id
             except NotFound:
+                if volume.anonymous:  # 0.4.0 did not record it
+                    continue
                 raise Conflict(
                     f"volume {volume.name} was removed, so its changes cannot be copied back"
                 ) from None
@@ -402,9 +406,9 @@ class Cutover:
             if volume.spec.driver.options.get("device")
         }
         written = {
-            (name.replace(SLOT, str(task.slot)), hosts.get(task.node_id, task.node_id))
+            (name, hosts.get(task.node_id, task.node_id))
             for task in filter(running, tasks)
-            for mount in task.spec.container.mounts
+            for mount in mounts_of(task)
             if not mount.read_only and (name := volume_name(task, mount)) and name not in elsewhere
         }
         for name, host in sorted(written - {(volume.name, volume.node) for volume in self._volumes}):

@@ -14,6 +14,7 @@ from compose.convert import StackSpecs
 from compose.errors import ComposeErrors
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
+from pyswarm.project_volumes import project_volumes
 from pyswarm.remote.dockerd import Json
 from pyswarm.specs import ConfigSpec, Driver, IpamPool, NetworkSpec, ServiceSpec, VolumeSpec
 from pyswarm.validation.constraints import node_matches
@@ -57,6 +58,18 @@ def external_volumes(stack: Stack, specs: StackSpecs) -> list[VolumeSpec]:
         VolumeSpec(name=found["Name"], driver=Driver(name="local", options=found.get("Options") or {}))
         for found in stack.docker_volumes
         if found["Name"] in specs.external_volumes
+    ]
+
+
+def anonymous_volumes(stack: Stack, specs: StackSpecs) -> list[VolumeSpec]:
+    """Return the inherited volumes that get the data of a Compose project's anonymous volumes."""
+    copied = {volume.name for volume in stack.volumes}
+    return [
+        volume
+        for service in specs.services
+        for slot in range(1, len(stack.containers) + 1)
+        for volume in project_volumes(service, slot)
+        if volume.name in copied
     ]
 
 

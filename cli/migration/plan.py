@@ -16,8 +16,6 @@ from pyswarm.validation import lan_networks
 MIGRATED_LABEL = "pyswarm.migrated"
 """The label on a Swarm service that the migration has stopped. It is also set on each secret that is copied to pyswarm,
 with the id of the Swarm secret as its value."""
-SLOT = "{{.Task.Slot}}"
-"""The placeholder in a volume's name that is replaced by each task's slot (replica) number."""
 _ANONYMOUS_NAME = re.compile(r"[0-9a-f]{64}")
 
 

@@ -49,6 +49,7 @@ class Preparation:
         wanted = [each for _, specs in stacks for each in (*specs.networks, *specs.volumes)]
         for stack, specs in stacks:
             wanted += [*desired.external_networks(stack, specs), *desired.external_volumes(stack, specs)]
+            wanted += desired.anonymous_volumes(stack, specs)
         existing = (*await client.networks(), *await client.volumes(), *await client.configs())
         existing_keys = {(type(each.spec), each.spec.name) for each in existing}
         for spec in (*wanted, *(each for stack, _ in stacks for each in desired.configs(stack))):

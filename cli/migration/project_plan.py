@@ -17,7 +17,6 @@ from cli.compose import local
 from cli.migration import container_files, project_file
 from cli.migration.inventory import RUNNING, Inventory
 from cli.migration.plan import (
-    SLOT,
     Image,
     Stack,
     VolumeCopy,
@@ -32,6 +31,7 @@ from compose.deployment import with_tag
 from compose.errors import ComposeErrors
 from compose.load import load_project
 from compose.project import Project
+from pyswarm.anonymous_volumes import SLOT
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.images.references import tagged
 from pyswarm.remote.dockerd import Json

@@ -18,9 +18,17 @@ from pyswarm.objects import Node
 from pyswarm.specs import Mount, ServiceSpec, with_container
 from pyswarm.status import docker_socket
 from pyswarm.status.data_loss import is_system_path
-from pyswarm.status.node_paths import NODES_LABEL, SHARED_LABEL, bound_device, only_node, recorded_nodes
+from pyswarm.status.node_paths import (
+    NODES_LABEL,
+    PINNED_LABEL,
+    SHARED_LABEL,
+    bound_device,
+    only_node,
+    pinned_node,
+    recorded_nodes,
+)
 from pyswarm.validation.mount_options import FILE_SUFFIXES
-from pyswarm.workloads import STAYS_WITH_NODE_PATHS
+from pyswarm.workloads import STAYS_WITH_NODE_PATHS, is_project_service
 
 _NEVER_CREATED = ("/dev", "/proc", "/sys", "/etc/localtime", "/etc/timezone", "/etc/machine-id")
 _DOCKER_DATA = "/var/lib/docker"
@@ -54,6 +62,20 @@ def is_within(path: str, *directories: str) -> bool:
     return any(map(PurePosixPath(path).is_relative_to, directories))
 
 
+def _recorded_nodes(spec: ServiceSpec) -> dict[str, frozenset[str]]:
+    """Return the nodes for each path of a running service. A Compose project has its paths on its one node.
+
+    So has a service that was pinned to another node since its deploy, for example after a restore."""
+    recorded, node_id = recorded_nodes(spec.labels), pinned_node(spec)
+    if not node_id:
+        return recorded
+    if is_project_service(spec):
+        paths = [path for path, _ in node_binds(spec) if not is_within(path, _DOCKER_DATA, *_NEVER_CREATED)]
+    else:
+        paths = [path for path, ids in recorded.items() if node_id not in ids]
+    return recorded | dict.fromkeys(paths, frozenset([node_id]))
+
+
 class PathPlacement:
     """Decides on construction. Raises Invalid if a service would be separated from its data."""
 
@@ -63,8 +85,9 @@ class PathPlacement:
         self._cluster = cluster
         self._must_exist = {str(PurePosixPath(path)) for path in must_exist}
         self._running = {spec.name: spec for spec in cluster.running}
-        self._recorded = {
-            p: ids for spec in cluster.running for p, ids in recorded_nodes(spec.labels).items()
+        self._recorded = {p: ids for spec in cluster.running for p, ids in _recorded_nodes(spec).items()}
+        self._pinned = {
+            spec.name for spec in cluster.running if is_project_service(spec) or PINNED_LABEL in spec.labels
         }
         self._exempt = {volume.name for volume in specs.volumes if volume.per_node is not None}
         self._users: dict[str, list[tuple[ServiceSpec, Mount]]] = {}
@@ -102,7 +125,8 @@ class PathPlacement:
         written = any(not mount.read_only for _, mount in self._users[path])
         creates = any(self._created_before(spec, path) for spec in users)
         shared = all(SHARED_LABEL in spec.labels for spec in users)
-        if len(recorded) == 1 and not shared and (written or creates):
+        pinned = any(spec.name in self._pinned for spec in users) and not is_within(path, *_NEVER_CREATED)
+        if len(recorded) == 1 and not shared and (written or creates or pinned):
             return self._pinned_node(path, users)
         if not statuses or len(statuses) == len(cluster.nodes):
             return frozenset() if statuses else recorded
@@ -208,7 +232,8 @@ class PathPlacement:
         if path not in self._nodes or is_spread(spec):
             return False
         is_new = self._running_mount(spec, path) is None or path in self._missing
-        return is_new or path in recorded_nodes(self._running[spec.name].labels)
+        running = self._running.get(spec.name, spec)
+        return is_new or is_project_service(running) or path in recorded_nodes(running.labels)
 
     def _creates(self, spec: ServiceSpec, path: str) -> bool:
         """A service that can change nodes never creates its directory, or it would start on an empty one."""
@@ -236,6 +261,8 @@ class PathPlacement:
         added = sorted({constraint for ids in limits.values() for constraint in self._constraints(ids)})
         placement = replace(spec.task.placement, constraints=(*spec.task.placement.constraints, *added))
         labels = {**spec.labels, NODES_LABEL: json.dumps(limits, sort_keys=True)}
+        if spec.name in self._pinned:
+            labels[PINNED_LABEL] = "true"
         return replace(spec, labels=labels, task=replace(spec.task, placement=placement))
 
     def _constraints(self, node_ids: Sequence[str]) -> list[str]:

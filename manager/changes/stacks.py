@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from manager import query
+from manager import query, replica_volumes
 from manager.changes import handover, holds, leftovers
 from manager.changes.data_warnings import data_warnings
 from manager.changes.desired import (
@@ -54,7 +54,7 @@ from pyswarm.status.database_ports import database_warnings
 from pyswarm.status.encryption import plain_text_warnings
 from pyswarm.status.skipped_workers import notes_on_sockets
 from pyswarm.validation import validate, volume_groups
-from pyswarm.workloads import ONE_OFF, workload_of
+from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
 
 
 def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> DeployResponse:
@@ -307,6 +307,9 @@ def _deploy_service(tx: Transaction, spec: ServiceSpec) -> DeployAction:
         tx.put(found)
     spec = replace(spec, task=replace(spec.task, force_update=found.spec.task.force_update))
     if (changed := changed_service(tx, found, spec)) is not found:
+        if not is_project_service(spec):
+            for volume in replica_volumes.project_records(tx.view, found):
+                tx.put(volume)
         holds.release_all(tx, changed)
         return replace(done, id=found.id, action="update")
     retry = retry_failed(tx, found)

@@ -23,7 +23,7 @@ from dataclasses import replace
 
 from manager import replica_volumes
 from manager.state import View
-from pyswarm.anonymous_volumes import is_inherited, mounts_of
+from pyswarm.anonymous_volumes import OWNER_SERVICE_LABEL, is_inherited, mounts_of
 from pyswarm.changed_files import holds_changed_file
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Service, Task, Volume, volume_name
@@ -130,7 +130,9 @@ def is_unbound(volume: Volume | None, mount: Mount) -> bool:
     volume."""
     if volume is not None and volume.spec.per_node is not None:
         return volume.spec.per_node and not holds_changed_file(volume)
-    if ANONYMOUS in mount.volume_labels or (volume is not None and volume.scattered):
+    if ANONYMOUS in mount.volume_labels:  # unless it is recorded as an inherited volume
+        return volume is None or OWNER_SERVICE_LABEL not in volume.spec.labels
+    if volume is not None and volume.scattered:
         return True
     driver = volume.spec.driver if volume is not None else mount.volume_driver
     return driver is not None and bool(driver.options.get("device") or driver.options.get("type"))

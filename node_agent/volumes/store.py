@@ -22,6 +22,7 @@ from pathlib import Path
 
 from node_agent.storage import confined, mounts
 from node_agent.storage.tree_copy import copy_tree
+from pyswarm.anonymous_volumes import ANONYMOUS, OWNER_SERVICE_LABEL
 from pyswarm.errors import Conflict, Fatal, Invalid, NoSuchObject, NotFound
 from pyswarm.host import durable, json_records
 from pyswarm.specs import NO_SIZE, VolumeSpec
@@ -135,6 +136,11 @@ class VolumeStore:
                     raise
                 self._add(volume)
                 return self.get(volume.name)
+            if change and ANONYMOUS in known.labels and OWNER_SERVICE_LABEL in volume.labels:
+                known = replace(
+                    known, labels=volume.labels
+                )  # a stack has inherited it from a Compose project
+                self._write(known)
             return self._changed(known, volume.options) if change else known
 
     def _add(self, volume: LocalVolume) -> None:

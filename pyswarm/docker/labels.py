@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from pyswarm.anonymous_volumes import ANONYMOUS as ANONYMOUS
 from pyswarm.objects import Task
 from pyswarm.specs import STACK_LABEL
 
-ANONYMOUS = "com.docker.volume.anonymous"
-"""Docker's label for anonymous volumes. `volume prune` removes the unused ones."""
 LENT_TO = "pyswarm.lent-to"
 """Label that shares a network, volume, secret or config with other stacks. Its value is a comma-separated list of the
 stacks whose operators may use the object, or `*` for all."""

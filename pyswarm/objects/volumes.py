@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
-from pyswarm.anonymous_volumes import is_inherited
+from pyswarm.anonymous_volumes import ANONYMOUS, SLOT, is_inherited
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.objects.tasks import Task
 from pyswarm.specs import Mount, VolumeSpec
@@ -165,4 +165,6 @@ def volume_name(task: Task, mount: Mount) -> str:
     volumes, and "" for a mount without a named volume."""
     if mount.type not in ("volume", "cluster") or not mount.source:
         return ""
-    return f"{mount.source}.{task.slot}" if task.slot_volumes and not is_inherited(mount) else mount.source
+    # The name of a Compose project's anonymous volume. Other templates are left to the agent.
+    name = mount.source.replace(SLOT, str(task.slot)) if ANONYMOUS in mount.volume_labels else mount.source
+    return f"{name}.{task.slot}" if task.slot_volumes and not is_inherited(mount) else name

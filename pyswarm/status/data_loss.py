@@ -23,7 +23,7 @@ from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.compatibility import Feature, supports
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict
-from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Reason, Service, Task, Volume
+from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Reason, Service, Task, Volume, volume_name
 from pyswarm.specs import ServiceSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.held_volumes import title
@@ -106,7 +106,7 @@ def unused_inherited_volume(
     ]
     if len(owned) < 2:
         return None
-    mounted = {mount.source for task in tasks if wanted(task) for mount in mounts_of(task)}
+    mounted = _mounted_volumes(tasks)
 
     def place(spec: VolumeSpec) -> tuple[str | None, ...]:
         return tuple(map(spec.labels.get, (OWNER_REPLICA_LABEL, PATH_LABEL, RENEWED_LABEL)))
@@ -118,6 +118,10 @@ def unused_inherited_volume(
                 Code.INHERITED_VOLUME_UNUSED, volume=spec.name, path=spec.labels.get(PATH_LABEL, "")
             )
     return None
+
+
+def _mounted_volumes(tasks: Iterable[Task]) -> set[str]:
+    return {volume_name(task, mount) for task in tasks if wanted(task) for mount in mounts_of(task)}
 
 
 def bound_paths(spec: ServiceSpec) -> list[str]:
@@ -227,7 +231,7 @@ def drain_notices(
     that it ran."""
     host, hosts = node.description.hostname, {each.id: each.description.hostname for each in nodes}
     notices: list[str] = []
-    mounted = {mount.source for task in tasks if wanted(task) for mount in mounts_of(task)}
+    mounted = _mounted_volumes(tasks)
     for volume in (each for each in volumes if each.node_id == node.id):
         name, users = volume.spec.name, _users(volume, services)
         if OWNER_SERVICE_LABEL in volume.spec.labels and name not in mounted and volume.move is None:

@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 
-from pyswarm.specs import Driver
+from pyswarm.specs import Driver, ServiceSpec
 
 NODES_LABEL = "pyswarm.bind.nodes"
 """A JSON object with the ids of the nodes for each path. Placement constraints enforce it."""
+PINNED_LABEL = "pyswarm.bind.pinned"
+"""On a service that ran in a Compose project: even its read-only paths keep it on the node where it used them."""
 SHARED_LABEL = "pyswarm.bind.shared"
 """On a service: it has `shared_binds: true`, so any node's directories will do."""
 
@@ -24,6 +26,12 @@ def recorded_nodes(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
 def only_node(node_id: str) -> str:
     """Return the constraint that pins a service to a node."""
     return f"node.id=={node_id}"
+
+
+def pinned_node(spec: ServiceSpec) -> str:
+    """Return the id of the node to which an `only_node` constraint pins the service, or ""."""
+    prefix = only_node("")
+    return next((c.removeprefix(prefix) for c in spec.task.placement.constraints if c.startswith(prefix)), "")
 
 
 def bound_device(driver: Driver | None) -> str:

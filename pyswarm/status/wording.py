@@ -325,12 +325,26 @@ def _volume_node_advice(fields: Fields) -> str:
         return f"Run `pyswarm node update --availability active {node}`, or move the data with {move}."
     if cause == Code.NODE_UNHEALTHY:
         return f"Fix the problem that `pyswarm why {node}` shows. The service then starts by itself."
-    return f"Move the data to another node with {move}."
+    unpin = f" {_UNPIN}" if cause == Code.CONSTRAINT_UNMET and _is_pin(Fields(fields.causes[0])) else ""
+    return f"Move the data to another node with {move}.{unpin}"
+
+
+_UNPIN = (
+    "If the node that the service is pinned to is gone permanently, remove it with `pyswarm node rm`, copy the "
+    "directories that the service binds to another node, and run `pyswarm stack deploy` again. If your file sets the "
+    "constraint, change it."
+)
+
+
+def _is_pin(fields: Fields) -> bool:
+    return fields["constraint"].replace(" ", "").startswith("node.id==")
 
 
 def _constraint_advice(fields: Fields) -> str:
     if fields["label"]:
         return f"Add the label to a node: `pyswarm node update --label-add {fields['label']} NODE`."
+    if _is_pin(fields):
+        return _UNPIN
     return "Change the placement constraint, or check the nodes with `pyswarm node inspect --pretty NODE`."
 
 

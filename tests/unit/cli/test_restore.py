@@ -204,6 +204,12 @@ def test_services_that_need_a_lost_node_are_listed_and_not_awaited():
     assert tied.endswith("pyswarm service update --constraint-add node.id==new files")
     assert list(services.problems(cluster, local, [old], {})) == []
 
+    settings = Mount(type="bind", source="/etc/site.conf", target="/site.conf", read_only=True)
+    db = stage._service("db")
+    task = replace(db.spec.task, container=replace(container, mounts=(settings,)))
+    cluster.known.services[db.id] = replace(db, spec=replace(db.spec, task=task))
+    assert "/etc/site.conf of db" in next(services.problems(cluster, local, [], {}))
+
 
 @pytest.mark.parametrize(
     ("to", "given", "changed"),

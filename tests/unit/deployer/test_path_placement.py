@@ -57,6 +57,13 @@ def place(
     return PathPlacement(StackSpecs(stack="s", services=services), cluster, ["/must/exist"]).specs().services
 
 
+def test_a_service_that_was_pinned_to_another_node_by_hand_stays_there():
+    spec = binding("db", "/srv/db")
+    (first,) = place(spec, paths={**NOWHERE, "n1": "/srv/db"})
+    moved = replace(first, task=binding("db", "/srv/db", on="n2").task)
+    assert outcome(*place(spec, paths=EVERYWHERE, running=[moved]))[0] == "n2"
+
+
 def outcome(spec: ServiceSpec) -> tuple[str, bool]:
     """Return the nodes that the service may use, and whether it creates its first bind source."""
     allowed = " ".join(n.id for n in NODES if node_matches(spec.task.placement.constraints, n))

@@ -18,6 +18,7 @@ from cli.migration.inventory import SERVICE_ID_LABEL, Inventory, Target
 from cli.migration.journal import Journal, Phase, Record
 from cli.migration.plan import MIGRATED_LABEL, Stack, names
 from deployer.loading import load
+from pyswarm.anonymous_volumes import OWNER_SERVICE_LABEL
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Conflict, Fatal
 from pyswarm.objects import Config, Node, NodeDescription, Secret, Service
@@ -416,6 +417,13 @@ def check_blog(stack: Stack) -> None:
         each.name for each in stack.volumes
     }
     assert [ANONYMOUS in each.volume_labels for each in volumes].count(True) == 3
+    inherited = desired.anonymous_volumes(stack, desired.specs_of(stack, "node"))
+    assert {each.name for each in inherited} == {each.name for each in stack.volumes if each.anonymous}
+    assert sorted(each.labels[OWNER_SERVICE_LABEL] for each in inherited) == [
+        "blog_api",
+        "blog_setup",
+        "blog_web",
+    ]
 
 
 def test_a_project_uses_its_own_files(docker: Inventory) -> None:
