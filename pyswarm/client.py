@@ -452,6 +452,11 @@ class Client:
         """Check a destination and make it the cluster's. If this raises, the settings are unchanged."""
         return await self._stub.unary(methods.SET_UP_BACKUPS, request, timeout=300)
 
+    async def back_up_images(self) -> None:
+        """Have the backups of the services' images checked, and failed ones retried. Each image is missing from
+        `Cluster.image_backups` until that is done."""
+        await self._stub.unary(methods.BACK_UP_IMAGES, Empty())
+
     async def send_state(self) -> None:
         """Back up the cluster's state to its destination, and wait for the result."""
         await self._stub.unary(methods.SEND_STATE, Empty(), timeout=300)

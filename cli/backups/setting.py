@@ -20,7 +20,7 @@ from pyswarm.compatibility import Feature
 from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.specs import KEEP, BackupSpec, ClusterSpec, DataBackupSpec
 from pyswarm.status.backups import backup_settings, exclusion
-from pyswarm.status.image_backups import service_images
+from pyswarm.status.image_backups import pending_images
 from pyswarm.status.unsaved_data import unsaved_data
 
 if TYPE_CHECKING:
@@ -122,8 +122,7 @@ async def recreate_data_repository(client: Client) -> None:
 async def _image_backups(client: Client) -> Sequence[ImageBackup]:
     """Wait until the leader, which uploads images as soon as services use them, has reported on each of them."""
     while (cluster := await cluster_of(client)).spec.data_backup is not None:
-        reported = {backup.reference for backup in cluster.image_backups}
-        if reported >= service_images(await client.services()).keys():
+        if not pending_images(cluster, await client.services()):
             return cluster.image_backups
         await asyncio.sleep(IMAGE_POLL)
     return ()
@@ -133,6 +132,8 @@ async def back_up_now(client: Client) -> None:
     """Back up the protected volumes, wait for the images, and then back up the state, which records both. Raises
     Conflict at the end if anything failed."""
     cluster, failures = (await cluster_of(client)).spec, list[str]()
+    if cluster.data_backup is not None:
+        await client.back_up_images()
     for group in await volume_backup.groups(client):
         if protected := [volume for volume in group if backup_settings(volume, cluster) is not None]:
             try:

@@ -83,6 +83,7 @@ REQUIRED_ROLES: Mapping[methods.AnyMethod, PersonRole] = {
     methods.VARIABLES: "viewer",  # their values need the operator role
     methods.CHANGE_VARIABLES: "operator",
     methods.SET_UP_BACKUPS: "admin",
+    methods.BACK_UP_IMAGES: "admin",
     methods.SEND_STATE: "admin",
     methods.GIT_SOURCES: "viewer",
     methods.CONNECT_GIT: "operator",

@@ -1,4 +1,4 @@
-"""The Control methods that set the cluster's backup destination, and send the state to it."""
+"""The Control methods that set the cluster's backup destination, and request backups of the state and images."""
 
 from __future__ import annotations
 
@@ -26,6 +26,7 @@ from pyswarm.host.restic import Repository
 from pyswarm.objects import Secret
 from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec
 from pyswarm.status.backups import data_location, in_data_repository
+from pyswarm.status.image_backups import final_outcomes
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
 
@@ -59,6 +60,17 @@ class BackupService:
 
     async def send_state(self, request: Empty, peer: Peer) -> Empty:
         await self.manager.send_state(await self.controller.read_latest(cluster_of))
+        return Empty()
+
+    async def back_up_images(self, request: Empty, peer: Peer) -> Empty:
+        """Forget the outcomes that can change, which makes the leader deal with those images again."""
+
+        def forget(tx: Transaction) -> None:
+            cluster = cluster_of(tx.view)
+            if (final := final_outcomes(cluster)) != cluster.image_backups:
+                tx.put(replace(cluster, image_backups=final))
+
+        await self.controller.submit(forget)
         return Empty()
 
     async def set_up(self, request: SetUpBackupsRequest, peer: Peer) -> SetUpBackupsResponse:

@@ -86,6 +86,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.VARIABLES, variables.variables),
         bind(methods.CHANGE_VARIABLES, variables.change),
         bind(methods.SET_UP_BACKUPS, backups.set_up),
+        bind(methods.BACK_UP_IMAGES, backups.back_up_images),
         bind(methods.SEND_STATE, backups.send_state),
         bind(methods.CHANNELS, channels.channels),
         bind(methods.ADD_CHANNEL, channels.add),

@@ -31,6 +31,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.image_backups import (
     ImageSnapshot,
     expired_snapshots,
+    final_outcomes,
     images_of,
     own_snapshots,
     service_images,
@@ -62,6 +63,7 @@ class _Needs:
     in_use: set[str]
     """The images that are needed for more than a rollback."""
     recorded: Mapping[str, ImageBackup]
+    final: Sequence[ImageBackup]
     nodes: Mapping[str, Node]
     """The ready nodes, by id."""
 
@@ -110,12 +112,7 @@ class ImageBackups:
         needs = await self._controller.read(_needs)
         if not needs.images and not needs.recorded:
             return True
-        # A digest names one image for good, whereas a tag can move to an image that was built here.
-        report = {
-            image: backup
-            for image, backup in needs.recorded.items()
-            if image in needs.images and backup.in_registry and "@" in image
-        }
+        report = {backup.reference: backup for backup in needs.final if backup.reference in needs.images}
         unsettled = {image: spec for image, spec in needs.images.items() if image not in report}
         sources = await find_sources(self._ask, list(needs.nodes.values()), unsettled)
         private = [image for image in unsettled if image in sources.to_save or image in sources.missing]
@@ -236,6 +233,7 @@ def _needs(view: View) -> _Needs:
         recorded={
             backup.reference: backup for backup in (view.cluster.image_backups if view.cluster else ())
         },
+        final=final_outcomes(view.cluster) if view.cluster else (),
         nodes={node.id: node for node in view.nodes() if view.is_ready(node.id)},
     )
 
@@ -250,8 +248,10 @@ def _saved(snapshot: ImageSnapshot) -> ImageBackup:
 
 def _affects_backups(change: Changed) -> bool:
     if isinstance(change.obj, Cluster):
-        before, after = (cluster and _settings(cluster) for cluster in change.of(Cluster))
-        return before != after
+        before, after = change.of(Cluster)
+        if before is None or after is None or _settings(before) != _settings(after):
+            return True
+        return before.image_backups != after.image_backups == final_outcomes(before)  # a user's request
     if isinstance(change.obj, Service):
         old, new = change.of(Service)
         if old and new and old.spec != new.spec and any("@" not in image for image in images_of(new.spec)):

@@ -54,6 +54,12 @@ def failed_images(cluster: Cluster) -> Sequence[ImageBackup]:
     return [backup for backup in cluster.image_backups if backup.reason is not None]
 
 
+def final_outcomes(cluster: Cluster) -> tuple[ImageBackup, ...]:
+    """Return the records that need no further check: those of a registry's images that are pinned to a digest. A tag
+    can move to an image that was built in the cluster."""
+    return tuple(backup for backup in cluster.image_backups if backup.in_registry and "@" in backup.reference)
+
+
 def state_tag(reference: str) -> str:
     """Return the restic tag by which a snapshot of the cluster's state says that it needs this image."""
     return f"pyswarm:image={hashlib.sha256(reference.encode()).hexdigest()[:16]}"

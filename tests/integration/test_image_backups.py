@@ -16,6 +16,7 @@ from cli.backups import images as cli_images
 from manager.release_images import backups
 from manager.state_backups import destination
 from manager.volumes.copy import Locks
+from pyswarm.api import Empty
 from pyswarm.api.node_commands import BuildImage, LoadImages, PushImage
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
@@ -27,6 +28,7 @@ from pyswarm.remote import node_client
 from pyswarm.specs import BackupSpec, ClusterSpec, ContainerSpec, DataBackupSpec, SecretSpec
 from pyswarm.status.backups import data_location, data_secret
 from pyswarm.status.image_backups import failed_images, pending_images, state_tags
+from pyswarm.transport.rpc import Peer
 from tests.integration.image_lab import build_from_client, images, lab, link_to, registry
 from tests.integration.test_image_transfer import another
 from tests.unit import rounds
@@ -79,7 +81,7 @@ async def backing_up(lab, store, to: Path, *services):
 
     spec = ClusterSpec(backup=BackupSpec(to=str(to), secret="restic"), data_backup=DataBackupSpec(every=60))
     secret = Secret(id="s", spec=SecretSpec(name="restic", data=SEAL + SECRET.encode()))
-    async with leading(objects=(NODE, secret, *services)) as leader:
+    async with leading(objects=(NODE, secret, *services), seconds=240) as leader:
         await leader.put(replace(leader.controller.state.view.cluster, spec=spec))
         yield leader, backups.ImageBackups(leader.controller, ask, SystemClock(), Locks(asyncio.Lock), unseal)
 
@@ -119,11 +121,13 @@ async def test_images_are_uploaded_once_and_restored_under_their_names(lab, imag
     old, new = [await build(lab, images, "app:1", version) for version in "12"]
     await build(lab, images, "unpinned:1", "3")
     web = replace(service("web", new), previous_spec=service("web", old).spec)
-    services = [web, service("job", "unpinned:1"), service("lost", "lost:1")]
+    await images.store.library.tag(new, "twin:1")
+    twin = new.replace("app:", "twin:")
+    services = [web, service("job", "unpinned:1"), service("lost", "lost:1"), service("worker", twin)]
     async with backing_up(lab, images, tmp_path / "offsite", *services) as (leader, worker):
         view = leader.controller.state.view
         assert not await worker.back_up()
-        assert len(failed_images(view.cluster)) == 4 and not (tmp_path / "offsite").exists()
+        assert len(failed_images(view.cluster)) == 5 and not (tmp_path / "offsite").exists()
         repository = await data_repository(tmp_path / "offsite")
         await worker.back_up()
         assert [each.reference for each in failed_images(view.cluster)] == ["lost:1"]
@@ -134,14 +138,14 @@ async def test_images_are_uploaded_once_and_restored_under_their_names(lab, imag
         assert (size(repository), view.cluster) == before
         await build(lab, images, "unpinned:1", "4")
         await worker.back_up()
-        assert len(await image_snapshots.listed(repository)) == 4
+        assert len(await image_snapshots.listed(repository)) == 5
     async with another(lab, 2, None) as empty:
         restored = await cli_images.fetch(
             client_of(empty, lab, services, Cluster(id="c1", backup_series="c1/x")),
             Repository(to=str(tmp_path / "offsite"), secret=SECRET),
         )
-        assert (restored.loaded, list(restored.lost)) == (["unpinned:1", new, old], ["lost:1"])
-        for name in (old, new, "app:1", "unpinned:1"):
+        assert (restored.loaded, list(restored.lost)) == (["unpinned:1", new, twin, old], ["lost:1"])
+        for name in (old, new, "app:1", "twin:1", "unpinned:1"):
             assert empty.store.library.get(name).id == images.store.library.get(name).id
         assert f"app:1@{await empty.transfer.lookups.resolve('app:1')}" == new
 
@@ -160,19 +164,22 @@ async def test_an_image_is_kept_while_a_state_backup_needs_it(lab, images, tmp_p
         await destination.send(to, tmp_path / "staging", tmp_path / "key", create=True, tags=tags)
 
     async def stored():
-        return [(each.series, each.reference) for each in await image_snapshots.listed(repository)]
+        return {(each.series, each.reference) for each in await image_snapshots.listed(repository)}
 
     async with backing_up(lab, images, tmp_path / "offsite") as (leader, worker):
         view = leader.controller.state.view
-        async with run_concurrently(worker.run()), asyncio.timeout(120):
+        async with run_concurrently(worker.run()):
             await leader.put(service("a", first), service("b", second))
+            await leader.controller.until(lambda view: len(view.cluster.image_backups) == 2)
+            await image_snapshots.delete(repository, [view.cluster.image_backups[0].snapshot])
+            await leader.control.back_up_images(Empty(), Peer("admin"))
             await leader.controller.until(lambda view: len(view.cluster.image_backups) == 2)
         await send_state("c1", first)
         await leader.controller.submit(lambda tx: [tx.delete(each) for each in list(tx.view.services())])
         await leader.put(replace(view.cluster, backup_series="c1/x"))
         await send_state("c1/x", "other:1")
         assert await worker.prune()
-        assert await stored() == [("c1", first), ("c1", second)], "a copy leaves the original's alone"
+        assert await stored() == {("c1", first), ("c1", second)}, "a copy leaves the original's alone"
         await leader.put(replace(view.cluster, backup_series=""))
         assert await worker.prune()
-        assert await stored() == [("c1", first)]
+        assert await stored() == {("c1", first)}

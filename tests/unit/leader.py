@@ -82,6 +82,7 @@ async def leading(
     objects: Sequence[Object] = (),
     publish=lambda revision: None,
     store: MemoryStore | None = None,
+    seconds: float = 15,
 ) -> AsyncGenerator[Leader]:
     """Run a leader with `objects` and a cluster record (heartbeats every 0.1 s; a node is down after missing two)."""
     store, clock, ids = store or MemoryStore(), SystemClock(), SeededIds(3)
@@ -92,7 +93,7 @@ async def leading(
     running = asyncio.ensure_future(controller.run())
     leader = Leader(store, controller, dispatcher, dispatcher.broker, parts, control, running)
     try:
-        async with asyncio.timeout(15):
+        async with asyncio.timeout(seconds):
             await controller.loaded.wait()
             tokens = JoinTokens(worker="worker-secret", manager="manager-secret")
             ca = RootCA(cert="CERT", key=b"sealed:key", join_tokens=tokens)

@@ -19,6 +19,7 @@ from node_agent.threads import in_thread
 from pyswarm.api import node_commands as ask
 from pyswarm.host import image_snapshots
 from pyswarm.host.restic import Repository
+from pyswarm.images.references import parse
 
 
 class BackupCommands:
@@ -47,12 +48,16 @@ class BackupCommands:
         return {"snapshot": snapshot}
 
     async def _restore(self, request: ask.RestoreImage, exchange: Exchange) -> ask.Nothing:
-        if self._library.store.find(request.reference) is None:
-            await self._budget.run(DOWNLOAD, partial(self._download, request))
+        store, wanted = self._library.store, parse(request.reference)
+        image = store.find(request.reference)  # several references can name one image
+        image_id = image.id if image else await self._budget.run(DOWNLOAD, partial(self._download, request))
+        by_id = image_id.startswith(request.reference.removeprefix("sha256:"))
+        if wanted.tag and not by_id and not any(map(store.named, wanted.local_names)):
+            await self._library.names.give(image_id, wanted.made_name)
         return {}
 
-    async def _download(self, request: ask.RestoreImage) -> None:
+    async def _download(self, request: ask.RestoreImage) -> str:
         repository = Repository(to=request.to, secret=request.secret)
         async with self._library.buildah.scratch("restore") as work:
             await image_snapshots.download(repository, self._cache, work, request.snapshot)
-            await self._pulls.restore(request.reference, work, await in_thread(read_manifests, work))
+            return await self._pulls.restore(request.reference, work, await in_thread(read_manifests, work))

@@ -230,18 +230,15 @@ class Pulls:
         await self._library.names.arrived(image_id, wanted, manifests[wanted.digest])
         await self._library.origins.note(image_id, wanted.repository, wanted.digest)
 
-    async def restore(self, reference: str, directory: Path, manifests: Mapping[str, bytes]) -> None:
-        """Import an image from the files of its backup. It gets its tag as a built image does, unless the tag is in
-        use."""
-        wanted, store = parse(reference), self._library.store
+    async def restore(self, reference: str, directory: Path, manifests: Mapping[str, bytes]) -> str:
+        """Import an image from the files of its backup, without a name, and return its id."""
+        wanted = parse(reference)
         digest = wanted.digest or next((digest for digest, data in manifests.items() if config_of(data)), "")
         image_id = await self._import(reference, digest, directory, manifests)
         if FROM_DEPLOY not in manifests.values():
             await self._library.ownership.give_to_user([image_id])
-        by_id = image_id.startswith(reference.removeprefix("sha256:"))
-        if wanted.tag and not by_id and not any(map(store.named, wanted.local_names)):
-            await self._library.names.give(image_id, wanted.made_name)
         await self._library.origins.note(image_id, wanted.repository, digest)
+        return image_id
 
     async def _import(
         self, reference: str, digest: str, directory: Path, manifests: Mapping[str, bytes]

@@ -179,7 +179,8 @@ class BackUpImage(NodeRequest[BackedUp]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RestoreImage(NodeRequest[Nothing]):
-    """Load the image `reference` from a snapshot, unless the node has it. Requires agent version 0.5.0."""
+    """Load the image `reference` from a snapshot, unless the node has it, and give it its tag, unless that is in
+    use. Requires agent version 0.5.0."""
 
     verb = "image.restore"
     reference: str

@@ -82,6 +82,7 @@ RPCS = (
     Rpc("- + - + + - -", "Control.Variables", api.VariablesRequest(stack="shop", reveal=True)),
     Rpc("- + - + + - -", "Control.ChangeVariables", api.ChangeVariablesRequest(stack="shop", values={"A": "1"})),
     Rpc("- - - - + - -", "Control.SetUpBackups", api.SetUpBackupsRequest(to="/b", secret="none"), fails="not exist"),
+    Rpc("- - - - + - -", "Control.BackUpImages"),
     Rpc("- - - - + - -", "Control.SendState", fails="no backup destination"),
     Rpc("- - - - + - -", "Control.Channels"),
     Rpc("- - - - + - -", "Control.AddChannel", api.AddChannelRequest(name="a", url="http://$outside", heartbeat=60)),
