@@ -134,7 +134,7 @@ def test_one_setting_backs_up_the_volumes_without_the_states_password(tmp_path: 
         assert "has no backups" in swarm("volume", "backup", "shop_eu_rows", code=1).stderr
 
 
-def test_a_refused_setting_changes_nothing(tmp_path: Path) -> None:
+def test_a_refused_setting_changes_nothing(tmp_path: Path, monkeypatch) -> None:
     with cluster(tmp_path) as (swarm, agent):
         share, secret = tmp_path / "mnt" / "share", tmp_path / "restic.env"
         before = swarm.objects(lambda view: view.cluster)
@@ -148,6 +148,10 @@ def test_a_refused_setting_changes_nothing(tmp_path: Path) -> None:
         assert "must be 60s or more" in refused("--every", "5s")
         assert "secondly" in refused("--keep", "secondly=1")
         assert "must not contain a password" in refused("--to", "rest:http://user:password@127.0.0.1/")
+        with monkeypatch.context() as patch:
+            patch.setenv("PATH", str(tmp_path))
+            error = refused()
+        assert "on w1: restic is not installed" in error and "`apt-get install restic`" in error
         agent.mounts[str(share)] = str(tmp_path / "own disk")
         assert "on w1: the directory is not the one that the leader has" in refused()
         secret.write_text("AWS_ACCESS_KEY_ID=1\n")
