@@ -20,7 +20,7 @@ from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict
 from pyswarm.host.restic import Repository
-from pyswarm.objects import Node
+from pyswarm.objects import Node, NodeState
 from pyswarm.status import rehearsal
 
 
@@ -83,7 +83,8 @@ async def _restore_services(
 
     local = await client.get(Node, "self")
     cluster = await services.wait(client, clock, local, request.timeout)
-    for line in (*services.status_lines(cluster), *recovery.survivor_lines(plan, survey, local)):
+    ready = {node.id for node in cluster.known.nodes.values() if node.status.state == NodeState.READY}
+    for line in (*services.status_lines(cluster), *recovery.survivor_lines(plan, survey, local, ready)):
         click.echo(line)
     missing = {**services.missing_images(cluster, local.id), **lost_images}
     problems = [

@@ -179,18 +179,25 @@ def lost_lines(recovery: VolumeRecovery, local: Node) -> list[str]:
     ]
 
 
-def survivor_lines(recovery: VolumeRecovery, survey: Survey, local: Node) -> list[str]:
-    """Return the lines that say which old nodes hold data, and how to reconnect them or give them up."""
+def survivor_lines(
+    recovery: VolumeRecovery, survey: Survey, local: Node, ready: Collection[str]
+) -> list[str]:
+    """Return the lines that say which old nodes hold data, and how to reconnect them or give them up.
+
+    The nodes in `ready` have reconnected, as workers do if the manager has its old address."""
     lines: list[str] = []
     api = local.manager_status.api if local.manager_status is not None else local.status.addr
     for node in survey.survivors:
         name, held = name_of(node), recovery.held.get(node.id, [])
         data = ", ".join(volume.spec.name for volume in held)
         data = f", and has newer data than a backup: {data}. Their services wait for it" if held else ""
-        lines.append(f"Node {name} ({node.status.addr}) may still be running{data}.")
-        if node.manager_status is None and node.spec.role != "manager":
+        if node.id in ready:
+            lines.append(f"Node {name} has reconnected, with its labels and data.")
+        elif node.manager_status is None and node.spec.role != "manager":
+            lines.append(f"Node {name} ({node.status.addr}) may still be running{data}.")
             lines.append(f"  To reconnect it with its labels and data, run on {name}: pyswarm rejoin {api}")
         else:
+            lines.append(f"Node {name} ({node.status.addr}) may still be running{data}.")
             lines.append(
                 f"  It was a manager. To reconnect it with its data, run `pyswarm leave --force` on {name}, and join "
                 "with `pyswarm join-token worker`."
@@ -202,7 +209,7 @@ def survivor_lines(recovery: VolumeRecovery, survey: Survey, local: Node) -> lis
             for volume in held
             if volume.node_id != node.id
         ]
-        if held:
+        if held and node.id not in ready:
             lines.append(
                 f"  To use the backups instead, run `pyswarm leave --force` here, and restore with `--lost {name}`."
             )

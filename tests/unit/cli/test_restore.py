@@ -144,9 +144,9 @@ def test_data_on_a_machine_wins_over_a_backup():
         "w2": ["replicated"],
     }
     assert (list(plan.needed), plan.local) == (["half", "other"], ["mine"])
-    text = "\n".join(
-        recovery.survivor_lines(plan, survey, _node("new", manager_status=ManagerStatus(api="new:2378")))
-    )
+    manager = _node("new", manager_status=ManagerStatus(api="new:2378"))
+    text = "\n".join(recovery.survivor_lines(plan, survey, manager, {"w2"}))
+    assert "Node w2 has reconnected" in text and "run on w2" not in text
     assert "run on w1: pyswarm rejoin new:2378" in text
     assert "pyswarm volume update --node w2 replicated" in text
 
