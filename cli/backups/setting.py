@@ -19,13 +19,13 @@ from pyswarm.api import SetUpBackupsRequest
 from pyswarm.compatibility import Feature
 from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.specs import KEEP, BackupSpec, ClusterSpec, DataBackupSpec
-from pyswarm.status.backups import backup_settings, exclusion
+from pyswarm.status.backups import Exclusion, backup_settings, exclusion
 from pyswarm.status.image_backups import pending_images
-from pyswarm.status.unsaved_data import unsaved_data
+from pyswarm.validation.volume_groups import users_by_volume
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
-    from pyswarm.objects import ImageBackup
+    from pyswarm.objects import ImageBackup, Volume
 
 IMAGE_POLL = 0.5
 
@@ -93,15 +93,22 @@ async def turn_on(client: Client, request: SetUpBackupsRequest) -> None:
 
 
 async def _warn_of_left_out(client: Client, cluster: ClusterSpec) -> None:
-    left_out = [volume for volume in await client.volumes() if backup_settings(volume, cluster) is None]
+    users = users_by_volume([service.spec for service in await client.services()])
+
+    def kind_of(volume: Volume) -> Exclusion | None:
+        if backup_settings(volume, cluster) is None:
+            return exclusion(volume)
+        # The tasks of a global service leave no trace in the volume's record.
+        is_global = any(spec.mode.kind.startswith("global") for spec in users.get(volume.spec.name, ()))
+        return "per-node" if is_global and not volume.node_id else None
+
+    volumes = await client.volumes()
     for kind, cause in (
         ("per-node", "each node has its own data"),
         ("external", "they name a type or device"),
     ):
-        if names := ", ".join(volume.spec.name for volume in left_out if exclusion(volume) == kind):
+        if names := ", ".join(volume.spec.name for volume in volumes if kind_of(volume) == kind):
             show_warning(f"these volumes are not backed up, because {cause}: {names}")
-    for text in unsaved_data([service.spec for service in await client.services()], await client.volumes()):
-        show_warning(text)
 
 
 async def turn_off(client: Client) -> None:

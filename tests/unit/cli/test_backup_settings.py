@@ -1,7 +1,18 @@
 """The destination of the cluster's automatic backups."""
 
-from pyswarm.objects import Cluster, Secret
-from pyswarm.specs import SecretSpec
+from pyswarm.objects import Cluster, ImageBackup, Secret, Service, Volume
+from pyswarm.specs import (
+    BackupSpec,
+    ClusterSpec,
+    ContainerSpec,
+    DataBackupSpec,
+    Mount,
+    SecretSpec,
+    ServiceMode,
+    ServiceSpec,
+    TaskSpec,
+    VolumeSpec,
+)
 from tests.unit.cli_manager import CliManager
 
 
@@ -16,3 +27,15 @@ def test_a_destination_is_checked_and_holds_its_secret(tmp_path):
         assert "in use by the backups" in swarm("secret", "rm", "restic", code=1).stderr
         swarm("swarm", "update", "--backup-to", "")
         swarm("secret", "rm", "restic")
+
+
+def test_backup_now_names_the_volume_of_a_global_service(tmp_path):
+    settings = ClusterSpec(backup=BackupSpec(to="/b", secret="restic"), data_backup=DataBackupSpec(every=60))
+    task = TaskSpec(container=ContainerSpec(image="a:1", mounts=(Mount(source="logs", target="/logs"),)))
+    objects = [
+        Cluster(id="cluster", spec=settings, image_backups=(ImageBackup(reference="a:1", in_registry=True),)),
+        Service(id="s", spec=ServiceSpec(name="agent", mode=ServiceMode(kind="global"), task=task)),
+        Volume(id="v", spec=VolumeSpec(name="logs")),
+    ]
+    with CliManager(tmp_path, objects=objects) as swarm:
+        assert "each node has its own data: logs" in swarm("backup", "--now").stderr
