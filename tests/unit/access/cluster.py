@@ -357,9 +357,10 @@ class Cluster:
         settings = objects.GitSettings(url=f"{url}/app.git", follow=True)
         tx.put(objects.GitSource(id="shop", settings=settings, inputs=seal(b""), webhook_key=seal(b"key")))
         tx.put(objects.Channel(id="pager", url=seal(url.encode()), heartbeat=60.0))
-        tx.put(
-            objects.Network(id="l" * 25, spec=specs.NetworkSpec(name="shop_late", labels=SHOP))
-        )  # an event
+        # One event of the stack, and one that every user sees.
+        tx.put(objects.Network(id="l" * 25, spec=specs.NetworkSpec(name="shop_late", labels=SHOP)))
+        worker = tx.view.node(WORKER)
+        tx.put(replace(worker, spec=replace(worker.spec, availability="pause")))
         tx.put(objects.Certificate(id="shop.test"))
         tx.put(replace(tx.view.by_name(objects.Volume, "shop_spare"), node_id=NODE))
 
