@@ -1,6 +1,6 @@
 """The destination of the cluster's automatic backups."""
 
-from pyswarm.objects import Cluster, ImageBackup, Secret, Service, Volume
+from pyswarm.objects import Cluster, Secret, Service, Volume
 from pyswarm.specs import (
     BackupSpec,
     ClusterSpec,
@@ -29,11 +29,12 @@ def test_a_destination_is_checked_and_holds_its_secret(tmp_path):
         swarm("secret", "rm", "restic")
 
 
-def test_backup_now_names_the_volume_of_a_global_service(tmp_path):
+def test_backup_now_names_the_volume_of_a_global_service(tmp_path, monkeypatch):
+    monkeypatch.setattr("cli.backups.setting.pending_images", lambda *_: ())  # no image worker runs here
     settings = ClusterSpec(backup=BackupSpec(to="/b", secret="restic"), data_backup=DataBackupSpec(every=60))
     task = TaskSpec(container=ContainerSpec(image="a:1", mounts=(Mount(source="logs", target="/logs"),)))
     objects = [
-        Cluster(id="cluster", spec=settings, image_backups=(ImageBackup(reference="a:1", in_registry=True),)),
+        Cluster(id="cluster", spec=settings),
         Service(id="s", spec=ServiceSpec(name="agent", mode=ServiceMode(kind="global"), task=task)),
         Volume(id="v", spec=VolumeSpec(name="logs")),
     ]
