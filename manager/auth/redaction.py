@@ -42,7 +42,8 @@ def redacted(obj: Object) -> Object:
             spec = replace(obj.spec, ui_key=b"")
             if spec.backup is not None and has_password(spec.backup.to):
                 spec = replace(spec, backup=None)  # its URL has a password; an update without it keeps it
-            return replace(obj, spec=spec, root_ca=root, unlock_key=b"", users=(), contexts=(), ui_link=None)
+            public = replace(obj, spec=spec, root_ca=root, image_backups=())  # they name every stack's images
+            return replace(public, unlock_key=b"", users=(), contexts=(), ui_link=None)
         case Service():
             spec, previous = without_auth(obj.spec), obj.previous_spec
             previous = without_auth(previous) if previous is not None else None

@@ -34,8 +34,18 @@ from pyswarm.api import (
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
 from pyswarm.objects import Cluster, TaskState, User
 from pyswarm.status import context_expiry
+from pyswarm.status.image_backups import service_images
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
+
+
+def _as_seen(view: View, cluster: Cluster, access: Access) -> Cluster:
+    """Return the cluster's record with the backups of the images that the user's services name."""
+    backups = cluster.image_backups
+    if backups and not access.may("viewer"):
+        visible = service_images(filter(access.sees, view.services()))
+        backups = tuple(backup for backup in backups if backup.reference in visible)
+    return replace(cast("Cluster", redacted(cluster)), image_backups=backups)
 
 
 @dataclass(frozen=True)
@@ -55,7 +65,7 @@ class ClusterService:
         cluster = view.cluster
         nodes = list(view.nodes())
         return InfoResponse(
-            cluster=cast("Cluster", redacted(cluster)) if cluster is not None else None,
+            cluster=_as_seen(view, cluster, access) if cluster is not None else None,
             node_id=self.manager.node_id,
             node_addr=self.manager.node_addr,
             is_leader=True,

@@ -66,6 +66,7 @@ AGENT_READS = {
     },
     "task.sizes": {},
 }
+OLD_IMAGE = "removed-service:1"
 LOOK_UPS = {*AGENT_READS, "image.resolve", "logs"}
 """The commands that a route may send before it is refused, because the caller could also send them directly."""
 
@@ -362,6 +363,7 @@ class Cluster:
         worker = tx.view.node(WORKER)
         tx.put(replace(worker, spec=replace(worker.spec, availability="pause")))
         tx.put(objects.Certificate(id="shop.test"))
+        tx.put(replace(tx.view.cluster, image_backups=(objects.ImageBackup(reference=OLD_IMAGE),)))
         tx.put(replace(tx.view.by_name(objects.Volume, "shop_spare"), node_id=NODE))
 
 

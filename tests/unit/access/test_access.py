@@ -9,7 +9,7 @@ import pytest_asyncio
 from pyswarm.api import local_agent, methods, node_commands
 from pyswarm.concurrency import run_concurrently, until_first
 from tests.unit.access import table
-from tests.unit.access.cluster import SECRET, VARIABLE, Cluster, until
+from tests.unit.access.cluster import OLD_IMAGE, SECRET, VARIABLE, Cluster, until
 from tests.unit.access.requests import ERROR, NOT_FOUND, OK, REFUSED
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.needs("git")]
@@ -72,6 +72,8 @@ async def test_every_caller_gets_what_the_table_says(cluster, section):
                 wrong.append(f"{row.name}: {name} read a secret or a variable")
             if name in ("neighbour", "worker", "nobody") and "GREETING" in answer[1]:
                 wrong.append(f"{row.name}: {name} read the environment of shop")
+            if name in ("owner", "neighbour") and OLD_IMAGE in answer[1]:
+                wrong.append(f"{row.name}: {name} read the name of an image that is not of their stack")
     assert not wrong, "\n".join(wrong)
 
 
