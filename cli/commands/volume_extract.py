@@ -20,6 +20,7 @@ from cli.lazy import GoCommand
 from pyswarm.api.node_commands import ExtractBackup, Extracted
 from pyswarm.clock import rfc3339
 from pyswarm.errors import Conflict, Invalid, NoSuchObject
+from pyswarm.host import durable
 from pyswarm.objects import Volume
 from pyswarm.remote import node_client
 from pyswarm.status.backup_reference import LATEST
@@ -97,4 +98,4 @@ def _publish(result: Path, target: Path, done: Extracted) -> None:
     _refuse_existing(target)
     result.chmod(done["mode"] & 0o777 | (0o200 if done["directory"] else 0))  # else it cannot be moved
     os.utime(result, (done["modified"], done["modified"]))
-    result.rename(target)
+    durable.rename(result, target)
