@@ -378,12 +378,13 @@ def add_servicer(server: grpc.aio.Server, service: str, servicer: Servicer, iden
 def _register(
     server: grpc.aio.Server,
     service: str,
-    handler_of: Callable[[AnyMethod], Callable[..., Any]],
+    handler_of: Callable[[AnyMethod], Callable[..., Any] | None],
     identify: Identify,
 ) -> None:
     handlers = {
-        method.name: (_stream if method.server_stream else _unary)(method, handler_of(method), identify)
+        method.name: (_stream if method.server_stream else _unary)(method, handler, identify)
         for method in of_service(service)
+        if (handler := handler_of(method)) is not None
     }
     server.add_generic_rpc_handlers(
         (grpc.method_handlers_generic_handler(f"pyswarm.v1.{service}", handlers),)
@@ -396,8 +397,8 @@ class Handler(Protocol):
 
 def add_service(server: grpc.aio.Server, service: str, handler: object, identify: Identify) -> None:
     """Like `add_servicer`, but finds each method's handler by name, without type checks. It is kept, with `Handler` and
-    `snake`, for programs written for releases before 0.5.0."""
-    _register(server, service, lambda method: getattr(handler, snake(method.name)), identify)
+    `snake`, for programs written for releases before 0.5.0. Methods that a handler lacks stay unimplemented."""
+    _register(server, service, lambda method: getattr(handler, snake(method.name), None), identify)
 
 
 def snake(name: str) -> str:
