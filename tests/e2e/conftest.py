@@ -53,8 +53,11 @@ def shared(session_cluster: Cluster) -> Iterator[Cluster]:
 
 
 def _images(cluster: Cluster) -> set[str]:
-    names = cluster.cli("image", "ls", "--format", "{{.Repository}}:{{.Tag}}").split()
-    return {name for name in names if "<none>" not in name}
+    """Return the tags, and the ids of the images that were pulled by digest and so have only a repository."""
+    listing = cluster.cli("image", "ls", "--format", "{{.Repository}} {{.Tag}} {{.ID}}")
+    rows = [line.split() for line in listing.splitlines() if not line.startswith("<none>")]
+    tags = {f"{name}:{tag}": id for name, tag, id in rows if tag != "<none>"}
+    return {*tags, *(id for _, _, id in rows if id not in tags.values())}
 
 
 @pytest.fixture
