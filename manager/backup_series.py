@@ -7,7 +7,7 @@ from dataclasses import replace
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.errors import Conflict
-from pyswarm.objects import Cluster, Object, Volume, VolumeBackups, VolumeMove
+from pyswarm.objects import Cluster, Object, Verification, Volume, VolumeBackups, VolumeMove
 from pyswarm.status.backup_reference import BackupReference
 from pyswarm.status.backup_series import copy_of, descends_from, is_copy, same_writer, taken_over
 from pyswarm.status.backups import backup_settings, in_data_repository
@@ -28,7 +28,8 @@ def as_copy(obj: Object, writer: str) -> Object:
     backed up may still be running."""
     match obj:
         case Cluster():
-            return replace(obj, backup_series=copy_of(obj.backup_series or obj.id, writer))
+            series = copy_of(obj.backup_series or obj.id, writer)
+            return replace(obj, backup_series=series, state_verification=Verification())
         case Volume():
             return replace(obj, backups=replace(obj.backups, series=copy_of(series_of(obj), writer)))
         case _:

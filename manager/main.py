@@ -438,6 +438,7 @@ class Manager:
             unlock_key=self._authority.unlock_key,
             apply_autolock=self._lock,
             send_state=self._backups.send_now,
+            verify_state=self._backups.verify,
             inner_socket=str(inner_socket(config)),
             state_backup=self._backups.status,
         )

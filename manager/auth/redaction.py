@@ -43,7 +43,9 @@ def redacted(obj: Object) -> Object:
             if spec.backup is not None and has_password(spec.backup.to):
                 spec = replace(spec, backup=None)  # its URL has a password; an update without it keeps it
             public = replace(obj, spec=spec, root_ca=root, image_backups=())  # they name every stack's images
-            return replace(public, unlock_key=b"", users=(), contexts=(), ui_link=None)
+            return replace(
+                public, image_verifications=(), unlock_key=b"", users=(), contexts=(), ui_link=None
+            )
         case Service():
             spec, previous = without_auth(obj.spec), obj.previous_spec
             previous = without_auth(previous) if previous is not None else None

@@ -27,6 +27,7 @@ from pyswarm.objects import (
     Secret,
     Service,
     UpdateStatus,
+    Verification,
     Volume,
 )
 from pyswarm.one_off import ONE_OFF_LABEL, without_logging
@@ -367,7 +368,9 @@ def update_cluster(
     if spec.backup is not None and spec.backup.to and spec.backup != cluster.spec.backup:
         backup_secret(tx.view, spec.backup.secret)
     if spec.backup is not None and (cluster.spec.backup is None or spec.backup.to != cluster.spec.backup.to):
-        cluster = replace(cluster, new_backup_repository=bool(spec.backup.to))
+        cluster = replace(
+            cluster, new_backup_repository=bool(spec.backup.to), state_verification=Verification()
+        )
     changed = locked(replace(cluster, spec=spec))
     tx.put(changed)
     return changed

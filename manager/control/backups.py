@@ -19,6 +19,7 @@ from manager.dispatcher.broker import LogBroker
 from manager.planner import Transaction
 from manager.state import View
 from manager.state_backups.checks import Candidate, prepare_destination, shares_disk
+from manager.state_backups.verification import with_failures_due
 from pyswarm.api import Empty, SetUpBackupsRequest, SetUpBackupsResponse
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict, Invalid
@@ -59,7 +60,12 @@ class BackupService:
     """Two processes that create a repository at the same time corrupt it."""
 
     async def send_state(self, request: Empty, peer: Peer) -> Empty:
+        def verify_again(tx: Transaction) -> None:
+            if (cluster := with_failures_due(cluster_of(tx.view))) != tx.view.cluster:
+                tx.put(cluster)
+
         await self.manager.send_state(await self.controller.read_latest(cluster_of))
+        await self.controller.submit(verify_again)
         return Empty()
 
     async def back_up_images(self, request: Empty, peer: Peer) -> Empty:

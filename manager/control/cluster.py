@@ -45,7 +45,11 @@ def _as_seen(view: View, cluster: Cluster, access: Access) -> Cluster:
     if backups and not access.may("viewer"):
         visible = service_images(filter(access.sees, view.services()))
         backups = tuple(backup for backup in backups if backup.reference in visible)
-    return replace(cast("Cluster", redacted(cluster)), image_backups=backups)
+    snapshots = {backup.snapshot for backup in backups}
+    verifications = tuple(entry for entry in cluster.image_verifications if entry.snapshot in snapshots)
+    return replace(
+        cast("Cluster", redacted(cluster)), image_backups=backups, image_verifications=verifications
+    )
 
 
 @dataclass(frozen=True)

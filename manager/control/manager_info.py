@@ -45,6 +45,8 @@ class ManagerInfo:
     after a crash the manager does not ask for a key that the user has discarded."""
     send_state: Callable[[Cluster], Awaitable[None]]
     """Sends the state to the backup destination of a cluster record, and returns when it has arrived."""
+    verify_state: Callable[[Cluster], Awaitable[None]]
+    """Verifies the state's newest backup at that destination."""
     state_backup: Callable[[], StateBackup | None] = lambda: None
     inner_socket: str = ""
     """The path of the socket on which this manager's own processes call the control API."""

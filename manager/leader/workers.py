@@ -17,6 +17,7 @@ from manager.notifications.watcher import Watcher
 from manager.raft.liveness import responding_hosts
 from manager.release_images.backups import ImageBackups
 from manager.releases.auto_update import ImageUpdater
+from manager.state_backups.verification import ClusterVerifier
 from manager.volumes.backups import BackupScheduler
 from manager.volumes.copy import Locks
 from manager.volumes.mover import VolumeMover
@@ -33,7 +34,7 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
     """Return the workers by name, in the order in which they start. `writers` are those of the manager process."""
     controller, dispatcher, factory, clock = parts.controller, parts.dispatcher, parts.factory, parts.clock
     broker, proxies, peers = dispatcher.broker, dispatcher.proxies, dispatcher.peers
-    locks = Locks(asyncio.Lock)
+    locks, info = Locks(asyncio.Lock), parts.info
 
     def unless_rehearsal(worker: Worker) -> Worker:
         """Delay a worker until the takeover. A running cluster never becomes a rehearsal."""
@@ -62,10 +63,15 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
         "image updates": unless_rehearsal(ImageUpdater(controller, factory, clock, parts.images).run),
         "release images": parts.image_keeper.run,
         "image backups": ImageBackups(controller, parts.images.ask_node, clock, locks, factory.unseal).run,
+        "state and image verification": ClusterVerifier(
+            controller, clock, locks, factory.unseal, info.state_backup, info.verify_state
+        ).run,
         "bundles": parts.bundles.run,
         "history": parts.history.run,
         "notifications": unless_rehearsal(
-            Watcher(controller, clock, proxies, parts.supervisor.last_lines, peers.reports).run
+            Watcher(
+                controller, clock, proxies, parts.supervisor.last_lines, peers.reports, info.state_backup
+            ).run
         ),
         "notification delivery": unless_rehearsal(Delivery(controller, clock, factory.unseal).run),
     }

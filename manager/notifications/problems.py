@@ -12,7 +12,7 @@ from manager.certificates import status as certificates
 from manager.routing.reachability import UNREACHABLE
 from manager.state import View
 from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL
-from pyswarm.api import Domain
+from pyswarm.api import Domain, StateBackup
 from pyswarm.objects import (
     GitSource,
     ImageWatch,
@@ -31,8 +31,8 @@ from pyswarm.specs import STACK_LABEL
 from pyswarm.status import context_expiry, diagnosis, domains, health, left_data
 from pyswarm.status.codes import Code
 from pyswarm.status.diagnosis import Answer, Cluster
-from pyswarm.status.image_backups import failed_images
 from pyswarm.status.peer_paths import PathMap
+from pyswarm.status.protection import Status, protection
 from pyswarm.status.restarts import STABLE
 from pyswarm.status.revisions import current, in_progress, recorded_stack
 from pyswarm.status.tasks import (
@@ -70,6 +70,12 @@ _CHECKS: Mapping[str, Topic] = {
 }
 """The node health checks for which even a warning causes a notification, each mapped to its notification topic. Other
 checks cause one only for severe problems."""
+_BACKUP_TITLES: Mapping[Status, str] = {
+    Status.FAILED: "has failed",
+    Status.LATE: "is late",
+    Status.UNREADABLE: "is unreadable",
+    Status.UNVERIFIED: "could not be verified",
+}
 _EXPIRY = (Code.CERTIFICATE_EXPIRING, Code.CERTIFICATE_EXPIRED)
 
 
@@ -85,7 +91,11 @@ class Problem:
 
 
 def find(
-    view: View, reports: Mapping[str, ProxyReport], now: float, paths: Sequence[PathReport] = ()
+    view: View,
+    reports: Mapping[str, ProxyReport],
+    now: float,
+    paths: Sequence[PathReport] = (),
+    state_backup: StateBackup | None = None,
 ) -> dict[str, Problem]:
     """Return the problems by their keys. `reports` has the latest report of each node's proxy."""
     known = Known({each.id: each for each in view.nodes()}, {each.id: each for each in view.services()})
@@ -96,7 +106,7 @@ def find(
         *(problem for service in view.services() for problem in _service_problems(view, service, cluster)),
         *_path_problems(PathMap.of_nodes(view.nodes(), paths)),
         *_volume_problems(cluster),
-        *_image_backup_problems(view),
+        *_cluster_backup_problems(view, state_backup, now),
         *_empty_starts(cluster),
         *_domain_problems(view, reports, cluster),
         *_update_problems(view),
@@ -284,12 +294,19 @@ def _volume_problems(cluster: Cluster) -> Iterator[Problem]:
             )
 
 
-def _image_backup_problems(view: View) -> Iterator[Problem]:
-    for image in failed_images(view.cluster) if view.cluster is not None else ():
-        title = f"The backup of image {image.reference.partition('@')[0]} has failed"
-        yield Problem(
-            f"image-backup/{image.reference}", Notice(topic="backup", title=title, body=str(image.reason))
-        )
+def _cluster_backup_problems(view: View, state: StateBackup | None, now: float) -> Iterator[Problem]:
+    """Yield the problems of the backups of the state and the images."""
+    for entry in protection(view.cluster, state, (), (), now) if view.cluster is not None else ():
+        key, is_state = f"{entry.kind}-backup/{entry.name}", entry.kind == "state"
+        if is_state and state is not None and entry.status in (Status.FAILED, Status.PENDING):
+            yield Problem(
+                key
+            )  # a failure is a finding of the leader's node, and a new leader cannot tell yet
+        elif entry.is_problem:
+            subject = "the cluster's state" if is_state else f"image {entry.name.partition('@')[0]}"
+            title = f"The backup of {subject} {_BACKUP_TITLES[entry.status]}"
+            body = "\n".join(filter(None, (entry.detail, entry.remedy)))
+            yield Problem(key, Notice(topic="backup", title=title, body=body))
 
 
 def _empty_starts(cluster: Cluster) -> Iterator[Problem]:

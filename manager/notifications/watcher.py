@@ -17,6 +17,7 @@ from manager.data_path.paths import tunnel_paths
 from manager.notifications import deploys, outbox, problems
 from manager.planner import Transaction
 from manager.state import Changed, View
+from pyswarm.api import StateBackup
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.docker import human
@@ -42,6 +43,7 @@ class Watcher:
     last_lines: Callable[[str], Awaitable[str]]
     """Returns the end of a task's log."""
     path_reports: Mapping[str, PathReport] = field(default_factory=dict[str, PathReport])
+    state_backup: Callable[[], StateBackup | None] = lambda: None
     _changed: asyncio.Event = field(init=False, default_factory=asyncio.Event)
     _seen: dict[str, tuple[float, problems.Problem]] = field(
         init=False, default_factory=dict[str, tuple[float, problems.Problem]]
@@ -83,7 +85,13 @@ class Watcher:
     async def _report_problems(self) -> None:
         found, incidents = await self.controller.read(
             lambda view: (
-                problems.find(view, self.reports, self.clock.now(), [*tunnel_paths(view, self.path_reports)]),
+                problems.find(
+                    view,
+                    self.reports,
+                    self.clock.now(),
+                    [*tunnel_paths(view, self.path_reports)],
+                    self.state_backup(),
+                ),
                 [each.id for each in view.all(Incident)],
             )
         )

@@ -13,13 +13,14 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from manager.keys.sealer import Sealer
 from manager.state_backups import files
 from pyswarm.clock import rfc3339
 from pyswarm.docker.time_parsing import parse_rfc3339
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Fatal, Invalid, NotFound
 from pyswarm.host import durable
 from pyswarm.host.nodeconfig import SEAL_KEY
-from pyswarm.host.restic import Repository, prepare_repository, run_restic
+from pyswarm.host.restic import Repository, prepare_repository, read_snapshot, run_restic
 from pyswarm.status.backup_series import is_copy, latest_series, own_ids, series_at, times_by_series
 
 _HOST = "--host=pyswarm-state"
@@ -49,10 +50,28 @@ async def send(
 
 async def retained_tags(repository: Repository) -> set[str] | None:
     """Return the tags of all snapshots that the writer of `repository.series` has; None if it has no snapshot."""
+    return {tag for snapshot in await _own_snapshots(repository) for tag in snapshot["tags"]} or None
+
+
+async def _own_snapshots(repository: Repository) -> Sequence[Mapping[str, Any]]:  # Any: restic's JSON
     chosen = (_HOST, *(f"--tag={id}" for id in own_ids(repository.series)))
     output = await _restic(repository, Path("/"), "snapshots", "--no-lock", "--json", *chosen)
-    snapshots: Sequence[Mapping[str, Any]] = json.loads(output or "[]") or ()
-    return {tag for snapshot in snapshots for tag in snapshot["tags"]} or None
+    return json.loads(output or "[]") or ()
+
+
+async def verify(repository: Repository, scratch: Path) -> None:
+    """Read the newest snapshot of `repository.series`, and open its state with its own key. Raises Invalid or NotFound.
+
+    `scratch` is an empty directory. It gets the key and the state, but not the chunks, so a tmpfs is large enough."""
+    if not (snapshots := await _own_snapshots(repository)):
+        raise NotFound("the destination has no backup of this cluster's state")
+    newest = max(snapshots, key=lambda snapshot: parse_rfc3339(snapshot["time"]))["id"]
+    await read_snapshot(repository, newest)
+    file = await _download(repository, newest, scratch, f"--exclude=/{files.CHUNKS}")
+    try:
+        await asyncio.to_thread(lambda: files.load(file, Sealer.load(scratch / SEAL_KEY.name)))
+    except (Fatal, Invalid) as error:
+        raise Invalid(f"the state in snapshot {newest[:8]} cannot be opened: {error}") from None
 
 
 async def prune(repository: Repository, keep: Mapping[str, str]) -> None:
@@ -67,8 +86,14 @@ async def fetch(repository: Repository, snapshot: str, target: Path, at: int | N
     if not snapshot:
         output = await _restic(repository, target, "snapshots", "--no-lock", "--json", _HOST)
         snapshot = _newest(json.loads(output or "[]") or (), repository.to, at)
+    return await _download(repository, snapshot, target)
+
+
+async def _download(repository: Repository, snapshot: str, target: Path, *options: str) -> Path:
     directory = target / files.DIRECTORY.name
-    await _restic(repository, target, "restore", "--no-lock", f"--target={directory}", "--", snapshot)
+    await _restic(
+        repository, target, "restore", "--no-lock", f"--target={directory}", *options, "--", snapshot
+    )
     backups, key = files.listed(directory), next(directory.rglob(SEAL_KEY.name), None)
     if not backups or key is None:
         raise NotFound(f"snapshot {snapshot} is not a backup of a cluster's state")

@@ -19,12 +19,12 @@ from manager.store.etcd import EtcdStore
 from pyswarm.api import StateBackup
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
-from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, Fatal, NotFound, PyswarmError, Unavailable
 from pyswarm.host import durable, full_disk, manager_findings
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.host.restic import Repository
 from pyswarm.images.access import without_password
-from pyswarm.objects import Channel, Cluster, Kind, Secret, Service, StoredChunk
+from pyswarm.objects import Channel, Cluster, Kind, Secret, Service, StoredChunk, Verification
 from pyswarm.specs import BackupSpec
 from pyswarm.status.image_backups import state_tags
 from pyswarm.status.volume_state import BACKUP_GRACE
@@ -210,6 +210,22 @@ class BackupKeeper:
                 raise Conflict(f"the cluster's state cannot be backed up: {error}") from None
             raise
 
+    async def verify(self, cluster: Cluster) -> None:
+        """Verify the newest backup at the cluster's destination. Raises Fatal if this machine cannot do that."""
+        if (target := _destination_of(cluster)) is None:
+            raise Unavailable("the cluster has no backup destination")
+        repository = replace(await self._repository(target.spec), series=target.series)
+        scratch = (self._config.run / SEAL_KEY).with_name("verification")  # on a tmpfs, for autolock
+        async with self._sending:  # a send would prune what is being read
+            try:
+                shutil.rmtree(scratch, ignore_errors=True)
+                scratch.mkdir(mode=0o700)
+                await destination.verify(repository, scratch)
+            except OSError as error:
+                raise Fatal(str(error)) from None
+            finally:
+                shutil.rmtree(scratch, ignore_errors=True)
+
     async def _is_leader(self) -> bool:
         if (leader := await self._store.leader()) is None:
             raise Unavailable("the managers have no leader")
@@ -254,7 +270,8 @@ class BackupKeeper:
             try:
                 cluster = await records.get("cluster", self._config.cluster_id)
                 if isinstance(cluster, Cluster) and cluster.spec.backup == self._created:
-                    await records.commit([Put(replace(cluster, new_backup_repository=False))])
+                    cluster = replace(cluster, new_backup_repository=False, state_verification=Verification())
+                    await records.commit([Put(cluster)])
             except (Conflict, Unavailable):
                 self._created_changed.set()
                 await asyncio.sleep(MIN_DELAY)

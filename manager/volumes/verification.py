@@ -41,8 +41,13 @@ def verification_time(volume: Volume, settings: BackupSpec | None) -> float:
     backups, last = volume.backups, volume.verification
     if settings is None or not settings.every or not backups.snapshot or backups.destination != settings.to:
         return math.inf
+    return next_time(last, first=volume.meta.created_at + FIRST_DELAY)
+
+
+def next_time(last: Verification, first: float) -> float:
+    """Return when the verification that follows `last` is due, which is at `first` if none was tried."""
     if not last.tried:
-        return volume.meta.created_at + FIRST_DELAY
+        return first
     if last.at == last.tried:
         return last.at + VERIFY_PERIOD
     failing_for = last.tried - last.reason.since if last.reason is not None else 0.0
@@ -50,14 +55,18 @@ def verification_time(volume: Volume, settings: BackupSpec | None) -> float:
 
 
 def with_outcome(volume: Volume, error: PyswarmError | None, now: float) -> Volume:
-    """Return the volume after a verification that ended at `now`. A lost connection says nothing about the backup."""
-    last = volume.verification
+    """Return the volume after a verification that ended at `now`."""
+    return replace(volume, verification=after_attempt(volume.verification, error, now))
+
+
+def after_attempt(last: Verification, error: PyswarmError | None, now: float) -> Verification:
+    """Return the record after a verification that ended at `now`. A lost connection says nothing about the backup."""
     if error is None:
-        return replace(volume, verification=Verification(at=now, tried=now))
+        return Verification(at=now, tried=now)
     if not isinstance(error, Unavailable):
         code = Code.BACKUP_UNVERIFIED if isinstance(error, (NoSpace, Fatal)) else Code.BACKUP_UNREADABLE
         last = replace(last, reason=started(reason(code, detail=error), last.reason, now))
-    return replace(volume, verification=replace(last, tried=now))
+    return replace(last, tried=now)
 
 
 @dataclass(eq=False)

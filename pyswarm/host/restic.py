@@ -9,7 +9,7 @@ import re
 import shutil
 import signal
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -104,6 +104,14 @@ async def stream_restic(repository: Repository, cache: Path, *arguments: str) ->
                 raise _failure(b"", None)
             if code := await process.wait():
                 raise _failure(await errors, code)
+
+
+async def read_snapshot(repository: Repository, snapshot: str) -> None:
+    """Download a whole snapshot and discard it. restic checks each blob against its hash. Raises Invalid."""
+    arguments = ("--no-cache", "dump", "--no-lock", "--", snapshot, "/")
+    async with aclosing(stream_restic(repository, Path("/"), *arguments)) as chunks:
+        async for _ in chunks:
+            pass
 
 
 @asynccontextmanager

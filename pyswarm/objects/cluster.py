@@ -9,6 +9,7 @@ from typing import Literal
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.objects.peers import EncryptionState
 from pyswarm.objects.proxy import UiLink
+from pyswarm.objects.volumes import Verification
 from pyswarm.specs import ClusterSpec
 from pyswarm.transport.message import Message, dataclass
 
@@ -145,6 +146,15 @@ class ImageBackup(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ImageVerification(Message):
+    """The verification of an image's backup. It outlives the `ImageBackup`, which `backup --now` makes anew."""
+
+    snapshot: str
+    """See `ImageBackup.snapshot`."""
+    outcome: Verification = field(default_factory=Verification)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Cluster(Message):
     """The single record for the whole cluster. Its id is the cluster id."""
 
@@ -171,3 +181,6 @@ class Cluster(Message):
     image_backups: tuple[ImageBackup, ...] = ()
     """The images that services need, by reference, while the cluster's data is backed up. An image is missing here
     until the leader has dealt with it (see `pyswarm.status.image_backups`)."""
+    state_verification: Verification = field(default_factory=Verification)
+    """The verification of the state's backups at the current destination."""
+    image_verifications: tuple[ImageVerification, ...] = ()

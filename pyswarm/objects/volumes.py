@@ -91,7 +91,7 @@ class VolumeBackups(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Verification(Message):
-    """The outcome of restoring a volume's newest backup as a test, on a schedule or on request."""
+    """The outcome of reading a backup as a test, on a schedule or on request."""
 
     at: float = 0.0
     """When a backup was last found intact."""

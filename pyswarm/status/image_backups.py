@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from pyswarm.objects import Cluster, ImageBackup, Service
+from pyswarm.objects import Cluster, ImageBackup, Service, Verification
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.backup_series import descends_from, own_ids, same_writer
 
@@ -49,9 +49,10 @@ def pending_images(cluster: Cluster, services: Iterable[Service]) -> Sequence[st
     return [image for image in service_images(services) if image not in recorded]
 
 
-def failed_images(cluster: Cluster) -> Sequence[ImageBackup]:
-    """Return the needed images whose backup has failed."""
-    return [backup for backup in cluster.image_backups if backup.reason is not None]
+def verification_of(cluster: Cluster, snapshot: str) -> Verification:
+    """Return the last verification of an image's snapshot, which is empty if there was none."""
+    outcomes = (entry.outcome for entry in cluster.image_verifications if entry.snapshot == snapshot)
+    return next(outcomes, Verification())
 
 
 def final_outcomes(cluster: Cluster) -> tuple[ImageBackup, ...]:

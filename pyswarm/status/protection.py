@@ -12,11 +12,11 @@ from typing import Literal
 from pyswarm.api import StateBackup
 from pyswarm.docker.human import natural
 from pyswarm.images.access import without_password
-from pyswarm.objects import Cluster, Service, Volume
+from pyswarm.objects import Cluster, Reason, Service, Volume
 from pyswarm.specs import BackupSpec
 from pyswarm.status.backups import Exclusion, data_settings, exclusion
 from pyswarm.status.codes import Code
-from pyswarm.status.image_backups import pending_images
+from pyswarm.status.image_backups import pending_images, verification_of
 from pyswarm.status.volume_state import failures, late, with_settings
 
 
@@ -55,6 +55,9 @@ class Protection:
 
 
 _SET_UP = "`pyswarm backup --to DESTINATION` backs up the state, all volumes and the built images"
+_REPAIR = (
+    "check the destination with `restic check`, then run `pyswarm backup --now`, which verifies it again"
+)
 _EXCLUDED: Mapping[Exclusion, str] = {
     "per-node": "each node has its own data",
     "external": "its driver options name a type or device",
@@ -89,10 +92,12 @@ def _of_state(cluster: Cluster, state: StateBackup | None, now: float) -> Protec
     result = replace(result, destination=without_password(settings.to))
     if state is None:
         return replace(result, detail="the leader has not reported on it")
-    result = replace(result, backed_up_at=state.sent_at)
+    result = replace(result, backed_up_at=state.sent_at, verified_at=cluster.state_verification.at)
     remedy = "check the destination, then run `pyswarm backup --now`"
     if state.error:
         return replace(result, status=Status.FAILED, detail=state.error, remedy=remedy)
+    if why := cluster.state_verification.reason:
+        return _not_verified(result, why, _REPAIR)
     if now > state.late_at:
         return replace(result, status=Status.LATE, detail="its backup is overdue", remedy=remedy)
     return replace(result, status=Status.PROTECTED) if state.sent_at else result
@@ -116,10 +121,7 @@ def _of_volume(volume: Volume, now: float) -> Protection:
     if why := failed.get("backup"):
         return replace(result, status=Status.FAILED, detail=why.text, remedy=retry)
     if why := failed.get("verification"):
-        status = Status.UNREADABLE if why.code == Code.BACKUP_UNREADABLE else Status.UNVERIFIED
-        return replace(
-            result, status=status, detail=why.text, remedy=f"{retry} and `pyswarm volume verify {name}`"
-        )
+        return _not_verified(result, why, f"{retry} and `pyswarm volume verify {name}`")
     if why := late(volume, now).get("backup"):
         return replace(result, status=Status.LATE, detail=why.text, remedy=f"see `pyswarm why {name}`")
     if backups.at and without_password(backups.destination) in ("", result.destination):
@@ -129,6 +131,11 @@ def _of_volume(volume: Volume, now: float) -> Protection:
     return replace(result, status=Status.PENDING, detail="" if volume.node_id else "it has no data yet")
 
 
+def _not_verified(result: Protection, why: Reason, remedy: str) -> Protection:
+    status = Status.UNREADABLE if why.code == Code.BACKUP_UNREADABLE else Status.UNVERIFIED
+    return replace(result, status=status, detail=why.text, remedy=remedy)
+
+
 def _of_images(cluster: Cluster, services: Iterable[Service]) -> Iterator[Protection]:
     if (settings := data_settings(cluster.spec)) is None:
         return
@@ -136,9 +143,12 @@ def _of_images(cluster: Cluster, services: Iterable[Service]) -> Iterator[Protec
         kind="image", name="", status=Status.PENDING, destination=without_password(settings.to)
     )
     for image in cluster.image_backups:
-        result = replace(blank, name=image.reference, backed_up_at=image.at)
+        verification = verification_of(cluster, image.snapshot)
+        result = replace(blank, name=image.reference, backed_up_at=image.at, verified_at=verification.at)
         if image.reason is not None:
             yield replace(result, status=Status.FAILED, detail=image.reason.text)
+        elif verification.reason is not None:
+            yield _not_verified(result, verification.reason, _REPAIR)
         elif image.in_registry:
             yield replace(result, status=Status.IN_REGISTRY, destination="")
         else:

@@ -27,7 +27,7 @@ from pyswarm.objects import Cluster, Secret
 from pyswarm.remote import node_client
 from pyswarm.specs import BackupSpec, ClusterSpec, ContainerSpec, DataBackupSpec, SecretSpec
 from pyswarm.status.backups import data_location, data_secret
-from pyswarm.status.image_backups import failed_images, pending_images, state_tags
+from pyswarm.status.image_backups import pending_images, state_tags
 from pyswarm.transport.rpc import Peer
 from tests.integration.image_lab import build_from_client, images, lab, link_to, registry
 from tests.integration.test_image_transfer import another
@@ -90,6 +90,10 @@ async def data_repository(to: Path) -> Repository:
     repository = Repository(to=data_location(str(to)), secret=data_secret(SECRET))
     await run_restic(repository, to.parent, to.parent, "init")
     return repository
+
+
+def failed_images(cluster):
+    return [backup for backup in cluster.image_backups if backup.reason is not None]
 
 
 def size(repository):

@@ -279,4 +279,5 @@ def _facts(node_id: str) -> ManagerInfo:
         unlock_key=lambda cluster: "",
         apply_autolock=lambda cluster: None,
         send_state=lambda cluster: asyncio.sleep(0),
+        verify_state=lambda cluster: asyncio.sleep(0),
     )

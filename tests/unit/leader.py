@@ -129,6 +129,7 @@ FACTS = ManagerInfo(
     unlock_key=lambda cluster: "",
     apply_autolock=lambda cluster: None,
     send_state=lambda cluster: asyncio.sleep(0),
+    verify_state=lambda cluster: asyncio.sleep(0),
 )
 REQUEST = SessionRequest(
     description=NodeDescription(hostname="host"), addr="10.0.0.2", data_path_addr="10.0.0.2"

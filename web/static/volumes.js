@@ -30,7 +30,7 @@ function describeProtection(entry) {
   return [
     h("p", { key: "status" }, badge({ tone: entry.problem ? "bad" : (PROTECTION_TONES[entry.status] ?? ""), label: entry.status })),
     entry.backed_up_at > 0 && h("p", { key: "backup", class: "muted" }, "backed up ", since(entry.backed_up_at), " ago"),
-    entry.backed_up_at > 0 && entry.kind === "volume" && h("p", { key: "verified", class: "muted" }, entry.verified_at ? ["verified ", since(entry.verified_at), " ago"] : "never verified"),
+    entry.backed_up_at > 0 && h("p", { key: "verified", class: "muted" }, entry.verified_at ? ["verified ", since(entry.verified_at), " ago"] : "never verified"),
     entry.detail && h("p", { key: "detail", class: `small break ${entry.problem ? "bad-text" : "muted"}` }, entry.detail),
   ];
 }

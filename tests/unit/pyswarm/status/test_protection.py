@@ -99,6 +99,25 @@ def test_a_failed_backup_of_an_image_is_notified(tmp_path):
     assert (problem.notice.title, problem.notice.body) == ("The backup of image web:1 has failed", "gone")
 
 
+@pytest.mark.parametrize(
+    ("late_at", "code", "titles"),
+    [
+        (NOW + 1, None, []),
+        (NOW - 1, None, ["is late"]),
+        (NOW + 1, Code.BACKUP_UNREADABLE, ["is unreadable"]),
+        (NOW + 1, Code.BACKUP_UNVERIFIED, ["could not be verified"]),
+    ],
+)
+def test_a_problem_of_the_states_backup_is_notified(tmp_path, late_at, code, titles):
+    cluster = replace(ALL, state_verification=Verification(reason=code and reason(code, detail="bad")))
+    report = StateBackup(destination="/b", sent_at=1.0, late_at=late_at)
+    with CliManager(tmp_path, objects=[cluster]) as pyswarm:
+        found = pyswarm.objects(lambda view: problems.find(view, {}, NOW, state_backup=report))
+    assert [problem.notice.title for problem in found.values()] == [
+        f"The backup of the cluster's state {title}" for title in titles
+    ]
+
+
 def test_a_cluster_without_settings_gets_a_note_and_no_problem(tmp_path):
     with CliManager(tmp_path, objects=[Cluster(id="c"), NEVER]) as pyswarm:
         assert "volume data not protected" in " ".join(pyswarm("backup", "--status").stdout.split())
