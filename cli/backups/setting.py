@@ -19,7 +19,7 @@ from pyswarm.api import SetUpBackupsRequest
 from pyswarm.compatibility import Feature
 from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.specs import KEEP, BackupSpec, ClusterSpec, DataBackupSpec
-from pyswarm.status.backups import Exclusion, backup_settings, exclusion
+from pyswarm.status.backups import Exclusion, as_used_by, backup_settings, exclusion
 from pyswarm.status.image_backups import pending_images
 from pyswarm.validation.volume_groups import users_by_volume
 
@@ -96,11 +96,8 @@ async def _warn_of_left_out(client: Client, cluster: ClusterSpec) -> None:
     users = users_by_volume([service.spec for service in await client.services()])
 
     def kind_of(volume: Volume) -> Exclusion | None:
-        if backup_settings(volume, cluster) is None:
-            return exclusion(volume)
-        # The tasks of a global service leave no trace in the volume's record.
-        is_global = any(spec.mode.kind.startswith("global") for spec in users.get(volume.spec.name, ()))
-        return "per-node" if is_global and not volume.node_id else None
+        volume = as_used_by(volume, users.get(volume.spec.name, ()))
+        return exclusion(volume) if backup_settings(volume, cluster) is None else None
 
     volumes = await client.volumes()
     for kind, cause in (

@@ -79,13 +79,17 @@ def overview(entries: Sequence[Protection], now: float) -> Iterator[str]:
     if any(entry.destination for entry in entries):
         yield table(entries, now).rstrip("\n")
     else:
-        names = [e.name for e in entries if e.kind == "volume" and e.status == Status.UNPROTECTED]
-        more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
-        volumes = f", nor are these volumes: {', '.join(names[:MAX_NAMED])}{more}" if names else ""
+        others = _unprotected(entries, "volume", "volumes") + _unprotected(entries, "bind", "bind mounts")
         yield paragraph(
-            f"Note: the cluster's state is not protected by a backup destination{volumes}.", "", ""
+            f"Note: the cluster's state is not protected by a backup destination{others}.", "", ""
         )
     yield from _advice(entries)
+
+
+def _unprotected(entries: Sequence[Protection], kind: str, plural: str) -> str:
+    names = [entry.name for entry in entries if entry.kind == kind and entry.status == Status.UNPROTECTED]
+    more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
+    return f", nor are these {plural}: {', '.join(names[:MAX_NAMED])}{more}" if names else ""
 
 
 def findings(entries: Sequence[Protection]) -> Sequence[Finding]:

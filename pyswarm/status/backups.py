@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from functools import lru_cache
 from typing import Literal
 
@@ -13,7 +14,7 @@ from pyswarm.clock import rfc3339
 from pyswarm.docker.labels import BACKUP_LABEL, KEPT_OF
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Volume
-from pyswarm.specs import BackupSpec, ClusterSpec
+from pyswarm.specs import BackupSpec, ClusterSpec, ServiceSpec
 from pyswarm.status.backup_reference import LATEST, BackupReference
 from pyswarm.status.backup_series import is_copy, latest_series, same_writer, series_at, times_by_series
 
@@ -40,6 +41,13 @@ def exclusion(volume: Volume) -> Exclusion | None:
     if (spec.per_node and not holds_changed_file(volume)) or (volume.scattered and not volume.node_id):
         return "per-node"
     return "kept" if KEPT_OF in spec.labels else None
+
+
+def as_used_by(volume: Volume, users: Iterable[ServiceSpec]) -> Volume:
+    """Return the volume marked as scattered if a global service mounts it and it has no home node. The tasks of such a
+    service leave no trace in the record. The result is for display, and must not be stored."""
+    is_global = any(spec.mode.kind.startswith("global") for spec in users)
+    return replace(volume, scattered=True) if is_global and not volume.node_id else volume
 
 
 def data_settings(cluster: ClusterSpec) -> BackupSpec | None:

@@ -1,4 +1,4 @@
-"""Computes how well the cluster's state, each volume and each image is backed up. Does no I/O.
+"""Computes how well the cluster's state, volumes, writable bind mounts and images are backed up. Does no I/O.
 
 `pyswarm backup --status`, `doctor` and the web UI all show this result."""
 
@@ -13,11 +13,13 @@ from pyswarm.api import StateBackup
 from pyswarm.docker.human import natural
 from pyswarm.images.access import without_password
 from pyswarm.objects import Cluster, Reason, Service, Volume
-from pyswarm.specs import BackupSpec
-from pyswarm.status.backups import Exclusion, data_settings, exclusion
+from pyswarm.specs import BackupSpec, ServiceSpec
+from pyswarm.status.backups import Exclusion, as_used_by, data_settings, exclusion
 from pyswarm.status.codes import Code
 from pyswarm.status.image_backups import pending_images, verification_of
+from pyswarm.status.unsaved_data import writable_binds
 from pyswarm.status.volume_state import failures, late, with_settings
+from pyswarm.validation.volume_groups import users_by_volume
 
 
 class Status(StrEnum):
@@ -38,7 +40,7 @@ class Status(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Protection:
-    kind: Literal["state", "volume", "image"]
+    kind: Literal["state", "volume", "bind", "image"]
     name: str
     status: Status
     destination: str = ""
@@ -55,6 +57,7 @@ class Protection:
 
 
 _SET_UP = "`pyswarm backup --to DESTINATION` backs up the state, all volumes and the built images"
+_SAVE_BINDS = "Save the data of bind mounts yourself, or move it into volumes"
 _REPAIR = (
     "check the destination with `restic check`, then run `pyswarm backup --now`, which verifies it again"
 )
@@ -72,14 +75,16 @@ def protection(
     services: Iterable[Service],
     now: float,
 ) -> Sequence[Protection]:
-    """Return the protection of the state, then of the volumes, then of the images. `state` is the leader's report."""
+    """Return the protection of the state, volumes, bind mounts and images. `state` is the leader's report."""
     if cluster.spec.backup is None and state is not None:  # clients do not get settings with a password
         backup = BackupSpec(to=state.destination, secret="")
         cluster = replace(cluster, spec=replace(cluster.spec, backup=backup))
-    by_name = sorted(volumes, key=lambda volume: natural(volume.spec.name))
+    services = list(services)
+    specs = [service.spec for service in services]
     return (
         _of_state(cluster, state, now),
-        *(_of_volume(with_settings(volume, cluster), now) for volume in by_name),
+        *_of_volumes(cluster, volumes, specs, now),
+        *_of_binds(specs),
         *_of_images(cluster, services),
     )
 
@@ -101,6 +106,30 @@ def _of_state(cluster: Cluster, state: StateBackup | None, now: float) -> Protec
     if now > state.late_at:
         return replace(result, status=Status.LATE, detail="its backup is overdue", remedy=remedy)
     return replace(result, status=Status.PROTECTED) if state.sent_at else result
+
+
+def _of_volumes(
+    cluster: Cluster, volumes: Iterable[Volume], services: Sequence[ServiceSpec], now: float
+) -> Iterator[Protection]:
+    users_of = users_by_volume(services)
+    for volume in sorted(volumes, key=lambda volume: natural(volume.spec.name)):
+        users = users_of.get(volume.spec.name, ())
+        volume = as_used_by(volume, users)
+        per_slot = bool(users) and all(spec.volumes_per_slot for spec in users)
+        if (
+            volume.node_id or volume.scattered or not per_slot
+        ):  # else it is only the model of the slots' volumes
+            yield _of_volume(with_settings(volume, cluster), now)
+
+
+def _of_binds(services: Sequence[ServiceSpec]) -> Iterator[Protection]:
+    users: dict[str, list[str]] = {}
+    for spec in services:
+        for path in writable_binds(spec):
+            users.setdefault(path, []).append(spec.name)
+    for path in sorted(users):
+        detail = f"it is a path on the nodes, writable by {', '.join(sorted(users[path]))}"
+        yield Protection(kind="bind", name=path, status=Status.UNPROTECTED, detail=detail, remedy=_SAVE_BINDS)
 
 
 def _of_volume(volume: Volume, now: float) -> Protection:

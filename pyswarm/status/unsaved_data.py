@@ -51,4 +51,14 @@ def node_paths(service: ServiceSpec, volumes: Collection[Volume]) -> list[str]:
         clean_path(m.source if m.type == "bind" else bound_device(drivers.get(m.source, m.volume_driver)))
         for m in service.task.container.mounts
     }
-    return sorted(p for p in paths - {"/"} if not any(map(PurePosixPath(p).is_relative_to, _NO_DATA)))
+    return sorted(filter(_may_hold_data, paths))
+
+
+def writable_binds(service: ServiceSpec) -> set[str]:
+    """Return the sources of the bind mounts in which the service may keep data."""
+    binds = (mount for mount in service.task.container.mounts if mount.type == "bind" and not mount.read_only)
+    return set(filter(_may_hold_data, (clean_path(mount.source) for mount in binds)))
+
+
+def _may_hold_data(path: str) -> bool:
+    return path != "/" and not any(map(PurePosixPath(path).is_relative_to, _NO_DATA))

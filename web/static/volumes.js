@@ -35,17 +35,22 @@ function describeProtection(entry) {
   ];
 }
 
+function titleOf({ kind, name }) {
+  if (kind === "state") return "The cluster's state";
+  return kind === "bind" ? `Bind mount ${name}` : `Image ${name.replace(/@sha256:(.{12}).*/, "@$1")}`;
+}
+
 function otherBackups(entries) {
   const rows = entries.map((entry) =>
     h(
       "tr",
       { key: `${entry.kind}/${entry.name}` },
-      h("td", { class: "strong break", title: entry.name }, entry.kind === "state" ? "The cluster's state" : `Image ${entry.name.replace(/@sha256:(.{12}).*/, "@$1")}`),
-      h("td", { "data-label": "Destination", class: "break" }, entry.destination || (entry.remedy && h("span", { class: "muted" }, "Set one with ", h("code", {}, "pyswarm backup --to")))),
+      h("td", { class: "strong break", title: entry.name }, titleOf(entry)),
+      h("td", { "data-label": "Destination", class: "break" }, entry.destination || (entry.kind === "state" && h("span", { class: "muted" }, "Set one with ", h("code", {}, "pyswarm backup --to")))),
       h("td", { "data-label": "Backup" }, h("div", {}, describeProtection(entry))),
     ),
   );
-  const head = h("tr", {}, ["State and images", "Destination", "Backup"].map((each) => h("th", { scope: "col" }, each)));
+  const head = h("tr", {}, ["State, bind mounts and images", "Destination", "Backup"].map((each) => h("th", { scope: "col" }, each)));
   return h("section", { class: "card", "aria-label": "Other backups" }, h("table", { class: "list folds" }, h("thead", {}, head), h("tbody", {}, rows)));
 }
 

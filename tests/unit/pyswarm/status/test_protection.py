@@ -14,6 +14,8 @@ from pyswarm.specs import (
     ClusterSpec,
     ContainerSpec,
     DataBackupSpec,
+    Mount,
+    ServiceMode,
     ServiceSpec,
     TaskSpec,
     VolumeSpec,
@@ -79,6 +81,42 @@ def test_a_destination_that_is_hidden_for_its_password_still_protects():
     report = StateBackup(destination="rest:https://u:***@h", sent_at=NOW, late_at=NOW)
     entries = protection(hidden, report, [volume], (), NOW)
     assert [entry.status for entry in entries] == ["protected"] * 2 and ":pw@" not in str(entries)
+
+
+def mounting(name, *mounts, **spec):
+    task = TaskSpec(container=ContainerSpec(image="app", mounts=mounts))
+    return Service(id=name, spec=ServiceSpec(name=name, task=task, **spec))
+
+
+@pytest.mark.parametrize(
+    ("spec", "statuses"),
+    [
+        ({}, ["pending"]),
+        ({"mode": ServiceMode(kind="global")}, ["not protected"]),
+        ({"volumes_per_slot": True}, []),
+    ],
+)
+def test_a_volume_is_pending_only_if_it_will_get_a_home_node(spec, statuses):
+    service = mounting("app", Mount(source="data", target="/data"), **spec)
+    entries = protection(ALL, None, [replace(NEVER, node_id="")], [service], NOW)
+    assert [entry.status for entry in entries if entry.kind == "volume"] == statuses
+
+
+def test_writable_bind_mounts_are_listed_as_not_protected(tmp_path):
+    def bind(source, **options):
+        return Mount(type="bind", source=source, target=source, **options)
+
+    web = mounting(
+        "web", bind("/srv/media/"), bind("/srv/site", read_only=True), bind("/var/run/docker.sock")
+    )
+    with CliManager(tmp_path, objects=[Cluster(id="c"), web, mounting("job", bind("/srv/media"))]) as pyswarm:
+        rows = map(json.loads, pyswarm("backup", "--status", "--format", "json").stdout.splitlines())
+        assert [(row["Name"], row["Status"], row["Detail"]) for row in rows if row["Kind"] == "bind"] == [
+            ("/srv/media", "not protected", "it is a path on the nodes, writable by job, web")
+        ]
+        assert "these bind mounts: /srv/media." in " ".join(
+            pyswarm("doctor", "--all", code=None).stdout.split()
+        )
 
 
 def test_the_status_of_images():
