@@ -13,6 +13,7 @@ from engine_api.structs import http_status
 from pyswarm.clock import Clock
 from pyswarm.errors import PermissionDenied, PyswarmError
 from pyswarm.host import memory_cap
+from pyswarm.status import rehearsal
 from web import (
     assets,
     csrf,
@@ -191,6 +192,7 @@ async def _session(call: Call) -> web.StreamResponse:
                 "id": info.cluster.id if info.cluster else "",
                 "name": info.cluster.spec.name if info.cluster else "",
                 "ui_domain": info.cluster.spec.ui_domain if info.cluster else None,
+                "rehearsal": rehearsal.WARNING if rehearsal.is_rehearsal(info.cluster) else "",
             },
             "node": info.node_id,
             "version": info.version,

@@ -69,6 +69,8 @@ def volumes_held_by(view: View, node_id: str) -> HeldVolumesResponse:
 
 def remove_node(tx: Transaction, node: Node, *, force: bool) -> None:
     name = query.display_name(node)
+    if not force and node.status.state != NodeState.READY:  # first, because the other refusals advise --force
+        check_removal(volumes_held_by(tx.view, node.id))
     if (node.spec.role == "manager" or node.manager_status is not None) and not force:
         raise Conflict(
             f"node {name} is a manager: demote it first (`pyswarm node demote {name}`), or remove it with --force"
@@ -77,8 +79,6 @@ def remove_node(tx: Transaction, node: Node, *, force: bool) -> None:
         check_quorum_without(tx.view, node)
     if node.status.state == NodeState.READY and not force:
         raise Conflict(f"node {name} is not down: run `pyswarm leave` on it, or remove it with --force")
-    if not force:
-        check_removal(volumes_held_by(tx.view, node.id))
     for task in tx.view.tasks_of_node(node.id):
         if task.status.state < TaskState.COMPLETE:
             status = replace(task.status, state=TaskState.ORPHANED, timestamp=tx.now, message="node removed")

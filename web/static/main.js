@@ -1,4 +1,4 @@
-// The web UI's frame: sign-in, header, menu, keyboard shortcuts and the connection warning.
+// The web UI's frame: sign-in, header, menu, keyboard shortcuts and the banners.
 
 import { fetchJson } from "./api.js";
 import { cluster } from "./cluster.js";
@@ -7,6 +7,7 @@ import { h, render } from "./dom.js";
 import { find } from "./find.js";
 import { icon } from "./icons.js";
 import { dialog } from "./notices.js";
+import { withCode } from "./parts.js";
 import { go, start } from "./router.js";
 import { may, session } from "./session.js";
 import { views } from "./views.js";
@@ -39,6 +40,7 @@ async function initialize() {
   if (!token) cluster.start();
   followDismissals();
   drawFrame();
+  drawRehearsalBanner();
   await start();
 }
 
@@ -48,6 +50,7 @@ function showSignIn(reason, auth = "token") {
   document.body.classList.remove("in");
   render(document.getElementById("top"), []);
   render(document.getElementById("menu"), []);
+  render(document.getElementById("rehearsal"), []);
   const main = document.getElementById("main");
   if (auth === "password") {
     import("./signin.js").then(({ signIn }) => render(main, signIn(reason, initialize)));
@@ -154,6 +157,19 @@ addEventListener("route", (event) => {
 });
 
 matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => session.user && drawFrame());
+
+function drawRehearsalBanner() {
+  const text = session.user && session.cluster.rehearsal;
+  render(document.getElementById("rehearsal"), text ? [icon("warn"), h("p", {}, h("strong", {}, "Rehearsal: "), withCode(`${text}.`))] : []);
+}
+
+// A takeover ends the rehearsal. A running cluster never becomes one.
+cluster.addEventListener("change", async (event) => {
+  if (!event.detail.kinds.has("cluster") || !session.user || !session.cluster.rehearsal) return;
+  const current = await fetchJson("GET", "/api/session").catch(() => null);
+  if (current && !current.cluster.rehearsal) session.cluster.rehearsal = "";
+  drawRehearsalBanner();
+});
 
 let lostSince = 0;
 cluster.addEventListener("change", (event) => {

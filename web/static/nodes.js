@@ -6,8 +6,8 @@ import { h } from "./dom.js";
 import { follow, usageOfNode } from "./usage.js";
 import { usageCharts } from "./usage_charts.js";
 import { icon } from "./icons.js";
-import { confirm, dialog, form } from "./notices.js";
-import { alive, badge, conditionOf, conditionOfNode, copyable, empty, facts, linkTo, nodeMeters, plural, problemCard, shouldRun, since, size, stateOfNode } from "./parts.js";
+import { confirm, dialog, form, notify, notifyError } from "./notices.js";
+import { alive, badge, conditionOf, conditionOfNode, copyable, empty, facts, linkTo, nodeMeters, plural, problemCard, shouldRun, since, size, stateOfNode, withCode } from "./parts.js";
 import { pathsCard } from "./paths.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
@@ -263,7 +263,29 @@ export async function removeNode(node) {
   const rescheduled = found.warnings.length ? "Tasks without a volume on it start on other nodes." : "Its tasks start on other nodes.";
   const text = `Do this only if the machine is gone permanently. ${rescheduled}`;
   const yes = await confirm(`Remove ${nameOf(node)}?`, { text, warnings: found.warnings, yes: "Remove", danger: true });
-  if (yes && (await act("DELETE", `/api/nodes/${node.id}?force=1`, undefined, `Removed ${nameOf(node)}.`))) go("/nodes");
+  if (!yes) return;
+  try {
+    await fetchJson("DELETE", `/api/nodes/${node.id}`);
+  } catch (error) {
+    if (error.status !== 409) return notifyError(error.message);
+    if (!(await forceRemoval(node, error.message))) return;
+  }
+  notify(`Removed ${nameOf(node)}.`);
+  go("/nodes");
+}
+
+/** Shows why the managers refuse to remove the node, and offers what `node rm --force` does. */
+function forceRemoval(node, refusal) {
+  const name = nameOf(node);
+  return form(`${name} was not removed`, [{ name: "name", label: `Type ${name} to remove it anyway`, required: true }], {
+    text: withCode(`${refusal.replaceAll("\n", ". ")}.`),
+    yes: "Force removal",
+    danger: true,
+    async submit(values) {
+      if (values.name !== name) throw new Error(`The node's name is ${name}.`);
+      await fetchJson("DELETE", `/api/nodes/${node.id}?force=1`);
+    },
+  });
 }
 
 async function editLabels(node) {
