@@ -86,8 +86,8 @@ PROXY_TESTS := $(BIN)/python -m pytest -q tests/integration/test_proxy*.py tests
 
 # Run the proxy's tests, and real clients against real servers, with the HAProxy of Debian 12 and of 13 (as root)
 test-haproxy: deps-dev .venv/installed-dev
-	scripts/with-haproxy.sh bookworm $(PROXY_TESTS) $(ARGS)
-	scripts/with-haproxy.sh trixie $(PROXY_TESTS) $(ARGS)
+	scripts/with-debian-program.sh haproxy bookworm $(PROXY_TESTS) $(ARGS)
+	scripts/with-debian-program.sh haproxy trixie $(PROXY_TESTS) $(ARGS)
 
 # Push good and bad commits and images to a lab that loses a machine, and count the notifications (as root)
 test-gitops: deps-dev .venv/installed-dev
@@ -96,6 +96,13 @@ test-gitops: deps-dev .venv/installed-dev
 # Test volume backups to S3 against SeaweedFS; needs `weed` in PATH (as root)
 test-s3: deps-dev .venv/installed-dev
 	PYSWARM_S3=1 $(BIN)/python -m pytest -q tests/e2e/test_backup_targets.py $(ARGS)
+
+RECOVERY_TESTS := $(BIN)/python -m pytest -q -s tests/e2e/test_cluster_recovery.py
+
+# Restore a destroyed cluster from S3 and SFTP, with the restic of Debian 12 and of 13; needs `weed` in PATH (as root)
+test-recovery: deps-dev .venv/installed-dev
+	PYSWARM_S3=1 scripts/with-debian-program.sh restic bookworm $(RECOVERY_TESTS) $(ARGS)
+	PYSWARM_S3=1 scripts/with-debian-program.sh restic trixie $(RECOVERY_TESTS) $(ARGS)
 
 # Migrate from a real three-node Docker Swarm and from Compose, and back (as root)
 test-migrate: deps-dev deps-migrate .venv/installed-dev
