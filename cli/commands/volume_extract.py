@@ -7,7 +7,7 @@ import sys
 import tarfile
 import tempfile
 from pathlib import Path, PurePosixPath
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 import click
 
@@ -17,16 +17,15 @@ from cli.commands.completion import complete
 from cli.commands.volume import repository_node_option
 from cli.containers import extraction
 from cli.lazy import GoCommand
+from deployer.binds.deployed import PATH_LABEL
 from pyswarm.api.node_commands import ExtractBackup, Extracted
+from pyswarm.bundles import CONTENT
 from pyswarm.clock import rfc3339
 from pyswarm.errors import Conflict, Invalid, NoSuchObject
 from pyswarm.host import durable
 from pyswarm.objects import Volume
 from pyswarm.remote import node_client
 from pyswarm.status.backup_reference import LATEST
-
-if TYPE_CHECKING:
-    from pyswarm.client import Client
 
 
 @click.command(cls=GoCommand)
@@ -39,23 +38,24 @@ if TYPE_CHECKING:
 def extract(ref: str, path: str, destination: str, snapshot: str, at: str | None, node: str) -> None:
     """Copy a file or directory from a volume's backup to this machine. The volume is not changed.
 
-    PATH is relative to the volume's root. DEST_PATH is a new name, or a directory to copy into (default: the current
-    one). Nothing is overwritten. With -, a file's content or a directory's tar archive goes to standard output."""
+    PATH is relative to the volume's root, or to the project directory that it holds, such as ./data. DEST_PATH is a new
+    name, or a directory to copy into (default: the current one). Nothing is overwritten. With -, a file's content or a
+    directory's tar archive goes to standard output."""
     backup = selected_backup(snapshot, at)
+    volume = current_app().run(lambda client: client.get(Volume, ref))
+    stored = stored_path(volume, path)
 
     def download(output: IO[bytes]) -> Extracted:
-        async def stream(client: Client) -> Extracted:
-            name = (await client.get(Volume, ref)).spec.name
-            request = ExtractBackup(name=name, path=path or "/", snapshot=backup)
-            return await node_client.ask_streaming(client, request, output.write, node=node)
-
-        return current_app().run(stream)
+        request = ExtractBackup(name=volume.spec.name, path=stored, snapshot=backup)
+        return current_app().run(
+            lambda client: node_client.ask_streaming(client, request, output.write, node=node)
+        )
 
     if destination == "-":
         download(sys.stdout.buffer)
         return
-    inside = PurePosixPath("volume", path.lstrip("/"))
-    target = _new_path(destination, inside.name if inside.parent.name else ref)
+    inside = PurePosixPath("volume", stored.lstrip("/"))
+    target = _new_path(destination, PurePosixPath(path).name or ref)
     # The result gets its name only when it is complete.
     with tempfile.TemporaryDirectory(prefix=".pyswarm-extract.", dir=target.parent) as scratch:
         result = Path(scratch, "content")
@@ -66,6 +66,11 @@ def extract(ref: str, path: str, destination: str, snapshot: str, at: str | None
         _publish(result, target, done)
     made = f"{rfc3339(done['backup']['time'])[:19]}Z"
     click.echo(f"Extracted {target} from backup {done['backup']['id'][:8]} of {made}")
+
+
+def stored_path(volume: Volume, path: str) -> str:
+    """Return where the volume stores `path`. A project's directory or file is in a subpath, which containers mount."""
+    return f"{CONTENT}/{path.lstrip('/')}" if PATH_LABEL in volume.spec.labels else path or "/"
 
 
 def _new_path(destination: str, name: str) -> Path:

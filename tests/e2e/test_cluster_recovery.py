@@ -215,3 +215,5 @@ def test_one_command_restores_a_destroyed_cluster(
 
     new.pyswarm("volume", "extract", "site_bind-data", "photo-7", str(tmp_path / "photo"))
     assert (tmp_path / "photo").read_bytes() == content("photo-7")
+    new.pyswarm("volume", "extract", "site_bind-data", ".", str(tmp_path / "uploads"))
+    assert {path.name for path in (tmp_path / "uploads").iterdir()} == UPLOADS.keys()
