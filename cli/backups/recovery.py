@@ -12,6 +12,7 @@ from manager.keys.sealer import Sealer
 from manager.store.backup import Backup
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.client import Client
+from pyswarm.concurrency import both
 from pyswarm.docker import human
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.host.restic import Repository
@@ -129,17 +130,18 @@ async def fetch(
     for volumes in [[volume] for volume in restorable] if only else filter(None, [restorable]):
         names = [volume.spec.name for volume in volumes]
         try:
-            await arrived(client, await client.restore(volumes[0], str(wanted), local.id, only=only))
+            restoring = await client.restore(volumes[0], str(wanted), local.id, only=only)
+            _, moment = await both(arrived(client, restoring), _backup_time(client, volumes[0], wanted))
         except PyswarmError as error:
             flags = f"--node {local.id}" + ("" if at is None else f" --at {at}")
             retry = f"To try again, run `pyswarm volume restore {flags} {names[0]}`"
             recovery.lost.update(dict.fromkeys(names, f"{error}. {retry}"))
         else:
-            recovery.restored.update(dict.fromkeys(names, await _backup_time(client, volumes[0], wanted)))
+            recovery.restored.update(dict.fromkeys(names, moment))
 
 
 async def _backup_time(client: Client, volume: Volume, wanted: BackupReference) -> float:
-    """Return the time of the backup that was restored, or 0 if the repository does not answer.
+    """Return the time of the backup that is restored, or 0 if the repository does not answer.
 
     Warns of a newer backup, which an earlier recovery that did not take over may have made."""
     name = volume.spec.name

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import dataclass, field
@@ -25,6 +26,7 @@ from node_agent.volumes.store import remove_tree
 from node_agent.volumes.trash import Trash
 from pyswarm.api.node_commands import Backup, Extracted, Verified
 from pyswarm.clock import RandomIds
+from pyswarm.concurrency import run_concurrently
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.host.restic import Repository, prepare_repository, run_restic, stream_restic
@@ -32,6 +34,7 @@ from pyswarm.specs import KEEP
 from pyswarm.status.backup_series import own_ids
 from pyswarm.status.backups import choose_backup
 
+_FULL_ID = re.compile("[0-9a-f]{64}")
 _SERIES = "pyswarm:series="
 """Prefix of the restic tag that holds a backup's series. The series identifies the volume that was backed up, which
 distinguishes its backups from those of an earlier volume with the same name. The colon in the tag prevents confusion
@@ -221,10 +224,8 @@ class VolumeBackups:
     async def _restored(
         self, repository: Repository, snapshot: str
     ) -> AsyncGenerator[tuple[Backup, Path, int]]:
-        backup = choose_backup(await self.list(repository), snapshot, repository.series)
+        backup, size = await self._choose_and_measure(repository, snapshot)
         async with self._scratch(1) as (directory,):
-            stats = await self._run(repository, directory, "stats", "--no-lock", "--json", backup["id"])
-            size = int(json.loads(stats.strip().splitlines()[-1]).get("total_size", 0))
             await disk.make_space(directory, size, f"the restore of backup {backup['id'][:8]}", self._trash)
             await self._run(
                 repository, directory, "restore", "--no-lock", backup["id"], "--target", ".", "--verify"
@@ -232,6 +233,19 @@ class VolumeBackups:
             if not await in_thread(_is_real_directory, directory / MIRROR):
                 raise NotFound(f"backup {snapshot!r} does not contain volume {repository.volume}")
             yield backup, directory / MIRROR, size
+
+    async def _choose_and_measure(self, repository: Repository, snapshot: str) -> tuple[Backup, int]:
+        """Return the backup and its size in bytes. Each restic command first derives the key, which takes about half a
+        second, so the two commands run together if `snapshot` is a full id."""
+        if not _FULL_ID.fullmatch(snapshot):
+            backup = choose_backup(await self.list(repository), snapshot, repository.series)
+            return backup, await self._size(repository, backup["id"])
+        async with run_concurrently(self._size(repository, snapshot)) as (size,):
+            return choose_backup(await self.list(repository), snapshot, repository.series), await size
+
+    async def _size(self, repository: Repository, id: str) -> int:
+        stats = await self._run(repository, Path("/"), "stats", "--no-lock", "--json", id)
+        return int(json.loads(stats.strip().splitlines()[-1]).get("total_size", 0))
 
     async def list(self, repository: Repository) -> Sequence[Backup]:
         """Return the backups of the volume named `repository.volume`, oldest first. They include the backups of any
