@@ -88,7 +88,7 @@ async def _restore_services(
         click.echo(line)
     missing = {**services.missing_images(cluster, local.id), **lost_images}
     problems = [
-        *recovery.lost_lines(plan, local),
+        *recovery.lost_lines(plan, local, cluster),
         *services.problems(cluster, local, survey.survivors, missing),
     ]
     if per_node := await volumes.per_node_volumes(client):

@@ -20,9 +20,11 @@ from pyswarm.objects import Cluster, Node, Secret, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import arrived
 from pyswarm.specs import ClusterSpec, SecretSpec
+from pyswarm.status import diagnosis
 from pyswarm.status.backup_reference import BackupReference
 from pyswarm.status.backups import backup_settings, choose_backup
 from pyswarm.status.domains import utc
+from pyswarm.status.held_volumes import services_needing
 
 
 @dataclass(slots=True, kw_only=True)
@@ -173,10 +175,14 @@ def restored_lines(recovery: VolumeRecovery, now: float) -> list[str]:
     return lines
 
 
-def lost_lines(recovery: VolumeRecovery, local: Node) -> list[str]:
+def lost_lines(recovery: VolumeRecovery, local: Node, cluster: diagnosis.Cluster) -> list[str]:
+    services = list(cluster.known.services.values())
+    unused = {v.spec.name for v in cluster.volumes if not services_needing(v, services, cluster.tasks)}
     return [
-        f"volume {name}: {why}. Its services wait; `pyswarm volume update --node {local.id} {name}` starts them "
-        "with an empty volume"
+        f"volume {name}: {why}. No service uses it"
+        if name in unused
+        else f"volume {name}: {why}. Its services wait; `pyswarm volume update --node {local.id} {name}` starts "
+        "them with an empty volume"
         for name, why in recovery.lost.items()
     ]
 

@@ -5,21 +5,28 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from itertools import takewhile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
-from cli.app import show_warning
+from cli.app import current_app, show_warning
 from cli.backups import volumes as volume_backup
 from cli.commands.trust import cluster_of
 from compose.units import format_duration
 from pyswarm.api import SetUpBackupsRequest
+from pyswarm.api.node_commands import ListBackups
 from pyswarm.compatibility import Feature
 from pyswarm.errors import Conflict, Invalid, PyswarmError
+from pyswarm.remote import node_client
 from pyswarm.specs import KEEP, BackupSpec, ClusterSpec, DataBackupSpec
-from pyswarm.status.backups import Exclusion, as_used_by, backup_settings, exclusion
+from pyswarm.status.backup_reference import LATEST
+from pyswarm.status.backup_series import same_writer
+from pyswarm.status.backups import Exclusion, as_used_by, backup_settings, choose_backup, exclusion
+from pyswarm.status.domains import utc
 from pyswarm.status.image_backups import pending_images
 from pyswarm.validation.volume_groups import users_by_volume
 
@@ -132,6 +139,22 @@ async def _image_backups(client: Client) -> Sequence[ImageBackup]:
     return ()
 
 
+async def _warn_of_predecessor(client: Client, before: Volume) -> None:
+    """Warn if the requested backup of a new volume, which may be empty, has displaced an earlier volume's as `latest`.
+    `before` is the volume's record from before that backup."""
+    name, series = before.spec.name, before.backups.series or before.id
+    if before.backups.series and before.backups.provisional_until <= current_app().now():
+        return
+    with suppress(PyswarmError):
+        listed = await node_client.ask(client, ListBackups(name=name))
+        earlier = takewhile(lambda backup: not same_writer(backup["series"], series), listed)
+        last = choose_backup(list(earlier), LATEST)
+        show_warning(
+            f"volume {name} is new, and `latest` is now its own backup. An earlier volume of this name has one from "
+            f"{utc(last['time'])}: `pyswarm volume restore --snapshot {last['id'][:8]} {name}` restores that"
+        )
+
+
 async def back_up_now(client: Client) -> None:
     """Back up the protected volumes, wait for the images, and then back up the state, which records both. Raises
     Conflict at the end if anything failed."""
@@ -142,9 +165,12 @@ async def back_up_now(client: Client) -> None:
         if protected := [volume for volume in group if backup_settings(volume, cluster) is not None]:
             try:
                 await volume_backup.backed_up(client, protected[0])
-                click.echo(f"Backed up {', '.join(volume.spec.name for volume in protected)}.")
             except PyswarmError as error:
-                failures.append(str(error))
+                others = ", ".join(volume.spec.name for volume in protected[1:])
+                failures.append(f"{error}. The same applies to {others}" if others else str(error))
+            else:
+                click.echo(f"Backed up {', '.join(volume.spec.name for volume in protected)}.")
+                await _warn_of_predecessor(client, protected[0])
     for image in await _image_backups(client):
         if image.reason is not None:
             failures.append(f"image {image.reference} was not backed up: {image.reason.text}")

@@ -35,7 +35,7 @@ from pyswarm.specs import Mount, VolumeSpec
 from pyswarm.status import reasons
 from pyswarm.status.backup_reference import BackupReference
 from pyswarm.status.backup_series import is_copy
-from pyswarm.status.backups import exclusion
+from pyswarm.status.backups import OPTED_OUT, exclusion
 from pyswarm.status.codes import Code
 from pyswarm.status.left_data import left_on, with_left_on
 from pyswarm.status.volume_state import SLOW_FREEZE, lacks_reflinks
@@ -213,13 +213,14 @@ def _eligible_nodes(view: View, volume: Volume) -> list[Node]:
 
 
 def _no_backup(volume: Volume) -> Conflict:
+    if (excluded := exclusion(volume)) == "opted-out":
+        return Conflict(f"volume {volume.spec.name} is not backed up: {OPTED_OUT}")
     fix = {
         None: "`pyswarm backup --to` covers all volumes on a schedule, and `pyswarm backup --volumes FILE` once",
-        "opted-out": "it has opted out with `backup: false`",
         "per-node": "each node has its own data",
         "external": "its driver options name a type or device",
         "kept": "it holds data that was replaced",
-    }[exclusion(volume)]
+    }[excluded]
     return Conflict(f"volume {volume.spec.name} has no backups: {fix}")
 
 

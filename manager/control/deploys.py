@@ -50,12 +50,11 @@ class DeployService:
             self.controller, self.clock, partial(dry_run if request.dry_run else _with_bundles, deploy)
         )
         created = (each.id for each in response.actions if (each.kind, each.action) == ("volume", "create"))
-        backed_up = any(volume.backup is not None for volume in request.volumes) and not request.dry_run
         existing = await notes_on_existing_backups(
             self.controller,
             self.broker,
             self.factory.unseal,
-            created if backed_up else (),
+            () if request.dry_run else created,
             self.node_id,
         )
         return replace(

@@ -42,7 +42,14 @@ from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.host.restic import Repository
 from pyswarm.objects import Secret, Task, Volume
 from pyswarm.specs import STACK_LABEL, BackupSpec, VolumeSpec
-from pyswarm.status.backups import backup_settings, data_location, data_secret, in_data_repository
+from pyswarm.status.backups import (
+    OPTED_OUT,
+    backup_settings,
+    data_location,
+    data_secret,
+    exclusion,
+    in_data_repository,
+)
 
 CAUSE_WAIT = 2.0
 """Seconds to wait, after a volume transfer broke, for the source node to report the cause."""
@@ -89,7 +96,8 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
     repository's credentials is missing."""
     backup = backup_settings(volume, view.settings)
     if backup is None:
-        raise Invalid(f"cannot use the backups of volume {volume.spec.name}: it has no `backup` setting")
+        cause = OPTED_OUT if exclusion(volume) == "opted-out" else "it has no `backup` setting"
+        raise Invalid(f"cannot use the backups of volume {volume.spec.name}: {cause}")
     shared = in_data_repository(backup, view.settings)
     return BackUpVolume(
         name=volume.spec.name,

@@ -20,6 +20,7 @@ from pyswarm.status.backup_series import is_copy, latest_series, same_writer, se
 
 Exclusion = Literal["opted-out", "per-node", "external", "kept"]
 """Why the cluster's backups leave a volume out. An `external` volume has the driver option `type` or `device`."""
+OPTED_OUT = "it has opted out with `backup: false`; remove that to make backups or to use earlier ones"
 
 
 def backup_settings(volume: Volume, cluster: ClusterSpec) -> BackupSpec | None:

@@ -325,10 +325,13 @@ def node(found: Node, cluster: Cluster) -> Answer:
             f"{status.state.name.capitalize()} for {_duration(cluster.now - status.since)}{why}."
         )
         restored = status.reason is not None and status.reason.code == Code.NOT_REJOINED
-        commands = "`pyswarm rejoin MANAGER`" if restored else "`pyswarm start` and `pyswarm doctor`"
-        todo.append(
-            f"Run {commands} on {name}. If it is gone permanently, run `pyswarm node rm --force {ref}`."
+        remedy = (
+            f"If the original cluster is lost, run `pyswarm rejoin MANAGER` on {name}; a former manager must leave "
+            "and join again instead"
+            if restored
+            else f"Run `pyswarm start` and `pyswarm doctor` on {name}"
         )
+        todo.append(f"{remedy}. If it is gone permanently, run `pyswarm node rm --force {ref}`.")
         known = cluster.known
         volume_warnings = removal_warnings(
             found, list(known.nodes.values()), cluster.volumes, list(known.services.values())

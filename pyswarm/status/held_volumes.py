@@ -38,7 +38,7 @@ def held_volumes(
         is_home = volume.node_id == node.id
         if not (is_home or _has_last_replica(node, volume, others)):
             continue
-        if not (users := _services_needing(volume, services, tasks)):
+        if not (users := services_needing(volume, services, tasks)):
             continue
         move = volume.move if node.status.state != NodeState.DOWN else None
         failed = is_home and volume.stranded and bool(volume.trouble)
@@ -79,7 +79,7 @@ def _has_last_replica(node: Node, volume: Volume, others: Mapping[str, str]) -> 
     return node.id in replicas and others.keys().isdisjoint({volume.node_id, *replicas})
 
 
-def _services_needing(volume: Volume, services: Sequence[Service], tasks: Sequence[Task]) -> tuple[str, ...]:
+def services_needing(volume: Volume, services: Sequence[Service], tasks: Sequence[Task]) -> tuple[str, ...]:
     """Return the names of the services that mount the volume, now or when their tasks start again."""
     name, labels = volume.spec.name, volume.spec.labels
     source = labels.get(SLOT_OF_LABEL, name)

@@ -325,8 +325,12 @@ def _volume_node_advice(fields: Fields) -> str:
         return f"Run `pyswarm node update --availability active {node}`, or move the data with {move}."
     if cause == Code.NODE_UNHEALTHY:
         return f"Fix the problem that `pyswarm why {node}` shows. The service then starts by itself."
-    unpin = f" {_UNPIN}" if cause == Code.CONSTRAINT_UNMET and _is_pin(Fields(fields.causes[0])) else ""
-    return f"Move the data to another node with {move}.{unpin}"
+    remedy = f"Move the data to another node with {move}."
+    if cause != Code.CONSTRAINT_UNMET:
+        return remedy
+    if _is_pin(Fields(fields.causes[0])):
+        return f"{remedy} {_UNPIN}"
+    return f"{remedy} To run the service where its data is, change the constraint or the labels of {node}."
 
 
 _UNPIN = (

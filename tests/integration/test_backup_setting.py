@@ -90,7 +90,9 @@ def cluster(directory: Path, *volumes: Volume):
 
         async def work() -> None:
             async with run_concurrently(
-                agent.serve(swarm.parts.dispatcher.broker, "w1"), swarm.workers["volume backups"]()
+                agent.serve(swarm.parts.dispatcher.broker, "w1"),
+                agent.serve(swarm.parts.dispatcher.broker, NODE),
+                swarm.workers["volume backups"](),
             ):
                 await done.wait()
 
@@ -132,6 +134,29 @@ def test_one_setting_backs_up_the_volumes_without_the_states_password(tmp_path: 
         swarm("backup", "--off")
         assert swarm.objects(lambda view: view.settings.data_backup) is None
         assert "has no backups" in swarm("volume", "backup", "shop_eu_rows", code=1).stderr
+
+
+def test_a_redeployed_volume_points_to_the_backups_of_the_removed_one(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    rows = volume("shop_eu_rows")
+    with cluster(tmp_path, rows) as (swarm, agent):
+        swarm("backup", "--to", str(tmp_path / "share"), "--secret-file", str(tmp_path / "restic.env"))
+        assert "is new" not in swarm("backup", "--now").stderr
+        old = swarm.objects(lambda view: view.get(Volume, rows.id)).backups.snapshot[:8]
+        swarm._call(lambda tx: tx.delete(tx.view.get(Volume, rows.id)))
+
+        file = tmp_path / "compose.yml"
+        file.write_text("services: {db: {image: db, volumes: ['rows:/rows']}}\nvolumes: {rows: }")
+        deployed = swarm("stack", "deploy", "-d", "--resolve-image", "never", "-c", str(file), "shop_eu")
+        assert "volume shop_eu_rows is new, but backups of that name exist" in deployed.stderr
+
+        swarm("service", "rm", "shop_eu_db")
+        request = swarm.objects(lambda view: list_request(view, rows, bytes))
+        swarm.played.answers[request.verb] = asyncio.run(agent.commands._list_backups(request, None))
+        swarm._call(lambda tx: tx.put(replace(tx.view.by_name(Volume, "shop_eu_rows"), node_id="w1")))
+        remedy = f"`pyswarm volume restore --snapshot {old} shop_eu_rows`"
+        assert remedy in swarm("backup", "--now").stderr
+        assert remedy not in swarm("backup", "--now").stderr
 
 
 def test_a_refused_setting_changes_nothing(tmp_path: Path, monkeypatch) -> None:

@@ -17,6 +17,7 @@ from manager.bootstrap import disconnected
 from manager.keys.sealer import Sealer
 from manager.orchestrator.volume_replication import backups_due
 from manager.store.backup import Backup
+from manager.volumes.backups import list_request
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.host.nodeconfig import NodeConfig
@@ -30,12 +31,25 @@ from pyswarm.objects import (
     NodeStatus,
     RootCA,
     Secret,
+    Service,
     Volume,
     VolumeCopy,
 )
-from pyswarm.specs import BackupSpec, ClusterSpec, Mount, SecretSpec, VolumeSpec
+from pyswarm.specs import (
+    BackupSpec,
+    ClusterSpec,
+    DataBackupSpec,
+    Mount,
+    SecretSpec,
+    ServiceSpec,
+    VolumeSpec,
+    with_container,
+)
 from pyswarm.status import diagnosis
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from pyswarm.status.up_to_date import Known
+from pyswarm.status.wording import advice
 from pyswarm.transport import pki
 from tests.golden.stage import Stage
 from tests.unit.cli_manager import NODE, CliManager
@@ -174,7 +188,38 @@ def test_a_restored_cluster_asks_no_old_node_for_a_backup():
     assert backups_due(stage.view, stage.now)[0]
     cluster = _restored(stage)
     assert not backups_due(stage.view, stage.now)[0]
-    assert "pyswarm rejoin" in diagnosis.node(cluster.known.nodes["m1"], cluster).todo[0]
+    advice = diagnosis.node(cluster.known.nodes["m1"], cluster).todo[0]
+    assert "If the original cluster is lost, run `pyswarm rejoin MANAGER` on m1" in advice
+
+
+def test_only_a_lost_volume_that_a_service_needs_is_said_to_delay_it():
+    stage = Stage()
+    stage.do("node m1")
+    stage.do("create db image=a:1")
+    db = stage._service("db")
+    stage._put(replace(db, spec=with_container(db.spec, mounts=(Mount(source="rows", target="/rows"),))))
+    for name in ("rows", "spare"):
+        stage._put(_volume(name, "m1"))
+    cluster = _restored(stage)
+    plan = recovery.VolumeRecovery(lost=dict.fromkeys(("rows", "spare"), "it has no backup"))
+    rows, spare = recovery.lost_lines(plan, cluster.known.nodes["new"], cluster)
+    assert "Its services wait; `pyswarm volume update --node new rows`" in rows
+    assert spare == "volume spare: it has no backup. No service uses it"
+
+
+def test_a_restored_volume_on_a_node_that_fails_a_constraint_needs_no_other_node():
+    unmet = reason(Code.CONSTRAINT_UNMET, constraint="node.labels.db==1")
+    waiting = reason(Code.WAITING_FOR_VOLUME_NODE, unmet, node="new", volume="rows")
+    assert "change the constraint or the labels of new" in advice(waiting, name="db")
+
+
+def test_a_volume_that_opted_out_says_how_to_reach_its_earlier_backups(tmp_path):
+    volume = Volume(id="rows", spec=VolumeSpec(name="rows", labels={"pyswarm.backup": "false"}), node_id=NODE)
+    remedy = "remove that to make backups or to use earlier ones"
+    with CliManager(tmp_path, objects=[Cluster(id="c"), volume]) as swarm:
+        assert remedy in swarm("volume", "restore", "rows", code=1).stderr
+        with pytest.raises(Invalid, match=remedy):
+            swarm.objects(lambda view: list_request(view, volume, bytes))
 
 
 def test_services_that_need_a_lost_node_are_listed_and_not_awaited():
@@ -236,3 +281,13 @@ def test_the_cluster_continues_with_the_destination_that_it_came_from(tmp_path, 
             assert swarm.objects(lambda view: view.by_name(Secret, used.secret)).spec.data == given.encode()
         else:
             assert used == settings
+
+
+def test_a_failed_backup_names_each_volume_of_the_group(tmp_path, monkeypatch):
+    monkeypatch.setattr("cli.backups.setting.pending_images", lambda *_: ())  # no image worker runs
+    spec = ClusterSpec(backup=BackupSpec(to="/b", secret="s"), data_backup=DataBackupSpec())
+    mounts = tuple(Mount(source=name, target=f"/{name}") for name in ("rows", "wal"))
+    db = Service(id="db", spec=with_container(ServiceSpec(name="db"), mounts=mounts))
+    objects = [Cluster(id="c", spec=spec), db, _volume("rows", "gone"), _volume("wal", "gone")]
+    with CliManager(tmp_path, objects=objects) as swarm:
+        assert "has its data. The same applies to wal" in swarm("backup", "--now", code=1).stderr
