@@ -28,7 +28,7 @@ def as_copy(obj: Object, writer: str) -> Object:
     backed up may still be running."""
     match obj:
         case Cluster():
-            series = copy_of(obj.backup_series or obj.id, writer)
+            series = copy_of(obj.series, writer)
             return replace(obj, backup_series=series, state_verification=Verification())
         case Volume():
             return replace(obj, backups=replace(obj.backups, series=copy_of(series_of(obj), writer)))

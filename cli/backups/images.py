@@ -9,7 +9,6 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from cli.app import warn
-from cli.commands.trust import cluster_of
 from pyswarm.api.node_commands import Answer, LoadImages, NodeRequest, RestoreImage, SaveImages
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.host import image_snapshots
@@ -60,7 +59,7 @@ async def load(client: Client, archive: Iterator[bytes]) -> Sequence[str]:
 async def fetch(client: Client, state: Repository) -> RestoredImages:
     """Load the images that the restored services need onto the manager's node, from which the other nodes get them.
     `state` is the repository that the state came from. An image that cannot be restored does not stop the others."""
-    services, cluster = await client.services(), await cluster_of(client)
+    services, cluster = await client.services(), await client.cluster()
     needed, no_backup = service_images(services), "it is in no backup"
     repository = Repository(to=data_location(state.to), secret="")
     try:
@@ -73,7 +72,7 @@ async def fetch(client: Client, state: Repository) -> RestoredImages:
     loaded: list[str] = []
     failures: dict[str, str] = {}
     for image in needed:
-        if snapshot := snapshot_to_restore(snapshots, image, cluster.backup_series or cluster.id):
+        if snapshot := snapshot_to_restore(snapshots, image, cluster.series):
             request = RestoreImage(
                 reference=image, to=repository.to, secret=repository.secret, snapshot=snapshot.id
             )

@@ -7,14 +7,14 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from cli.app import warn
-from cli.backups.survivors import Survey, name_of
+from cli.backups.survivors import Survey
 from manager.keys.sealer import Sealer
 from manager.store.backup import Backup
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.client import Client
 from pyswarm.concurrency import both
 from pyswarm.docker import human
-from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.errors import PyswarmError
 from pyswarm.host.restic import Repository
 from pyswarm.objects import Cluster, Node, Secret, Volume
 from pyswarm.remote import node_client
@@ -80,9 +80,7 @@ async def use_destination(client: Client, source: Repository | None, stored: str
     """Give the cluster the address and credentials with which its state was fetched, and return its settings.
 
     The destination may have moved, and a lost server's credentials are often revoked. `stored` is `stored_secret`."""
-    cluster = (await client.info()).cluster
-    if cluster is None:
-        raise Unavailable("the cluster is still initializing: try again in a moment")
+    cluster = await client.cluster()
     backup = cluster.spec.backup
     if source is None or backup is None or not backup.to:
         return cluster.spec
@@ -196,7 +194,7 @@ def survivor_lines(
     lines: list[str] = []
     api = local.manager_status.api if local.manager_status is not None else local.status.addr
     for node in survey.survivors:
-        name, held = name_of(node), recovery.held.get(node.id, [])
+        name, held = node.hostname_or_id, recovery.held.get(node.id, [])
         data = ", ".join(volume.spec.name for volume in held)
         data = f", and has newer data than a backup: {data}. Their services wait for it" if held else ""
         if node.id in ready:
@@ -222,6 +220,8 @@ def survivor_lines(
                 f"  To use the backups instead, run `pyswarm leave --force` here, and restore with `--lost {name}`."
             )
     homes = {volume.node_id for volume in recovery.needed.values()}
-    if silent := [f"{name_of(node)} ({node.status.addr})" for node in survey.silent if node.id in homes]:
+    if silent := [
+        f"{node.hostname_or_id} ({node.status.addr})" for node in survey.silent if node.id in homes
+    ]:
         lines.append(f"Treated as lost, because they do not answer: {', '.join(silent)}.")
     return lines

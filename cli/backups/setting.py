@@ -15,7 +15,6 @@ import click
 
 from cli.app import current_app, show_warning
 from cli.backups import volumes as volume_backup
-from cli.commands.trust import cluster_of
 from compose.units import format_duration
 from pyswarm.api import SetUpBackupsRequest
 from pyswarm.api.node_commands import ListBackups
@@ -96,7 +95,7 @@ async def turn_on(client: Client, request: SetUpBackupsRequest) -> None:
     )
     for warning in done.warnings:
         show_warning(warning)
-    await _warn_of_left_out(client, (await cluster_of(client)).spec)
+    await _warn_of_left_out(client, (await client.cluster()).spec)
 
 
 async def _warn_of_left_out(client: Client, cluster: ClusterSpec) -> None:
@@ -116,7 +115,7 @@ async def _warn_of_left_out(client: Client, cluster: ClusterSpec) -> None:
 
 
 async def turn_off(client: Client) -> None:
-    cluster = await cluster_of(client)
+    cluster = await client.cluster()
     await client.update(cluster, replace(cluster.spec, backup=BackupSpec(to="", secret="")))
     click.echo("The cluster's backups are off. Existing backups stay at the destination.")
     if own := ", ".join(v.spec.name for v in await client.volumes() if v.spec.backup is not None):
@@ -125,14 +124,14 @@ async def turn_off(client: Client) -> None:
 
 async def recreate_data_repository(client: Client) -> None:
     """Create the data repository again if the cluster uses one, and it has vanished."""
-    if (await cluster_of(client)).spec.data_backup is not None:
+    if (await client.cluster()).spec.data_backup is not None:
         await client.set_up_backups(SetUpBackupsRequest(new_repository=True))
         click.echo("The repository for volumes and images is ready.")
 
 
 async def _image_backups(client: Client) -> Sequence[ImageBackup]:
     """Wait until the leader, which uploads images as soon as services use them, has reported on each of them."""
-    while (cluster := await cluster_of(client)).spec.data_backup is not None:
+    while (cluster := await client.cluster()).spec.data_backup is not None:
         if not pending_images(cluster, await client.services()):
             return cluster.image_backups
         await asyncio.sleep(IMAGE_POLL)
@@ -158,7 +157,7 @@ async def _warn_of_predecessor(client: Client, before: Volume) -> None:
 async def back_up_now(client: Client) -> None:
     """Back up the protected volumes, wait for the images, and then back up the state, which records both. Raises
     Conflict at the end if anything failed."""
-    cluster, failures = (await cluster_of(client)).spec, list[str]()
+    cluster, failures = (await client.cluster()).spec, list[str]()
     if cluster.data_backup is not None:
         await client.back_up_images()
     for group in await volume_backup.groups(client):

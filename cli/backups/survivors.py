@@ -59,16 +59,12 @@ def declare(nodes: Sequence[Node], lost: Sequence[str], alive: Sequence[str]) ->
 def _named(nodes: Sequence[Node], refs: Sequence[str], flag: str) -> frozenset[str]:
     ids: set[str] = set()
     for ref in (ref for ref in refs if ref != ALL):
-        named = {node.id for node in nodes if ref and ref in (node.id, node.spec.name, name_of(node))}
+        named = {node.id for node in nodes if ref and ref in (node.id, node.spec.name, node.hostname_or_id)}
         if not named:
-            names = ", ".join(sorted(map(name_of, nodes)))
+            names = ", ".join(sorted(node.hostname_or_id for node in nodes))
             raise Invalid(f"{flag}: the backup has no node {ref!r}: choose from {names}, or `{ALL}`")
         ids |= named
     return frozenset(ids)
-
-
-def name_of(node: Node) -> str:
-    return node.description.hostname or node.id
 
 
 async def survey(objects: Sequence[Object], lost: Sequence[str], alive: Sequence[str]) -> Survey:

@@ -145,9 +145,7 @@ def backup(
 
 
 async def request_state_backup(client: Client, take_over: bool, new_repository: bool) -> None:
-    cluster = (await client.info()).cluster
-    if cluster is None:
-        raise Unavailable("the cluster is still initializing: try again in a moment")
+    cluster = await client.cluster()
     await client.back_up_state(cluster.id, take_over=take_over, new_repository=new_repository)
     if take_over:
         click.echo(

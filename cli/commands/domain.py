@@ -130,14 +130,12 @@ async def acme(client: Client, cacert: str | None, **given: Any) -> None:
     """Show or change the ACME CA that issues certificates.
 
     The default is Let's Encrypt, which needs no settings. Changing --directory reissues all ACME certificates."""
-    from cli.commands.trust import cluster_of
-
     changes = {name: value for name, value in given.items() if value is not None}
     if cacert is not None:
         changes["roots"] = Path(cacert).read_text("utf-8-sig", "replace") if cacert else ""
     if changes.get("eab_secret"):
         changes["eab_secret"] = (await client.get(Secret, changes["eab_secret"])).spec.name
-    cluster = await cluster_of(client)
+    cluster = await client.cluster()
     settings = replace(cluster.spec.acme, **changes)
     if changes:
         await client.update(cluster, replace(cluster.spec, acme=settings))

@@ -86,7 +86,7 @@ async def _read(
 ) -> int | None:
     """Pass each entry of a node's access log to `on_entry`. Returns the position of the log's end, or None if the log
     could not be read."""
-    name = node.description.hostname or node.id
+    name = node.hostname_or_id
 
     def received(data: bytes) -> None:
         for entry in map(json.loads, data.splitlines()):

@@ -10,7 +10,7 @@ import click
 
 from cli.app import connected, show_warning
 from cli.commands.leader_version import require_new_leader
-from cli.commands.trust import UNLOCK_HINT, cluster_of, external_cas
+from cli.commands.trust import UNLOCK_HINT, external_cas
 from cli.lazy import Entry, LazyGroup
 from cli.parsing.parameters import DURATION
 
@@ -154,7 +154,7 @@ async def update(
             "--external-ca, --max-snapshots, --rebalance, --snapshot-interval, --stack-history-limit, "
             "--task-history-limit, --trusted-proxy, --proxy-protocol, --ui-addr, --ui-cert, --ui-domain"
         )
-    cluster = await cluster_of(client)
+    cluster = await client.cluster()
     backup = changes.get("backup")
     if backup is not None and backup.to and cluster.spec.data_backup is not None:
         raise click.UsageError(
@@ -191,11 +191,11 @@ async def _show_ui_domain(client: Client) -> None:
     from pyswarm.validation.constraints import node_matches
     from pyswarm.validation.domains import UI_SERVICE_NAME
 
-    if not (host := (await cluster_of(client)).spec.ui_domain):
+    if not (host := (await client.cluster()).spec.ui_domain):
         raise Conflict("the managers are too old for --ui-domain: run `pyswarm upgrade` first")
     await show_addresses(client, [ServiceSpec(name=UI_SERVICE_NAME, domains=(Route(host=host),))], wait=True)
     click.echo("Create a user to sign in with: `pyswarm user create NAME --role viewer`")
-    selector = (await cluster_of(client)).spec.ingress_node_selector
+    selector = (await client.cluster()).spec.ingress_node_selector
     if any(node.role == "worker" and node_matches(selector, node) for node in await client.nodes()):
         show_warning(UI_ON_WORKERS)
 

@@ -88,7 +88,7 @@ def progress(cluster: Cluster, nodes: Sequence[Node]) -> Rotation:
 
 
 def _names(nodes: Iterable[Node]) -> tuple[str, ...]:
-    return tuple(sorted(node.description.hostname or node.id for node in nodes))
+    return tuple(sorted(node.hostname_or_id for node in nodes))
 
 
 def _trusts_only(node: Node, root: str) -> bool:
@@ -179,15 +179,8 @@ def _text(path: Path | None, option: str) -> str:
         raise Invalid(f"{option}: cannot read {path}: {error}") from None
 
 
-async def cluster_of(client: Client) -> Cluster:
-    found = (await client.info()).cluster
-    if found is None:
-        raise Unavailable("the cluster is still initializing: try again in a moment")
-    return found
-
-
 async def _root(client: Client) -> str:
-    return (await cluster_of(client)).root_ca.cert
+    return (await client.cluster()).root_ca.cert
 
 
 async def _follow(client: Client, *, quiet: bool) -> None:
@@ -200,7 +193,7 @@ async def _follow(client: Client, *, quiet: bool) -> None:
         if last is not None:
             await client.wait_for_change(("type", "node"), ("type", "cluster"))
         try:
-            now = progress(await cluster_of(client), await client.nodes())
+            now = progress(await client.cluster(), await client.nodes())
         except Unavailable:
             if last is None:
                 raise

@@ -100,6 +100,10 @@ def _unpack(archive: IO[bytes], inside: PurePosixPath, directory: Path) -> None:
 
 
 def _publish(result: Path, target: Path, done: Extracted) -> None:
+    try:
+        durable.sync_all(durable.tree(result) if done["directory"] else [result])
+    except PermissionError:  # the backup has an entry that even its owner may not read
+        os.sync()
     _refuse_existing(target)
     result.chmod(done["mode"] & 0o777 | (0o200 if done["directory"] else 0))  # else it cannot be moved
     os.utime(result, (done["modified"], done["modified"]))

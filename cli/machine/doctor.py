@@ -148,7 +148,7 @@ async def _check_nodes(app: App, client: Client, names: Sequence[str], fix: bool
     if fix:
         await doctor_fix.repair_networks(client, chosen)
     responses = await asyncio.gather(*(_check_node(app, client, node, nodes) for node in chosen))
-    found = {node.description.hostname or node.id: each for node, each in zip(chosen, responses, strict=True)}
+    found = {node.hostname_or_id: each for node, each in zip(chosen, responses, strict=True)}
     if names:
         path_map = await fetch_paths(client, nodes)
         outages = dict.fromkeys(finding for node in chosen for finding in path_map.outages_of(node.id))

@@ -45,7 +45,7 @@ async def repair_networks(client: Client, nodes: Iterable[Node]) -> None:
     for node in nodes:
         if node.status.state != NodeState.READY:
             continue
-        name = node.description.hostname or node.id
+        name = node.hostname_or_id
         try:
             repairs = await ask(client, RepairNetwork(), node=node.id)
         except PyswarmError as error:

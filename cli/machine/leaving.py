@@ -160,7 +160,7 @@ async def _manager_leave_error(config: NodeConfig) -> str:
     text += f"Removing it leaves {len(remaining)} managers out of {len(managers)}. "
     lost = [n for n in remaining if n.manager_status and n.manager_status.reachability != "reachable"]
     if 2 * len(lost) >= len(remaining):
-        names = ", ".join(sorted(n.description.hostname or n.id for n in lost))
+        names = ", ".join(sorted(n.hostname_or_id for n in lost))
         return text + (
             f"The managers would have no quorum ({names} cannot be reached): bring those back, or demote them, first. "
             "`--force` leaves anyway, and makes the swarm inaccessible"

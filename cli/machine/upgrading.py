@@ -66,11 +66,7 @@ class Step:
 
     @property
     def name(self) -> str:
-        return name_of(self.node)
-
-
-def name_of(node: Node) -> str:
-    return node.description.hostname or node.id
+        return self.node.hostname_or_id
 
 
 def upgrade_order(nodes: Iterable[Node]) -> Sequence[Node]:
@@ -78,7 +74,7 @@ def upgrade_order(nodes: Iterable[Node]) -> Sequence[Node]:
 
     def rank(node: Node) -> tuple[int, str]:
         status = node.manager_status
-        return (1 if status is None else 2 if status.leader else 0, name_of(node))
+        return (1 if status is None else 2 if status.leader else 0, node.hostname_or_id)
 
     return sorted(nodes, key=rank)
 
@@ -91,7 +87,7 @@ def health_problem(node: Node, nodes: Sequence[Node]) -> str:
     if node.status.state != NodeState.READY:
         return f"the node is {node.status.state.name.lower()}"
     lost = [
-        name_of(each)
+        each.hostname_or_id
         for each in nodes
         if each.manager_status is not None and each.manager_status.reachability != "reachable"
     ]
@@ -104,7 +100,7 @@ def downgrade_warning(nodes: Iterable[Node], version: str) -> str:
     newer = [node for node in nodes if release_numbers(node.description.engine_version) > target]
     if not newer:
         return ""
-    names = ", ".join(f"{name_of(node)} ({node.description.engine_version})" for node in newer)
+    names = ", ".join(f"{node.hostname_or_id} ({node.description.engine_version})" for node in newer)
     return (
         f"Warning: {version} is a downgrade for {names}. An older version ignores newer settings, and its managers "
         "refuse to lead if the stored state has a newer schema. Run `pyswarm backup` first."
@@ -113,7 +109,7 @@ def downgrade_warning(nodes: Iterable[Node], version: str) -> str:
 
 def check_keeps_encryption(cluster: Cluster | None, nodes: Iterable[Node], old_version: str) -> None:
     """Raise Conflict if the cluster encrypts paths, which `old_version` cannot do."""
-    if cluster and (names := [name_of(node) for node in encrypting_nodes(cluster, nodes)]):
+    if cluster and (names := [node.hostname_or_id for node in encrypting_nodes(cluster, nodes)]):
         fix = (
             "remove these nodes, which plain VXLAN cannot reach"
             if cluster.encryption.policy.send == mode_of(cluster.spec) == "off"
@@ -167,7 +163,7 @@ class Upgrade:
         for node in nodes:
             if outdated and (problem := health_problem(node, nodes)) and (not only or node in outdated):
                 raise Conflict(
-                    f"cannot upgrade {name_of(node)}: {problem}. Run `pyswarm doctor --all`, then try again"
+                    f"cannot upgrade {node.hostname_or_id}: {problem}. Run `pyswarm doctor --all`, then try again"
                 )
         async with run_concurrently(*map(self._step_or_error, outdated)) as preparing:
             results = [await each for each in preparing]
@@ -186,10 +182,10 @@ class Upgrade:
     async def _step_or_error(self, node: Node) -> Step | str:
         try:
             async with self._upload_slots:
-                self._show(f"{name_of(node)}: sending and checking the packages")
+                self._show(f"{node.hostname_or_id}: sending and checking the packages")
                 return await self._step(node)
         except (PyswarmError, packing.Unpackable) as error:
-            return f"{name_of(node)}: {error}{wheels.advice(str(error))}"
+            return f"{node.hostname_or_id}: {error}{wheels.advice(str(error))}"
 
     async def _step(self, node: Node) -> Step:
         """Upload the new version's packages to a node, and check that the node can install them.

@@ -33,7 +33,7 @@ async def follow_switch(client: Client, mode: EncryptionMode) -> None:
     click.echo(f"Data path encryption is {mode}. Encrypted paths between nodes: {len(pairs)}.")
     for node in await client.nodes():
         if node.status.state == NodeState.DOWN:
-            name = node.description.hostname or node.id
+            name = node.hostname_or_id
             click.echo(f"Node {name} is down and was not checked. It switches when it returns.")
 
 

@@ -77,7 +77,7 @@ def _forbidden_subnets(spec: NetworkSpec, exclude: Sequence[str]) -> list[UsedSu
 def connected_subnets(view: View) -> list[UsedSubnet]:
     """Return the subnets that the nodes themselves are connected to."""
     return [
-        UsedSubnet(ipaddress.ip_network(subnet, strict=False), f"node {node.description.hostname or node.id}")
+        UsedSubnet(ipaddress.ip_network(subnet, strict=False), f"node {node.hostname_or_id}")
         for node in view.nodes()
         for subnet in node.description.subnets
     ]

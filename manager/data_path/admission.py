@@ -64,4 +64,4 @@ def _too_old(node: Node) -> str:
 
 
 def _names(nodes: Iterable[Node]) -> str:
-    return ", ".join(sorted(node.description.hostname or node.id for node in nodes))
+    return ", ".join(sorted(node.hostname_or_id for node in nodes))

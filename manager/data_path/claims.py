@@ -74,7 +74,7 @@ def claim_key(view: View, stored: Node, node: Node) -> None:
     for other in view.nodes():
         replaced = other.node_addr == node.node_addr and (_is_down(other) or lost_address(other))
         if other.id != node.id and not replaced and _key_of(other) == key:
-            text = f"this node is refused, because its tunnel key belongs to node {_name(other)}"
+            text = f"this node is refused, because its tunnel key belongs to node {other.hostname_or_id}"
             remedy = "Reboot the machine, which gives it a new key. Remove a node that you do not know."
             raise Refusal(Finding(check=KEY_CHECK, text=text, remedy=remedy, severe=True))
 
@@ -82,15 +82,11 @@ def claim_key(view: View, stored: Node, node: Node) -> None:
 def _address_finding(address: str, holder: Node) -> Finding:
     return Finding(
         check=ADDRESS_CHECK,
-        text=f"this node is refused, because its address {address} belongs to node {_name(holder)}",
+        text=f"this node is refused, because its address {address} belongs to node {holder.hostname_or_id}",
         remedy="It is admitted once that node is down or has another address. Give one of the machines another "
         f"address, or run `pyswarm node rm --force {holder.id}` if that node is gone or you do not know it.",
         severe=True,
     )
-
-
-def _name(node: Node) -> str:
-    return node.description.hostname or node.id
 
 
 def with_finding(node: Node, finding: Finding) -> Node:

@@ -78,7 +78,7 @@ def check_address_free(joiner: Joiner, members: Iterable[MemberState], nodes: It
 def versions(nodes: Iterable[Node]) -> dict[str, str]:
     """Return the managers' etcd versions by node name."""
     return {
-        node.description.hostname or node.id: node.manager_status.etcd_version
+        node.hostname_or_id: node.manager_status.etcd_version
         for node in nodes
         if node.manager_status is not None and node.manager_status.raft_id
     }

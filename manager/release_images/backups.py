@@ -239,7 +239,7 @@ def _needs(view: View) -> _Needs:
 
 
 def _series(cluster: Cluster | None) -> str:
-    return cluster.backup_series or cluster.id if cluster else ""
+    return cluster.series if cluster else ""
 
 
 def _saved(snapshot: ImageSnapshot) -> ImageBackup:

@@ -175,9 +175,10 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
             names.update(dict.fromkeys(attachment.aliases))
             static += map(_without_prefix, attachment.addresses)
     single, hostname = name_ownership(service) if names else NameOwnership()
-    stable = (
-        {":" in address: address for address in (vip, vip6, *static) if address} if single and vip else {}
-    )
+    candidates = filter(
+        None, (*reversed(static), vip, vip6)
+    )  # a static address replaces its family's virtual IP
+    stable = tuple(filter(None, _by_family(candidates))) if single and vip else ()
     return ServiceEntry(
         service_id=service.id,
         name=service.spec.name,
@@ -187,7 +188,7 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
         names=tuple(names),
         stack=service.spec.labels.get(STACK_LABEL, ""),
         resolves_to_self=single,
-        replica_addresses=tuple(stable.values()),
+        replica_addresses=stable,
         replica_hostname=hostname if stable else "",
     )
 

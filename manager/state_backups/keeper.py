@@ -60,8 +60,8 @@ class Destination:
 
 
 def _destination_of(cluster: Cluster) -> Destination | None:
-    spec, series = cluster.spec.backup, cluster.backup_series or cluster.id
-    return Destination(spec, series, cluster.new_backup_repository) if spec and spec.to else None
+    spec = cluster.spec.backup
+    return Destination(spec, cluster.series, cluster.new_backup_repository) if spec and spec.to else None
 
 
 class BackupKeeper:

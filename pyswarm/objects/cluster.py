@@ -184,3 +184,8 @@ class Cluster(Message):
     state_verification: Verification = field(default_factory=Verification)
     """The verification of the state's backups at the current destination."""
     image_verifications: tuple[ImageVerification, ...] = ()
+
+    @property
+    def series(self) -> str:
+        """Return the series to which the cluster's backups of its state and images belong."""
+        return self.backup_series or self.id

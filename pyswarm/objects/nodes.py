@@ -182,6 +182,11 @@ class Node(Message):
     """Other addresses at which joining nodes say that they reached this manager."""
 
     @property
+    def hostname_or_id(self) -> str:
+        """Return the host name for messages, or the id while the host name is unknown."""
+        return self.description.hostname or self.id
+
+    @property
     def outside_addrs(self) -> tuple[str, ...]:
         """Return the external addresses, and then the learned ones."""
         return (*self.external_addrs, *self.learned_addrs)

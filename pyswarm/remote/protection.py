@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pyswarm.errors import Unavailable
 from pyswarm.status.protection import Protection, protection
 
 if TYPE_CHECKING:
@@ -14,7 +13,5 @@ if TYPE_CHECKING:
 
 async def fetch_protection(client: Client, now: float) -> Sequence[Protection]:
     """Return the protection of the state, and of the volumes and images that the user may see."""
-    info = await client.info()
-    if info.cluster is None:
-        raise Unavailable("the cluster is still initializing: try again in a moment")
-    return protection(info.cluster, info.state_backup, await client.volumes(), await client.services(), now)
+    cluster, state = await client.cluster(), (await client.info()).state_backup
+    return protection(cluster, state, await client.volumes(), await client.services(), now)

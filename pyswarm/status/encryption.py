@@ -28,7 +28,7 @@ def encrypting_nodes(cluster: Cluster | None, nodes: Iterable[Node]) -> list[Nod
 
 def tunnel_obstacle(node: Node) -> Reason | None:
     """Return why a node cannot send all of its overlay traffic through the tunnel, or None if it can."""
-    name = node.description.hostname or node.id
+    name = node.hostname_or_id
     if not supports(node, Feature.PEER_TABLE):
         return reason(Code.NODE_TOO_OLD_TO_ENCRYPT, node=name)
     return None if node.description.wireguard_key else reason(Code.NODE_CANNOT_ENCRYPT, node=name)
@@ -39,7 +39,7 @@ def plain_text_finding(spec: ClusterSpec, nodes: Iterable[Node]) -> Finding | No
     if spec.data_path_encryption is not None:
         return None if spec.data_path_encryption == "off" else _legacy_manager_finding(nodes)
     plain = [node for node in nodes if node.data_path_addr and not needs_tunnel("off", node)]
-    names = sorted(node.description.hostname or node.id for node in plain if needs_tunnel("auto", node))
+    names = sorted(node.hostname_or_id for node in plain if needs_tunnel("auto", node))
     if not names or len(plain) < 2:
         return None
     more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
@@ -53,7 +53,7 @@ def plain_text_finding(spec: ClusterSpec, nodes: Iterable[Node]) -> Finding | No
 
 
 def _legacy_manager_finding(nodes: Iterable[Node]) -> Finding | None:
-    names = sorted(node.description.hostname or node.id for node in nodes if is_legacy_manager(node))
+    names = sorted(node.hostname_or_id for node in nodes if is_legacy_manager(node))
     if not names:
         return None
     return Finding(

@@ -28,7 +28,7 @@ def held_volumes(
     nodes, tasks = list(nodes), list(tasks)
     services = [service for service in services if not service.pending_delete]
     others = {
-        other.id: other.description.hostname or other.id
+        other.id: other.hostname_or_id
         for other in nodes
         if other.id != node.id and other.status.state != NodeState.DOWN
     }
@@ -57,7 +57,7 @@ def held_volumes(
         )
     return HeldVolumesResponse(
         volumes=tuple(held),
-        hostname=node.description.hostname or node.id,
+        hostname=node.hostname_or_id,
         drained=node.spec.availability == "drain",
         last_node=not others,
     )

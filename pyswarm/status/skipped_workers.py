@@ -33,7 +33,7 @@ def _skipped_note(nodes: Iterable[Node], service: Service) -> str:
         return ""
     constraints = service.spec.task.placement.constraints
     names = sorted(
-        node.description.hostname or node.id
+        node.hostname_or_id
         for node in nodes
         if node_matches(constraints, node) and not docker_socket.found_on(node)
     )

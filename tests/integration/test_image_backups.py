@@ -50,7 +50,7 @@ def client_of(store, lab, services=(), cluster=None):
     """A client of a cluster with one node."""
     client = link_to(store, lab.paths)
     client.nodes, client.services = AsyncMock(return_value=[NODE]), AsyncMock(return_value=services)
-    client.info = AsyncMock(return_value=SimpleNamespace(cluster=cluster))
+    client.cluster = AsyncMock(return_value=cluster)
     return client
 
 

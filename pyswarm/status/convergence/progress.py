@@ -389,7 +389,7 @@ def _notes(snapshot: _Snapshot) -> Iterable[str]:
         yield "no node can run the service's tasks now"
     running_on = {task.node_id for task in snapshot.tasks if live(task) and running(task)}
     for node in sorted(snapshot.known.nodes.values(), key=lambda node: (node.description.hostname, node.id)):
-        name = node.description.hostname or node.id
+        name = node.hostname_or_id
         if not node_matches(snapshot.service.spec.task.placement.constraints, node):
             continue
         if lost(node) and node.spec.availability == "active":

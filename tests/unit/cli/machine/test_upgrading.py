@@ -10,7 +10,7 @@ import pytest
 
 from cli.machine.packages import resolve, version_of
 from cli.machine.status_line import StatusLine
-from cli.machine.upgrading import downgrade_warning, health_problem, name_of, upgrade_order
+from cli.machine.upgrading import downgrade_warning, health_problem, upgrade_order
 from node_agent.self_update.packing import Installed, Unpackable, matching_packages
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import ManagerStatus, Node, NodeDescription, NodeState, NodeStatus
@@ -32,7 +32,7 @@ def node(name: str, manager: str = "", state: NodeState = NodeState.READY) -> No
 
 def test_managers_come_first_and_the_leader_last() -> None:
     nodes = [node("w2"), node("m1", "leader"), node("w1"), node("m3", "reachable"), node("m2", "reachable")]
-    assert [name_of(each) for each in upgrade_order(nodes)] == ["m2", "m3", "w1", "w2", "m1"]
+    assert [each.hostname_or_id for each in upgrade_order(nodes)] == ["m2", "m3", "w1", "w2", "m1"]
 
 
 def test_no_node_is_upgraded_while_the_cluster_is_unhealthy() -> None:
