@@ -138,17 +138,17 @@ def test_a_failed_backup_of_an_image_is_notified(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("late_at", "code", "titles"),
+    ("time_left", "code", "titles"),
     [
-        (NOW + 1, None, []),
-        (NOW - 1, None, ["is late"]),
-        (NOW + 1, Code.BACKUP_UNREADABLE, ["is unreadable"]),
-        (NOW + 1, Code.BACKUP_UNVERIFIED, ["could not be verified"]),
+        (1, None, []),
+        (-1, None, ["is late"]),
+        (1, Code.BACKUP_UNREADABLE, ["is unreadable"]),
+        (1, Code.BACKUP_UNVERIFIED, ["could not be verified"]),
     ],
 )
-def test_a_problem_of_the_states_backup_is_notified(tmp_path, late_at, code, titles):
+def test_a_problem_of_the_states_backup_is_notified(tmp_path, time_left, code, titles):
     cluster = replace(ALL, state_verification=Verification(reason=code and reason(code, detail="bad")))
-    report = StateBackup(destination="/b", sent_at=1.0, late_at=late_at)
+    report = StateBackup(destination="/b", sent_at=1.0, late_at=NOW + time_left)
     with CliManager(tmp_path, objects=[cluster]) as pyswarm:
         found = pyswarm.objects(lambda view: problems.find(view, {}, NOW, state_backup=report))
     assert [problem.notice.title for problem in found.values()] == [
