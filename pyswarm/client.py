@@ -249,9 +249,7 @@ class Client:
 
     async def cluster(self) -> Cluster:
         """Return the cluster's record. Raises Unavailable until the first leader has written it."""
-        if (cluster := (await self.info()).cluster) is None:
-            raise Unavailable("the cluster is still initializing: try again in a moment")
-        return cluster
+        return (await self.info()).require_cluster()
 
     async def list(self, kind: Kind, filters: Sequence[tuple[str, str]] = ()) -> ListResponse:
         """List all objects of one kind, sorted by the manager. See ListRequest for the filters."""

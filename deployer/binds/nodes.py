@@ -120,7 +120,7 @@ async def _ask(
                 group.create_task(ask(node))
     for node in nodes:
         if node.id in failures and not denied:
-            host = node.description.hostname or node.id
+            host = node.hostname_or_id
             on_event(Notice(f"cannot check whether node {host} has {', '.join(paths)}: {failures[node.id]}"))
     return answers
 

@@ -299,9 +299,8 @@ def _cluster_backup_problems(view: View, state: StateBackup | None, now: float) 
     for entry in protection(view.cluster, state, (), (), now) if view.cluster is not None else ():
         key, is_state = f"{entry.kind}-backup/{entry.name}", entry.kind == "state"
         if is_state and state is not None and entry.status in (Status.FAILED, Status.PENDING):
-            yield Problem(
-                key
-            )  # a failure is a finding of the leader's node, and a new leader cannot tell yet
+            # No notice: the leader's node reports a failure, and a new leader has no result yet.
+            yield Problem(key)
         elif entry.is_problem:
             subject = "the cluster's state" if is_state else f"image {entry.name.partition('@')[0]}"
             title = f"The backup of {subject} {_BACKUP_TITLES[entry.status]}"

@@ -175,9 +175,8 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
             names.update(dict.fromkeys(attachment.aliases))
             static += map(_without_prefix, attachment.addresses)
     single, hostname = name_ownership(service) if names else NameOwnership()
-    candidates = filter(
-        None, (*reversed(static), vip, vip6)
-    )  # a static address replaces its family's virtual IP
+    # A static address replaces its family's virtual IP.
+    candidates = filter(None, (*reversed(static), vip, vip6))
     stable = tuple(filter(None, _by_family(candidates))) if single and vip else ()
     return ServiceEntry(
         service_id=service.id,

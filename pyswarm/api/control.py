@@ -6,6 +6,7 @@ from dataclasses import field
 from typing import Literal
 
 from pyswarm.api.releases import Release, RevisionContent
+from pyswarm.errors import Unavailable
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -370,3 +371,9 @@ class InfoResponse(Message):
     """The calling user; None for an administrator without a user record."""
     state_backup: StateBackup | None = None
     """None without a backup destination, or from a leader before 0.5.0."""
+
+    def require_cluster(self) -> Cluster:
+        """Return `cluster`. Raises Unavailable until the first leader has written it."""
+        if self.cluster is None:
+            raise Unavailable("the cluster is still initializing: try again in a moment")
+        return self.cluster

@@ -13,5 +13,6 @@ if TYPE_CHECKING:
 
 async def fetch_protection(client: Client, now: float) -> Sequence[Protection]:
     """Return the protection of the state, and of the volumes and images that the user may see."""
-    cluster, state = await client.cluster(), (await client.info()).state_backup
+    info = await client.info()
+    cluster, state = info.require_cluster(), info.state_backup
     return protection(cluster, state, await client.volumes(), await client.services(), now)

@@ -116,9 +116,8 @@ def _of_volumes(
         users = users_of.get(volume.spec.name, ())
         volume = as_used_by(volume, users)
         per_slot = bool(users) and all(spec.volumes_per_slot for spec in users)
-        if (
-            volume.node_id or volume.scattered or not per_slot
-        ):  # else it is only the model of the slots' volumes
+        # The template of per-slot volumes holds no data.
+        if volume.node_id or volume.scattered or not per_slot:
             yield _of_volume(with_settings(volume, cluster), now)
 
 
