@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections import ChainMap
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import cast
 
 from compose.budget import Budget, byte_size
@@ -224,7 +225,8 @@ class _Parser:
         try:
             filled = substitution.fill(value)
         except TemplateError as error:
-            raise _error(self._source, self._position.line, str(error)) from None
+            (problem,) = _error(self._source, self._position.line, str(error)).problems
+            raise ComposeErrors([replace(problem, variables=substitution.missing)]) from None
         self._blank |= substitution.blank
         return filled
 

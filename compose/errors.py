@@ -46,6 +46,15 @@ MAX_EXCERPT = 400
 """Maximum number of characters that an excerpt shows of a line."""
 
 
+class MissingVariable(NamedTuple):
+    """A variable that a file uses, and that has neither a value nor a default."""
+
+    name: str
+    required: bool = False
+    hint: str = ""
+    """The message of `${NAME:?message}`."""
+
+
 @dataclass(frozen=True, slots=True)
 class Problem:
     """One error or warning. `str()` gives `file:line:col: path: message`."""
@@ -56,6 +65,8 @@ class Problem:
     position: Position = field(default=NOWHERE)
     related: tuple[tuple[str, Position], ...] = ()
     """Other relevant positions, each with a label: ("extended here", position)."""
+    variables: tuple[MissingVariable, ...] = field(default=(), compare=False)
+    """The variables whose values would resolve the problem."""
 
     def __str__(self) -> str:
         prefix = f"{self.path}: " if self.path else ""
@@ -78,10 +89,11 @@ class Problem:
 
 
 class ComposeErrors(Invalid):
-    """All errors in a project's files, in file order."""
+    """All errors in a project's files, in file order, and the warnings up to the point where loading stopped."""
 
-    def __init__(self, problems: Iterable[Problem]) -> None:
+    def __init__(self, problems: Iterable[Problem], warnings: Iterable[Problem] = ()) -> None:
         self.problems: tuple[Problem, ...] = tuple(problems)
+        self.warnings: tuple[Problem, ...] = tuple(warnings)
         super().__init__("\n".join(str(problem) for problem in self.problems))
 
     def pretty(self) -> str:
@@ -127,19 +139,22 @@ class Report:
         path: str = "",
         position: Position = NOWHERE,
         related: tuple[tuple[str, Position], ...] = (),
+        variables: tuple[MissingVariable, ...] = (),
     ) -> None:
         """Record an error. The same error at the same position counts once."""
         key = (message, position, path)
         if key in self._seen or position in self._lost or len(self.problems) >= MOST_PROBLEMS:
             return
         self._seen.add(key)
-        self.problems.append(Problem(message, path, position, related))
+        self.problems.append(Problem(message, path, position, related, variables))
 
-    def lose(self, message: str, path: str, position: Position) -> None:
+    def lose(
+        self, message: str, path: str, position: Position, variables: tuple[MissingVariable, ...] = ()
+    ) -> None:
         """Record an error for a value that could not be parsed at all, and suppress follow-up errors at its
         position.
         """
-        self.error(message, path, position)
+        self.error(message, path, position, variables=variables)
         self._lost.add(position)
 
     def pass_over(self, message: str, path: str, position: Position) -> None:
@@ -148,13 +163,19 @@ class Report:
         self.error(message, path, position)
         self.passed_over += len(self.problems) - before
 
-    def warn(self, message: str, path: str = "", position: Position = NOWHERE) -> None:
+    def warn(
+        self,
+        message: str,
+        path: str = "",
+        position: Position = NOWHERE,
+        variables: tuple[MissingVariable, ...] = (),
+    ) -> None:
         """Record a warning about something that is valid but that the user should know."""
         key = (message, position, path)
         if key in self._seen or len(self.warnings) >= MOST_PROBLEMS:
             return
         self._seen.add(key)
-        self.warnings.append(Problem(message, path, position))
+        self.warnings.append(Problem(message, path, position, variables=variables))
 
     @property
     def full(self) -> bool:
@@ -173,7 +194,7 @@ class Report:
     def check(self) -> None:
         """Raise `ComposeErrors` if any error was recorded, ordered by file and line."""
         if self.problems:
-            raise ComposeErrors(in_order(self.problems))
+            raise ComposeErrors(in_order(self.problems), self.warnings)
 
 
 def in_order(problems: Sequence[Problem]) -> list[Problem]:

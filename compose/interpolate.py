@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from compose.budget import Budget, byte_size
-from compose.errors import NOWHERE, Position, Report
+from compose.errors import NOWHERE, MissingVariable, Position, Report
 from compose.tree import Node, child_path
 
 MAX_NESTING = 50
@@ -51,6 +51,13 @@ class Substitution:
         self.blank: set[str] = set()
         """The `unset` variables, and the unset ones whose default is empty."""
         self.used: list[str] = []
+        self._required: dict[str, str] = {}
+
+    @property
+    def missing(self) -> tuple[MissingVariable, ...]:
+        """The variables that the last template requires but lacks, and then the `unset` ones."""
+        required = (MissingVariable(name, True, hint) for name, hint in self._required.items())
+        return (*required, *map(MissingVariable, dict.fromkeys(self.unset)))
 
     def fill(self, template: str, depth: int = 0) -> str:
         """Return `template` with its variables replaced. Raises TemplateError or OverBudget."""
@@ -58,6 +65,8 @@ class Substitution:
             raise TemplateError(f"variables are nested more than {MAX_NESTING} deep")
         if depth:  # each level of nesting holds its own copy of the operand
             self._budget.spend(self._position, size=byte_size(template))
+        else:
+            self._required.clear()
         parts: list[str] = []
         start = 0
         while (dollar := template.find("$", start)) >= 0:
@@ -66,6 +75,11 @@ class Substitution:
             self._budget.spend(self._position, values=1, size=byte_size(text))
             parts.append(text)
         parts.append(template[start:])
+        if self._required and not depth:
+            name, hint = next(iter(self._required.items()))
+            raise TemplateError(
+                f"required variable {name} is missing a value" + (f": {hint}" if hint else "")
+            )
         return "".join(parts)
 
     def _one(self, template: str, dollar: int, depth: int) -> tuple[str, int]:
@@ -111,10 +125,8 @@ class Substitution:
             if value is None and not rest:
                 self.blank.add(name)
             return self.fill(rest, depth + 1)
-        reason = self.fill(rest, depth + 1)
-        raise TemplateError(
-            f"required variable {name} is missing a value" + (f": {reason}" if reason else "")
-        )
+        self._required.setdefault(name, self.fill(rest, depth + 1))
+        return ""  # `fill` raises at the template's end, when all missing variables are known
 
 
 def _malformed(template: str, first: str = "") -> TemplateError:
@@ -186,13 +198,18 @@ class _Interpolation:
         try:
             filled = substitution.fill(template)
         except TemplateError as error:
-            self._report.lose(str(error), path, node.pos)
+            self._report.lose(str(error), path, node.pos, substitution.missing)
             return Node("", node.pos, None, node.tag)
         self._report.blank_variables |= substitution.blank
         for name in substitution.unset:
             if name not in self._warned:
                 self._warned.add(name)
-                self._report.warn(f'variable "{name}" is not set: it becomes an empty string', path, node.pos)
+                self._report.warn(
+                    f'variable "{name}" is not set: it becomes an empty string',
+                    path,
+                    node.pos,
+                    (MissingVariable(name),),
+                )
         via = ", ".join(f"${{{name}}}" for name in dict.fromkeys(substitution.used))
         return Node(filled, node.pos, None, node.tag, via)
 

@@ -30,7 +30,7 @@ from web.request import Call, Route, json_response
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
-    from compose.errors import Problem
+    from compose.errors import MissingVariable, Problem
     from compose.project import Project
     from deployer.deployment import Deployment
     from deployer.loading import Stack
@@ -39,7 +39,7 @@ UPLOAD_DIR = "/.files-of-the-page"
 """The virtual directory that holds the uploaded files."""
 MAX_FILES = 200
 MAX_BYTES = 4 * 1024 * 1024
-"""The maximum total size of the files."""
+"""The maximum total size of the files and variables."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +55,8 @@ class Submission:
     files: Mapping[str, bytes]
     directories: Sequence[str] = ()
     """The directories that the user dropped whole. Only these replace files that an earlier deploy shipped."""
+    variables: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The values that the user entered. They count as stored variables, and the deploy stores those that it uses."""
     prune: bool = False
     resolve: bool = True
     """Whether to resolve image tags to digests."""
@@ -82,8 +84,9 @@ def read(body: Mapping[str, Any]) -> Submission:
     if len(cast("dict[str, Any]", files)) > MAX_FILES:
         raise Invalid(f"cannot upload more than {MAX_FILES} files: use `pyswarm stack deploy` instead")
     found = {_name(name): _content(name, value) for name, value in cast("dict[str, Any]", files).items()}
-    if sum(map(len, found.values())) > MAX_BYTES:
-        raise Invalid(f"the files are larger than {MAX_BYTES >> 20} MiB in total")
+    variables = Form(body).part("variables").text_fields()
+    if sum(map(len, (*found.values(), *variables, *variables.values()))) > MAX_BYTES:
+        raise Invalid(f"the files and variables are larger than {MAX_BYTES >> 20} MiB in total")
     main = body.get("main") or next(iter(found))
     if main not in found:
         raise Invalid(f"the main Compose file, {main}, is not among the uploaded files")
@@ -92,6 +95,7 @@ def read(body: Mapping[str, Any]) -> Submission:
         main,
         found,
         directories=tuple(map(_name, Form(body).texts("directories"))),
+        variables=variables,
         prune=bool(body.get("prune")),
         resolve=bool(body.get("resolve", True)),
         atomic=bool(body.get("atomic")),
@@ -156,6 +160,19 @@ class Loaded:
     root: str = UPLOAD_DIR
     notes: list[str] = field(default_factory=list[str])
     """What the deploy library has reported so far."""
+    entered: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The entered variables that the files use."""
+    replaced: Sequence[str] = ()
+    """The `entered` variables that have another stored value."""
+
+    @property
+    def missing_variables(self) -> list[MissingVariable]:
+        """Each variable that lacks a value, once. It is required if any of its uses requires it."""
+        found: dict[str, MissingVariable] = {}
+        for problem in (*self.problems, *self.warnings):
+            for variable in problem.variables:
+                found[variable.name] = max(variable, found.get(variable.name, variable))
+        return list(found.values())
 
     def note(self, event: Event) -> None:
         if isinstance(event, BindDecided):
@@ -170,6 +187,9 @@ class Loaded:
             "problems": [_serialize_problem(problem, self.root) for problem in self.problems],
             "warnings": [_serialize_problem(each, self.root) for each in dict.fromkeys(self.warnings)],
             "missing": [_file_name(each, self.root) for each in self.missing],
+            "missing_variables": [variable._asdict() for variable in self.missing_variables],
+            "entered_variables": list(self.entered),
+            "replaced_variables": self.replaced,
             "services": sorted(project.services) if project else [],
             "binds": [posixpath.relpath(source, self.root) for source in project.relative_binds]
             if project
@@ -202,7 +222,8 @@ def load(given: Submission, stored: Mapping[str, str] | None = None) -> Loaded:
     origin = given.origin or StackSources(
         directory=posixpath.dirname(given.main), compose_files=(given.main,)
     )
-    stored = stored or {}
+    before = stored or {}
+    stored = {**before, **given.variables}
     # The page cannot edit the earlier deploy's shell variables, so stored ones replace them.
     shell = {name: value for name, value in origin.variables.items() if name not in stored}
     try:
@@ -217,11 +238,19 @@ def load(given: Submission, stored: Mapping[str, str] | None = None) -> Loaded:
             disk=Sent(files),
         )
     except ComposeErrors as errors:
-        return Loaded(problems=errors.problems, missing=missing, root=given.root)
-    assert stack.project is not None
+        return Loaded(
+            errors.problems, [each for each in errors.warnings if each.variables], missing, root=given.root
+        )
+    assert stack.project is not None and stack.sources is not None
     warnings = [*stack.specs.warnings, *_unbuilt(stack.project, stack.specs)]
     reader = UploadReader(files, tuple(map(path, given.directories)))
-    return Loaded((), warnings, missing, replace(stack, reader=reader), given.root)
+    entered = {
+        name: given.variables[name] for name in stack.sources.stored_variables if name in given.variables
+    }
+    replaced = [name for name, value in entered.items() if before.get(name, value) != value]
+    return Loaded(
+        (), warnings, missing, replace(stack, reader=reader), given.root, entered=entered, replaced=replaced
+    )
 
 
 def _unbuilt(project: Project, specs: StackSpecs) -> list[Problem]:
@@ -339,7 +368,7 @@ def _latest_change(history: Sequence[StackRevision]) -> dict[str, object] | None
 
 
 async def deploy(call: Call) -> web.StreamResponse:
-    """Deploy the uploaded files in one request to the managers.
+    """Deploy the uploaded files in one request to the managers, after storing the entered variables.
 
     The response tells the browser how to follow the rollout. Normally the browser passes the response's `revision` to
     the `progress` endpoint. If `supervised` is true, it follows the stack's history instead. A deploy is supervised if
@@ -347,8 +376,10 @@ async def deploy(call: Call) -> web.StreamResponse:
     """
     from compose.deployment import waited_for
 
-    _, deployment = await _prepare(call)
+    found, deployment = await _prepare(call)
     await deployment.check()
+    if found.entered:
+        await call.client.change_variables(deployment.stack.name, found.entered)
     done = await deployment.submit()
     revision = done.stack_revision
     return json_response(

@@ -24,6 +24,9 @@ class Form:
             raise Invalid(f"{name} must be a list")
         return tuple(_text(name, value) for value in cast("list[object]", values))
 
+    def text_fields(self) -> dict[str, str]:
+        return {_text("a field's name", name): self.text(name) for name in self.fields}
+
     def part(self, name: str) -> Form:
         value = self.fields.get(name, {})
         if not isinstance(value, dict):

@@ -24,7 +24,7 @@ COMPOSE = """services:
     image: busybox
     stop_signal: SIGKILL
     command: ["sh", "-c", {command}]
-    enviroment: {{A: b}}
+    enviroment: {{A: "${{GREETING:?}}"}}
 """
 
 
@@ -54,12 +54,14 @@ def deploy(page: Page, cluster: Cluster) -> None:
     expect(page.locator("code-editor .invalid")).to_contain_text('did you mean "environment"')
     expect(page.get_by_role("button", name="Preview changes")).to_be_disabled()
     page.get_by_label("compose.yml").fill(text.replace("enviroment", "environment"))
+    page.get_by_role("region", name="Variables").get_by_label("GREETING").fill("$5")
     page.get_by_role("button", name="Preview changes").click()
     expect(page.locator(".plan")).to_contain_text("create service talks_talk")
     assert "talks" not in cluster.cli("service", "ls")
     assert not accessibility_violations(page)
     page.get_by_role("button", name="Deploy talks").click()
     expect(page.get_by_role("heading", name="talks is running")).to_be_visible(timeout=60_000)
+    assert "$5" in cluster.cli("stack", "env", "ls", "--reveal", "talks")
 
 
 def logs(page: Page, cluster: Cluster) -> None:

@@ -20,8 +20,17 @@ const EXAMPLE = `services:
 
 // The draft is kept while the user visits other views. `deployed` is set if its files are those of a revision.
 // `base` is the `{stack, number}` of the revision that was current when they were opened or last deployed.
-const blank = () => ({ stack: "", resolve: true, main: "compose.yml", files: new Map([["compose.yml", ""]]), pool: new Map(), directories: [], prune: false, atomic: false, deployed: null, base: null, edited: false });
+// `variables` holds the entered values by name, and `fields` the `{name, required, hint}` that have an input field.
+const blank = () => ({ stack: "", resolve: true, main: "compose.yml", files: new Map([["compose.yml", ""]]), pool: new Map(), directories: [], variables: new Map(), fields: [], prune: false, atomic: false, deployed: null, base: null, edited: false });
 const draft = blank();
+
+/** Returns the fields after a check. One that was filled in keeps its place, until valid files no longer use it. */
+function fieldsAfter({ problems, missing_variables: missing, entered_variables: entered }) {
+  const known = new Map([...draft.fields, ...missing].map((field) => [field.name, field]));
+  const isNeeded = (name) => missing.some((field) => field.name === name) || entered.includes(name) || (problems.length > 0 && draft.variables.has(name));
+  for (const name of known.keys()) if (!isNeeded(name)) draft.variables.delete(name);
+  return [...known.values()].filter(({ name }) => isNeeded(name));
+}
 
 customElements.define(
   "view-deploy",
@@ -70,7 +79,7 @@ customElements.define(
     }
 
     get #body() {
-      return { stack: draft.stack, main: draft.main, files: Object.fromEntries(draft.files), directories: draft.directories, prune: draft.prune, resolve: draft.resolve, atomic: draft.atomic, origin: draft.deployed?.origin };
+      return { stack: draft.stack, main: draft.main, files: Object.fromEntries(draft.files), directories: draft.directories, variables: Object.fromEntries(draft.variables), prune: draft.prune, resolve: draft.resolve, atomic: draft.atomic, origin: draft.deployed?.origin };
     }
 
     // ------------------------------------------------------------------------------ the files
@@ -86,6 +95,7 @@ customElements.define(
       this.#plan = this.#done = this.#progress = null;
       this.#stream?.close();
       this.#checking = true;
+      this.#checks++; // the answer to a check in progress is out of date
       clearTimeout(this.#timer);
       this.#timer = setTimeout(() => this.#check(), 250);
       this.update();
@@ -103,6 +113,7 @@ customElements.define(
         const found = await fetchJson("POST", "/api/compose/check", this.#body);
         if (check !== this.#checks) return;
         this.#checked = found;
+        draft.fields = fieldsAfter(found);
         const bound = [...draft.pool.keys()].filter((name) => found.binds.some((path) => path === "." || `${name}/`.startsWith(`${path}/`)));
         const available = [...found.missing, ...bound].filter((name) => draft.pool.has(name) && !draft.files.has(name));
         for (const name of available) draft.files.set(name, await content(draft.pool.get(name)));
@@ -165,6 +176,7 @@ customElements.define(
       }
       draft.base = { stack: draft.stack, number: done.revision };
       draft.edited = false;
+      Object.assign(draft, { variables: new Map(), fields: [] }); // they are stored now
       if (done.supervised) return go(linkTo.history(draft.stack));
       this.#done = done;
       this.#finished = !done.services.length;
@@ -228,12 +240,13 @@ customElements.define(
             isText && !text && h("p", { class: "muted empty" }, "Drop a Compose file or its folder here, write one, or ", h("button", { type: "button", class: "link", onclick: () => this.#write(this.#open, EXAMPLE) }, "start from an example"), "."),
           ),
           this.#fileStatus(problems, warnings),
+          this.#variableFields(),
           h(
             "div",
             { class: "row" },
             h("label", { class: "name" }, h("span", {}, "Stack"), h("input", { name: "stack", value: draft.stack, required: true, pattern: "[^'\\x22\\s]+", placeholder: "shop", autocomplete: "off", spellcheck: "false", oninput: (event) => this.#setStackName(event.target.value) })),
             h("span", { class: "grow" }),
-            h("button", { class: this.#plan ? "button" : "button primary", disabled: !text || problems.length > 0 || this.#checking || this.#busy !== "" }, this.#busy === "plan" ? "Planning …" : "Preview changes"),
+            h("button", { class: this.#plan ? "button preview" : "button preview primary", disabled: !text || problems.length > 0 || this.#checking || this.#busy !== "" }, this.#busy === "plan" ? "Planning …" : "Preview changes"),
           ),
           this.#choice("prune", "Remove services that are no longer in the file (prune)"),
           this.#choice("resolve", "Resolve image tags to their latest digests"),
@@ -252,6 +265,38 @@ customElements.define(
 
     #choice(name, text) {
       return h("label", { class: "choice" }, h("input", { type: "checkbox", checked: draft[name], onchange: (event) => ((draft[name] = event.target.checked), this.#changed()) }), h("span", {}, text));
+    }
+
+    #variableFields() {
+      if (!draft.fields.length || !draft.files.get(draft.main)) return null;
+      // A text area keeps the line breaks of a pasted key or certificate.
+      const onkeydown = (event) => {
+        if (event.key !== "Enter" || event.shiftKey || event.isComposing) return;
+        event.preventDefault();
+        event.target.form.querySelector("button.preview").click();
+      };
+      const field = ({ name, required, hint }) =>
+        h(
+          "label",
+          { class: "field", key: name },
+          h("span", { class: "mono break" }, name),
+          h("textarea", { class: "mono", rows: 1, value: draft.variables.get(name) ?? "", required, placeholder: required ? "Required" : "Optional", autocomplete: "off", autocapitalize: "off", spellcheck: "false", onkeydown, oninput: (event) => this.#setVariable(name, event.target.value) }),
+          hint && h("small", { class: "muted break" }, hint),
+        );
+      return h(
+        "section",
+        { class: "card variables", key: "variables", "aria-label": "Variables" },
+        h("h2", {}, "Variables"),
+        h("p", { class: "muted" }, "The deploy stores these values with the stack, encrypted and exactly as written."),
+        h("div", {}, draft.fields.map(field)),
+      );
+    }
+
+    #setVariable(name, value) {
+      if (value) draft.variables.set(name, value);
+      else draft.variables.delete(name);
+      draft.edited = true;
+      this.#changed();
     }
 
     #openFile(name) {
@@ -305,6 +350,7 @@ customElements.define(
         newer && h("p", { class: "refused" }, h("a", { href: `${linkTo.history(plan.stack)}/${newer.number}` }, `Revision ${newer.number}`), ` (${newer.description}${newer.author && `, by ${newer.author}`}) was deployed after you opened these files. Deploying them overwrites its changes.`),
         plan.refused && h("p", { class: "refused" }, `This deploy would be rejected: ${plan.refused}`),
         plan.notes.map((each) => h("p", { class: "plan-warning" }, withCode(each))),
+        plan.entered_variables.length > 0 && h("p", {}, withCode(`Variables to store: ${plan.entered_variables.map((name) => `\`${name}\`${plan.replaced_variables.includes(name) ? " (replaces the stored value)" : ""}`).join(", ")}`)),
         waves(plan),
         h("div", { class: "row" }, h("button", { class: newer ? "button danger" : "button primary", disabled: this.#busy !== "" || plan.refused !== "", onclick: this.#deploy }, this.#busy === "deploy" ? "Deploying …" : newer ? `Overwrite revision ${newer.number}` : changes ? `Deploy ${plan.stack}` : "Deploy anyway")),
       ];

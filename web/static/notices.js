@@ -94,8 +94,9 @@ export async function confirm(question, { text = "", warnings = [], yes = "Yes",
 
 /** Shows a form. `fields` are `{name, label, value, type, hint, options, required, advanced}`. Returns the values by name, or undefined.
  * A `checkbox` gives a boolean, and `checkboxes` the list of the chosen `options`.
- * If `submit(values)` throws, the form stays open and shows the error. */
-export async function form(title, fields, { text = "", yes = "Save", danger = false, submit } = {}) {
+ * `alternative` is the label of a second submit button: `submit(values, alternative)` is told whether it was pressed.
+ * If `submit` throws, the form stays open and shows the error. */
+export async function form(title, fields, { text = "", yes = "Save", alternative = "", danger = false, submit } = {}) {
   let busy = false;
   let error = "";
   const advanced = fields.filter((field) => field.advanced).map(labelled);
@@ -112,7 +113,7 @@ export async function form(title, fields, { text = "", yes = "Save", danger = fa
           [busy, error] = [true, ""];
           draw();
           try {
-            await submit?.(values);
+            await submit?.(values, event.submitter?.value === "alternative");
             close(values);
           } catch (failure) {
             [busy, error] = [false, failure.message];
@@ -129,6 +130,7 @@ export async function form(title, fields, { text = "", yes = "Save", danger = fa
         { class: "row end" },
         h("button", { class: "button quiet", type: "button", onclick: () => close() }, "Cancel"),
         h("button", { class: danger ? "button danger" : "button primary", type: "submit", disabled: busy }, yes),
+        alternative && h("button", { class: "button", type: "submit", value: "alternative", disabled: busy }, alternative),
       ),
     ),
   );

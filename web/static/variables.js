@@ -1,21 +1,22 @@
 // The variables that are stored with a stack. A value is fetched only when an operator opens it.
 
-import { act, posting } from "./api.js";
+import { act, fetchJson } from "./api.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
-import { confirm, form } from "./notices.js";
+import { confirm, form, notify } from "./notices.js";
+import { linkTo } from "./parts.js";
 import { Poll } from "./poll.js";
+import { go } from "./router.js";
 import { may } from "./session.js";
 
 export const VARIABLES_FIELD = { name: "variables", label: "Variables", type: "lines", hint: "NAME=value on each line, as in a .env file. Put a value with $ or # in single quotes." };
 
 const pathOf = (stack, name = "") => `/api/stacks/${encodeURIComponent(stack)}/variables${name && `/${encodeURIComponent(name)}`}`;
-const saved = (stack) => `Saved. Deploy ${stack} to apply the change.`;
 
 export const pollVariables = (view, stack) => new Poll(view, pathOf(stack), () => 5000);
 
 export function variablesCard(poll, stack, fromGit) {
-  const thenRefresh = (action, name) => () => action(stack, name).then(() => poll.refresh());
+  const thenRefresh = (action, name) => () => action({ stack, fromGit }, name).then(() => poll.refresh());
   const tools = (name) =>
     h(
       "span",
@@ -33,20 +34,40 @@ export function variablesCard(poll, stack, fromGit) {
   );
 }
 
-function add(stack) {
-  const options = { text: "They are stored encrypted, and replace variables of the same names.", submit: posting(pathOf(stack), () => saved(stack)) };
+/** Returns the options of a form that posts its values to `path`, and deploys the stack if the user asks for it. */
+function saving({ stack, fromGit }, path) {
+  const stackPath = `/api/stacks/${encodeURIComponent(stack)}`;
+  const submit = async (values, deploys) => {
+    const deployed = deploys && !fromGit && (await fetchJson("GET", `${stackPath}/files`));
+    await fetchJson("POST", path, values);
+    if (!deploys) return notify(`Saved. Deploy ${stack} to apply the change.`);
+    try {
+      if (fromGit) await fetchJson("POST", `${stackPath}/repository/deploy`, {});
+      else await fetchJson("POST", "/api/compose/deploy", { stack, main: deployed.main, files: deployed.files, origin: deployed.origin, resolve: false });
+    } catch (error) {
+      throw new Error(`Saved, but ${stack} was not deployed: ${error.message}`);
+    }
+    notify(`Saved. Deploying ${stack}.`);
+    if (!fromGit) go(linkTo.history(stack));
+  };
+  return { alternative: "Save and deploy", submit };
+}
+
+function add(target) {
+  const { stack } = target;
+  const options = { text: "They are stored encrypted, and replace variables of the same names.", ...saving(target, pathOf(stack)) };
   return form(`Add variables to ${stack}`, [{ ...VARIABLES_FIELD, required: true }], options);
 }
 
-async function change(stack, name) {
+async function change(target, name) {
+  const { stack } = target;
   const variable = await act("GET", pathOf(stack, name));
   if (!variable) return;
   const field = { name: "value", label: "Value", value: variable.value, type: variable.value.includes("\n") ? "lines" : "text", hint: "It is stored exactly as written, including any quotes." };
-  const options = { yes: "Save", submit: posting(pathOf(stack, name), () => saved(stack)) };
-  await form(`Change ${name}`, [field], options);
+  await form(`Change ${name}`, [field], saving(target, pathOf(stack, name)));
 }
 
-async function remove(stack, name) {
+async function remove({ stack }, name) {
   const yes = await confirm(`Remove ${name}?`, { text: "Running services keep its value until the next deploy.", yes: "Remove", danger: true });
   if (yes) await act("DELETE", pathOf(stack, name), undefined, `Removed ${name}.`);
 }

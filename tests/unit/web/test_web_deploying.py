@@ -78,6 +78,48 @@ async def test_variables_of_the_servers_process_are_not_filled_in(
         assert any("TOKEN" in each["text"] for each in found["warnings"])
 
 
+NEEDY = """
+services:
+  a:
+    image: x:1
+    environment: {URL: "${USER:?who logs in}:${PASSWORD:?}@$HOST", AGAIN: "$USER", PORT: "${PORT:-80}"}
+  b: {image: "x:1", command: "echo $GREETING"}
+"""
+
+
+async def test_all_missing_variables_are_reported_at_once(tmp_path: Path) -> None:
+    async with web_client_over(tmp_path) as ui:
+        found = await ui("POST", "/api/compose/check", sent(NEEDY, stack=""))
+        assert [tuple(each.values()) for each in found["missing_variables"]] == [
+            ("USER", True, "who logs in"),
+            ("PASSWORD", True, ""),
+            ("HOST", False, ""),
+            ("GREETING", False, ""),
+        ]
+        found = await ui(
+            "POST", "/api/compose/check", sent(NEEDY, stack="", variables={"USER": "a", "PASSWORD": "b"})
+        )
+        assert not found["problems"]
+        assert [each["name"] for each in found["missing_variables"]] == ["HOST", "GREETING"]
+
+
+async def test_only_a_deploy_stores_entered_variables_and_they_stay_text(tmp_path: Path) -> None:
+    values = {"USER": "007", "PASSWORD": " '$HOST' #\n: x"}
+    body = sent(NEEDY, variables={**values, "UNUSED": "1"})
+    async with web_client_over(tmp_path, NODE) as ui:
+        await ui("POST", "/api/compose/plan", body)
+        await ui("POST", "/api/compose/deploy", sent(NEEDY, variables={"USER": "a"}), status=400)
+        await ui("POST", "/api/compose/deploy", sent(NEEDY, variables={**values, "USER": 7}), status=400)
+        assert await ui("GET", "/api/stacks/shop/variables") == []
+        await ui("POST", "/api/compose/deploy", body)
+        assert await ui("GET", "/api/stacks/shop/variables") == ["PASSWORD", "USER"]
+        assert await ui("GET", "/api/stacks/shop/variables/PASSWORD") == {"value": values["PASSWORD"]}
+        env = ui.manager.objects(lambda view: view.service_named("shop_a").spec.task.container.env)
+        assert f"URL=007:{values['PASSWORD']}@" in env
+        found = await ui("POST", "/api/compose/plan", sent(NEEDY, variables={**values, "USER": "ann"}))
+        assert found["replaced_variables"] == ["USER"]
+
+
 async def test_relative_bind_mounts_use_only_the_uploaded_files(tmp_path: Path) -> None:
     async with web_client_over(tmp_path) as ui:
         body = sent(
