@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from aiohttp import web
 
 from pyswarm.api.node_commands import ListImages, PruneImages, PullImage, RemoveImages
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Invalid
-from pyswarm.objects import Node
+from pyswarm.images.references import familiar, tagged
+from pyswarm.objects import Node, TaskState
 from pyswarm.remote.node_client import ask
 from web.request import Call, Route, json_response
 
@@ -15,8 +18,23 @@ PROGRESS_PERIOD = 0.25
 """Seconds between two progress messages of a pull."""
 
 
+def _is_image(reference: str, tags: Sequence[str], digests: Sequence[str]) -> bool:
+    """Return whether a task's image reference means the image with these names. A digest decides if both have one."""
+    name, _, digest = reference.partition("@")
+    if digest and digests:
+        return any(each.endswith(digest) for each in digests)
+    return familiar(tagged(name)) in map(familiar, tags)
+
+
 async def images(call: Call) -> web.StreamResponse:
-    found = await ask(call.client, ListImages(), node=(await call.get_object(Node)).id)
+    """List a node's images, each with the other nodes on which a task runs it."""
+    node = await call.get_object(Node)
+    found = await ask(call.client, ListImages(), node=node.id)
+    running = {
+        (task.spec.container.image, task.node_id)
+        for task in await call.client.tasks()
+        if task.status.state == TaskState.RUNNING and task.node_id != node.id
+    }
     return json_response(
         [
             {
@@ -26,6 +44,13 @@ async def images(call: Call) -> web.StreamResponse:
                 "created": each.get("Created", 0),
                 "size": each.get("Size", 0),
                 "containers": each.get("Containers", 0),
+                "other_nodes": sorted(
+                    {
+                        node_id
+                        for image, node_id in running
+                        if _is_image(image, each.get("RepoTags") or [], each.get("RepoDigests") or [])
+                    }
+                ),
             }
             for each in found
         ]

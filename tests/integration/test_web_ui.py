@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import os
 import re
+import time
 
 import pytest
 from playwright.sync_api import Page, expect
 
 from cli.output.log_levels import level_of
-from pyswarm.api import MachineStats
+from pyswarm.api import LogMessage, MachineStats
 from pyswarm.objects import Service
 from tests.e2e.browser import HEIGHT, WIDTH, accessibility_violations, open_web_ui
 from tests.integration.sample_cluster import CLUSTER, GIB, NODES
@@ -84,6 +85,33 @@ def test_every_view_is_accessible(page):
         findings += [(path, "dark", *found) for found in accessibility_violations(page)]
     page.emulate_media(color_scheme="light")
     assert not findings
+
+
+def test_a_phone_shows_whole_log_lines_dependencies_and_names(manager, page):
+    task = manager.objects(lambda view: next(iter(view.tasks_of_service(view.service_named("shop_web").id))))
+    source = {
+        "task_id": task.id,
+        "service_id": task.service_id,
+        "service_name": "shop_web",
+        "node_id": task.node_id,
+    }
+    began = time.time_ns() - 60 * 10**9
+    manager.played.logs = [
+        LogMessage(**source, nanos=began + n * 10**6, data=f"{'word ' * (n % 40)}line {n}.\n".encode())
+        for n in range(200)
+    ]
+    overflow = "element => element.scrollWidth - element.clientWidth"
+    page.set_viewport_size({"width": 360, "height": 740})
+    visit(page, "/stacks/shop")
+    assert page.get_by_role("group", name="Dependencies").evaluate(overflow) == 0
+    assert page.locator(".identity.user").evaluate(overflow) == 0
+    page.goto(page.url.replace("/stacks/shop", "/logs?of=shop_web"))
+    lines = page.get_by_role("listbox", name="Lines")
+    expect(lines.get_by_role("option").filter(has_text="line 199.")).to_be_in_viewport(ratio=0.9)
+    assert lines.evaluate(overflow) == 0
+    lines.evaluate("element => element.scrollTo(0, 0)")
+    expect(lines.get_by_role("option").filter(has_text="line 0.")).to_be_in_viewport()
+    page.set_viewport_size({"width": WIDTH, "height": HEIGHT})
 
 
 def _with_module(page: Page, name: str, code: str, argument):

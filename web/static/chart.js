@@ -9,11 +9,24 @@ const TICKS = [60, 45, 30, 15]; // minutes ago
 
 const clock = (minutesAgo) => new Date(Date.now() - minutesAgo * 60_000).toTimeString().slice(0, 5);
 
+/** Formats a number of CPU cores. A small one keeps its first digit, so that it does not read as 0. */
+export const showCores = (value) => `${value < 0.01 ? +value.toFixed(4) && +value.toPrecision(1) : +value.toFixed(2)}`;
+
+/** Returns the top of a chart's scale: the limit, or a round number of cores or bytes above the highest value. */
+function scaleTop(highest, limit) {
+  if (limit >= highest && limit > 0) return limit;
+  if (highest >= 1024) return 2 ** Math.ceil(Math.log2(highest));
+  const power = 10 ** Math.floor(Math.log10(Math.max(highest, 0.01)));
+  return [1, 2, 5, 10].map((step) => step * power).find((top) => top >= highest);
+}
+
+const scale = (top, show) => h("div", { class: "scale muted small", "aria-hidden": "true" }, [show(top), show(top / 2), "0"].map((text) => h("span", {}, text)));
+const grid = () => h("path", { class: "grid", d: `M0 0H${WIDTH}M0 ${HEIGHT / 2}H${WIDTH}${TICKS.map((ago) => `M${WIDTH * (1 - ago / MINUTES)} 0V${HEIGHT}`).join("")}` });
+
 /** `values` has one value per minute, the newest last. A `limit` of 0 is not drawn. `show` formats a value. */
 export function chart(label, values, now, limit, show) {
   const all = [...values, now];
-  const highest = Math.max(...all, 1e-9);
-  const top = limit ? Math.max(highest, limit) * 1.08 : highest * 1.25;
+  const top = scaleTop(Math.max(...all), limit);
   const x = (i) => WIDTH - (all.length - 1 - i) * (WIDTH / MINUTES);
   const y = (value) => HEIGHT - (value / top) * HEIGHT;
   const line = all.map((value, i) => `${i ? "L" : "M"}${x(i).toFixed(1)} ${y(value).toFixed(1)}`).join("");
@@ -21,11 +34,12 @@ export function chart(label, values, now, limit, show) {
     "figure",
     { class: "chart", "aria-label": `${label}: ${show(now)}${limit ? ` of ${show(limit)}` : ""}` },
     h("figcaption", { class: "row" }, h("span", { class: "muted grow" }, label), h("strong", {}, show(now)), limit ? h("span", { class: "muted" }, ` of ${show(limit)}`) : null),
+    scale(top, show),
     h(
       "svg",
       { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", "aria-hidden": "true" },
       h("path", { class: "area", d: `${line}L${WIDTH} ${HEIGHT}L${x(0).toFixed(1)} ${HEIGHT}z` }),
-      h("path", { class: "grid", d: TICKS.map((ago) => `M${WIDTH * (1 - ago / MINUTES)} 0V${HEIGHT}`).join("") }),
+      grid(),
       h("path", { class: "line", d: `${line}h0` }),
       limit > 0 && h("path", { class: "limit", d: `M0 ${y(limit).toFixed(1)}H${WIDTH}` }),
     ),
@@ -38,7 +52,7 @@ export function pastChart({ name, label, limit, show }, periods, hours) {
   const now = Date.now() / 1000;
   const peakOf = (period) => period[`${name}_peak`] ?? period[name];
   const highest = periods.reduce((best, period) => (peakOf(period) > peakOf(best) ? period : best));
-  const top = Math.max(peakOf(highest), limit || 0, 1e-9) * 1.08;
+  const top = scaleTop(peakOf(highest), limit);
   const x = (time) => Math.max(0, WIDTH * (1 - (now - time) / (hours * 3600))).toFixed(2);
   const y = (value) => (HEIGHT - (value / top) * HEIGHT).toFixed(1);
   const when = (time) => new Date(time * 1000).toLocaleString(undefined, { month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
@@ -50,11 +64,12 @@ export function pastChart({ name, label, limit, show }, periods, hours) {
     "figure",
     { class: "chart", "aria-label": `${label}: peak ${show(peakOf(highest))}`, title: "The line shows the peaks, and the area the means." },
     h("figcaption", { class: "row" }, h("span", { class: "muted grow" }, label), h("strong", {}, `peak ${show(peakOf(highest))}`), h("span", { class: "muted" }, when(highest.start))),
+    scale(top, show),
     h(
       "svg",
       { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", "aria-hidden": "true" },
       h("path", { class: "area", d: means.join("") }),
-      h("path", { class: "grid", d: TICKS.map((ago) => `M${WIDTH * (1 - ago / MINUTES)} 0V${HEIGHT}`).join("") }),
+      grid(),
       h("path", { class: "line", d: peaks.join("") }),
       limit > 0 && h("path", { class: "limit", d: `M0 ${y(limit)}H${WIDTH}` }),
     ),

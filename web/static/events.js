@@ -3,13 +3,14 @@
 import { socket } from "./api.js";
 import { cluster, nameOf } from "./cluster.js";
 import { cached, h } from "./dom.js";
-import { linkTo } from "./parts.js";
+import { linkTo, plural } from "./parts.js";
 import { go } from "./router.js";
 import { rangeSelector } from "./usage_charts.js";
 import { View } from "./view.js";
 
 const MAX_EVENTS = 20_000; // events that are kept
 const STEP = 200; // rows shown initially, and added by each click
+const CRASH_WINDOW = 60; // seconds: a task that fails this soon after its start gets one row for both
 const RETRY_DELAY = 1000; // milliseconds until a lost connection is retried
 const KINDS = { service: "Services", task: "Tasks", node: "Nodes", network: "Networks", volume: "Volumes", secret: "Secrets", config: "Configs", user: "Users", variables: "Variables", git: "Repositories", channel: "Notification channels" };
 const RENAMED = new Map([["trouble", "problems"], ["people", "users"]]);
@@ -88,6 +89,7 @@ customElements.define(
       const [problemsOnly, byUsers] = [query.has("problems"), query.has("users")];
       const named = of && (cluster.named("service", of) ?? cluster.named("node", of))?.id;
       const found = [];
+      const rowOfTask = new Map(); // the oldest row so far
       let more = false;
       for (let i = this.#events.length - 1; i >= 0; i--) {
         const event = this.#events[i];
@@ -96,11 +98,13 @@ customElements.define(
         if (byUsers && !event.by) continue;
         if (of && ![event.id, event.name, ...event.about].some((each) => each && (each === of || each === named))) continue;
         if (find && !`${event.name} ${event.said} ${event.by}`.toLowerCase().includes(find)) continue;
-        if (found.length === this.#rows) {
-          more = true;
-          break;
+        const later = rowOfTask.get(event.id);
+        if (later && leadsTo(event, later.event)) later.steps.unshift(event);
+        else if (found.length === this.#rows) more = true;
+        else {
+          found.push({ event, steps: [] });
+          if (event.kind === "task") rowOfTask.set(event.id, found.at(-1));
         }
-        found.push(event);
       }
       return { found, more };
     }
@@ -109,10 +113,10 @@ customElements.define(
       const query = this.#query;
       const { found, more } = this.#filtered();
       const days = new Map();
-      for (const event of found) {
-        const day = DAY.format(event.time * 1000);
+      for (const entry of found) {
+        const day = DAY.format(entry.event.time * 1000);
         if (!days.has(day)) days.set(day, []);
-        days.get(day).push(event);
+        days.get(day).push(entry);
       }
       const choice = (name, text) =>
         h("button", { class: "button", "aria-pressed": String(query.has(name)), onclick: () => this.#setQuery({ [name]: query.has(name) ? "" : "1" }) }, text);
@@ -156,17 +160,28 @@ function trimmed(events) {
   return events.filter((event) => event.by || event.tone === "bad" || excess-- <= 0).slice(-MAX_EVENTS);
 }
 
+/** Returns whether a task's event is only a step towards a later one, and so belongs in that one's row. */
+function leadsTo(event, later) {
+  if (event.tone === "bad" || event.by) return false;
+  return event.tone === "idle" || (later.tone === "bad" && later.time - event.time < CRASH_WINDOW);
+}
+
 const keys = new WeakMap();
 let count = 0;
 
-function row(event) {
+function row({ event, steps }) {
   if (!keys.has(event)) keys.set(event, ++count);
-  return cached(keys.get(event), [event], () =>
+  return cached(keys.get(event), [event, steps.length], () =>
     h(
       "li",
       { class: event.tone },
       h("time", { datetime: new Date(event.time * 1000).toISOString() }, TIME.format(event.time * 1000)),
-      h("span", { class: "description" }, h("span", { class: "muted" }, `${event.kind} `), link(event), ` ${event.said}`, event.by && h("span", { class: "by" }, ` by ${event.by}`), event.log && [" ", h("a", { href: `/logs?task=${event.id}` }, "Show log")]),
+      h(
+        "div",
+        { class: "description" },
+        h("span", {}, h("span", { class: "muted" }, `${event.kind} `), link(event), ` ${event.said}`, event.by && h("span", { class: "by" }, ` by ${event.by}`), event.log && [" ", h("a", { href: `/logs?task=${event.id}` }, "Show log")]),
+        steps.length > 0 && h("details", { class: "muted" }, h("summary", {}, plural(steps.length, "earlier step")), steps.map((step) => h("p", {}, `${TIME.format(step.time * 1000)} ${step.said}`))),
+      ),
     ),
   );
 }

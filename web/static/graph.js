@@ -23,12 +23,13 @@ export function graph(services) {
   const height = rows * HEIGHT + (rows - 1) * ROW_GAP;
   const x = (service) => positions.get(service).column * (WIDTH + COLUMN_GAP);
   const y = (service) => positions.get(service).row * (HEIGHT + ROW_GAP);
+  const needs = (service) => edges.filter((edge) => edge.to === service).map((edge) => shortName(edge.from));
   return h(
     "div",
     { class: "scroll", tabindex: "0", role: "group", "aria-label": "Dependencies" },
     h(
       "div",
-      { class: "graph", style: { width: `${width}px`, height: `${height}px` } },
+      { class: "graph", style: { "--width": `${width}px`, "--height": `${height}px` } },
       h(
         "svg",
         { viewBox: `0 0 ${width} ${height}`, "aria-hidden": "true" },
@@ -38,7 +39,7 @@ export function graph(services) {
           return h("path", { key: `${from.id} ${to.id}`, class: how, d: `M${x1} ${y1}C${x1 + bend} ${y1} ${x2 - bend} ${y2} ${x2 - 7} ${y2}M${x2 - 7} ${y2 - 4}l6 4l-6 4` });
         }),
       ),
-      services.map((service) =>
+      [...positions.keys()].map((service) =>
         h(
           "a",
           {
@@ -50,6 +51,7 @@ export function graph(services) {
           },
           h("strong", { class: "cut" }, shortName(service)),
           badge(conditionOfService(service)),
+          needs(service).length > 0 && h("span", { class: "needs muted small break" }, `Depends on ${needs(service).join(", ")}`),
         ),
       ),
     ),

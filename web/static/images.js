@@ -2,7 +2,7 @@
 
 import { act, fetchJson, socket } from "./api.js";
 import { buildCard, pollBuilds } from "./builds.js";
-import { byName, cluster, nameOf } from "./cluster.js";
+import { byName, cluster, hostOf, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
 import { confirm, form, notify, notifyError } from "./notices.js";
@@ -13,6 +13,12 @@ import { View } from "./view.js";
 
 const shortId = (image) => image.id.replace("sha256:", "").slice(0, 12);
 const label = (image) => image.tags[0] ?? image.digests[0]?.split("@")[0] ?? "Untagged";
+
+function usersOf({ containers, other_nodes: nodes }) {
+  const elsewhere = nodes.length > 2 ? plural(nodes.length, "other node") : nodes.map(hostOf).sort(byName).join(" and ");
+  if (containers > 0) return `${plural(containers, "container")}${elsewhere && `, and tasks on ${elsewhere}`}`;
+  return elsewhere ? `Tasks on ${elsewhere}` : "Unused";
+}
 
 customElements.define(
   "view-images",
@@ -98,7 +104,7 @@ customElements.define(
         h("td", { "data-label": "ID", class: "mono" }, shortId(image)),
         h("td", { "data-label": "Created", class: "muted nowrap" }, image.created > 0 && h("span", {}, since(image.created), " ago")),
         h("td", { "data-label": "Size", class: "nowrap" }, size(image.size)),
-        h("td", { "data-label": "Used by", class: "muted" }, image.containers > 0 ? plural(image.containers, "container") : "Unused"),
+        h("td", { "data-label": "Used by", class: "muted" }, usersOf(image)),
         h("td", { class: "end" }, may("operator") && h("span", { class: "tools" }, h("button", { class: "round", title: "Remove", "aria-label": `Remove ${image.tags[0] ?? shortId(image)}`, onclick: () => this.#remove(node, image) }, icon("remove")))),
       );
     }

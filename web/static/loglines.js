@@ -6,6 +6,9 @@ import { LEVELS, pieces, readable } from "./logtext.js";
 import { matcher } from "./logstream.js";
 
 const ROW = 20; // pixels, as in logs.css
+const WRAPS = matchMedia("(max-width: 820px)"); // as in logs.css
+const CHARACTER = 7.5; // pixels, to estimate the height of a wrapped line before it is drawn
+const PREFIX = 24; // characters before a line's text, for the same estimate
 const OVERSCAN = 15; // extra rows drawn above and below the visible ones
 const REDRAW_INTERVAL = 80; // the minimum milliseconds between redraws for new lines
 
@@ -16,6 +19,8 @@ export class LogLines extends HTMLElement {
   #space = document.createElement("div");
   #frame = 0;
   #drawn = 0; // the number of lines that the current height was computed for
+  #heights = new WeakMap(); // of the wrapped lines that have been drawn
+  #offsets = null; // while lines wrap: the position of each line, and then the total height
   #following = true;
   #top = null; // {line, offset}: the line at the top edge, which stays in place when lines are added or dropped
   #chosen = null;
@@ -90,39 +95,66 @@ export class LogLines extends HTMLElement {
     return this.#following;
   }
 
+  /** Returns the position of a line's top edge, in pixels. */
+  #offsetOf(at) {
+    return this.#offsets ? this.#offsets[Math.min(at, this.#drawn)] : at * ROW;
+  }
+
+  /** Returns the index of the line at a position. */
+  #lineAt(offset) {
+    if (!this.#offsets) return Math.floor(offset / ROW);
+    return Math.max(0, this.#offsets.findLastIndex((each) => each <= offset));
+  }
+
+  #wrappedOffsets(lines) {
+    const columns = Math.max(1, this.clientWidth / CHARACTER);
+    const offsets = new Float64Array(lines.length + 1);
+    lines.forEach((line, i) => (offsets[i + 1] = offsets[i] + (this.#heights.get(line) ?? ROW * Math.ceil((PREFIX + line.plain.length) / columns))));
+    return offsets;
+  }
+
+  /** Records the heights of the drawn lines, and returns whether any differs from the one that was assumed. */
+  #measure(lines, first) {
+    const heights = [...this.#rows.children].map((row) => row.offsetHeight);
+    heights.forEach((height, i) => this.#heights.set(lines[first + i], height));
+    return heights.some((height, i) => height !== this.#offsetOf(first + i + 1) - this.#offsetOf(first + i));
+  }
+
   #scrolled() {
     const { shown } = this.#stream;
-    const following = this.scrollTop + this.clientHeight >= this.#drawn * ROW - ROW / 2;
+    const following = this.scrollTop + this.clientHeight >= this.#offsetOf(this.#drawn) - ROW / 2;
     if (following !== this.#following) {
       this.#following = following;
       this.#stream.reading = !following;
       if (following) this.#stream.taken(0);
       this.dispatchEvent(new Event("followed"));
     }
-    const at = Math.floor(this.scrollTop / ROW);
-    this.#top = following || !shown.length ? null : { line: shown[Math.min(at, shown.length - 1)], offset: this.scrollTop - at * ROW };
+    const at = this.#lineAt(this.scrollTop);
+    this.#top = following || !shown.length ? null : { line: shown[Math.min(at, shown.length - 1)], offset: this.scrollTop - this.#offsetOf(at) };
     this.#scheduleDraw();
   }
 
-  #draw() {
+  #draw(measured = false) {
     this.#frame = 0;
     if (!this.isConnected || !this.#stream) return;
     const { shown } = this.#stream;
     const height = this.clientHeight;
     this.#drawn = shown.length;
-    this.#space.style.height = `${shown.length * ROW}px`;
-    if (this.#following) this.scrollTop = shown.length * ROW;
+    this.#offsets = WRAPS.matches ? this.#wrappedOffsets(shown) : null;
+    this.#space.style.height = `${this.#offsetOf(shown.length)}px`;
+    if (this.#following) this.scrollTop = this.#offsetOf(shown.length);
     else if (this.#top) {
       const at = shown.indexOf(this.#top.line);
-      if (at >= 0 && Math.abs(this.scrollTop - at * ROW - this.#top.offset) >= 1) this.scrollTop = at * ROW + this.#top.offset;
+      if (at >= 0 && Math.abs(this.scrollTop - this.#offsetOf(at) - this.#top.offset) >= 1) this.scrollTop = this.#offsetOf(at) + this.#top.offset;
     }
-    const first = Math.max(0, Math.floor(this.scrollTop / ROW) - OVERSCAN);
-    const last = Math.min(shown.length, Math.ceil((this.scrollTop + height) / ROW) + OVERSCAN);
-    this.#rows.style.transform = `translateY(${first * ROW}px)`;
+    const first = Math.max(0, this.#lineAt(this.scrollTop) - OVERSCAN);
+    const last = Math.min(shown.length, this.#lineAt(this.scrollTop + height) + 1 + OVERSCAN);
+    this.#rows.style.transform = `translateY(${this.#offsetOf(first)}px)`;
     render(
       this.#rows,
       shown.slice(first, last).map((line, i) => this.#row(line, first + i)),
     );
+    if (this.#offsets && this.#measure(shown, first)) return measured ? this.#scheduleDraw() : this.#draw(true);
     if (this.#rows.querySelector("#chosen-line")) this.setAttribute("aria-activedescendant", "chosen-line");
     else this.removeAttribute("aria-activedescendant");
     if (this.scrollTop < height && this.#stream.more && !this.#stream.loading && this.#stream.state !== "broken") this.#stream.older();
@@ -174,12 +206,12 @@ export class LogLines extends HTMLElement {
     if (event.key === "Enter" && this.#chosen) this.#open(this.#chosen);
     if (!step || !shown.length) return;
     event.preventDefault();
-    const lastVisible = Math.min(shown.length - 1, Math.floor((this.scrollTop + this.clientHeight) / ROW) - 1);
+    const lastVisible = Math.min(shown.length - 1, this.#lineAt(this.scrollTop + this.clientHeight) - 1);
     const at = this.#chosen ? shown.indexOf(this.#chosen) + step : lastVisible;
     this.#chosen = shown[Math.max(0, Math.min(shown.length - 1, at))];
-    const top = shown.indexOf(this.#chosen) * ROW;
+    const [top, bottom] = [0, 1].map((edge) => this.#offsetOf(shown.indexOf(this.#chosen) + edge));
     if (top < this.scrollTop) this.scrollTop = top;
-    else if (top + ROW > this.scrollTop + this.clientHeight) this.scrollTop = top + ROW - this.clientHeight;
+    else if (bottom > this.scrollTop + this.clientHeight) this.scrollTop = bottom - this.clientHeight;
     this.#scheduleDraw();
   }
 

@@ -1,7 +1,7 @@
 // The web UI's frame: sign-in, header, menu, keyboard shortcuts and the banners.
 
 import { fetchJson } from "./api.js";
-import { cluster } from "./cluster.js";
+import { cluster, nameOf } from "./cluster.js";
 import { followDismissals } from "./dismissed.js";
 import { h, render } from "./dom.js";
 import { find } from "./find.js";
@@ -81,11 +81,11 @@ addEventListener("signedout", (event) => {
 function drawFrame() {
   render(document.getElementById("top"), [
     h("a", { class: "brand", href: "/", "aria-label": "pyswarm overview" }, h("span", { class: "mark", "aria-hidden": "true" }), h("span", {}, "pyswarm")),
-    h("span", { class: "identity cluster cut", title: `Cluster ${session.cluster.id}` }, clusterName()),
+    h("span", { class: "identity cluster cut", hidden: !clusterName(), title: `Cluster ${session.cluster.id}` }, clusterName()),
     h("span", { class: "grow" }),
     h("button", { class: "search", "aria-label": "Find", onclick: find, "aria-keyshortcuts": "/" }, icon("find"), h("span", {}, "Find"), h("kbd", { "aria-hidden": "true" }, "/")),
     h("button", { class: "round", onclick: toggleTheme, "aria-label": isDark() ? "Light theme" : "Dark theme", title: isDark() ? "Light theme" : "Dark theme" }, icon(isDark() ? "sun" : "moon")),
-    h("span", { class: "identity cut", title: `Signed in as ${session.user.name} (${session.user.role})` }, session.user.name),
+    h("span", { class: "identity user cut", title: `Signed in as ${session.user.name} (${session.user.role})` }, session.user.name),
     session.auth === "password" &&
       h("button", { class: "round", onclick: changePassword, "aria-label": "Change your password", title: "Change your password" }, icon("secrets")),
     session.auth === "password" &&
@@ -109,10 +109,10 @@ function drawFrame() {
   ]);
 }
 
-/** Most clusters keep the name "default", so the start of the id tells those apart. */
+/** Most clusters keep the name "default", so the name of the manager that serves the page tells those apart. */
 function clusterName() {
-  const { name, id } = session.cluster;
-  return name && name !== "default" ? name : `cluster ${id.slice(0, 8)}`;
+  const { name } = session.cluster;
+  return name && name !== "default" ? name : nameOf(cluster.get("node", session.node));
 }
 
 function showMore(shown) {
@@ -157,6 +157,8 @@ addEventListener("route", (event) => {
 });
 
 matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => session.user && drawFrame());
+
+cluster.addEventListener("change", (event) => event.detail.kinds.has("node") && session.user && drawFrame());
 
 function drawRehearsalBanner() {
   const text = session.user && session.cluster.rehearsal;

@@ -1,6 +1,7 @@
 // The Nodes view, and the dialog for adding a node.
 
 import { act, fetchJson } from "./api.js";
+import { showCores } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { follow, usageOfNode } from "./usage.js";
@@ -121,7 +122,7 @@ customElements.define(
                 node.id,
                 used,
                 [
-                  { name: "cpu", label: "CPU cores", limit: cpus / 1e9, show: (value) => `${+value.toFixed(1)}` },
+                  { name: "cpu", label: "CPU cores", limit: cpus / 1e9, show: showCores },
                   { name: "memory", label: "Memory", limit: memory, show: size },
                   ...(!used || used.disk_size > 0 ? [{ name: "disk", label: "Disk", limit: used?.disk_size, show: size }] : []),
                 ],

@@ -1,6 +1,7 @@
 // The view of one service: its status, configuration and actions.
 
 import { promote, remove, restart, rollBack, scale, start, stop, updateImage } from "./actions.js";
+import { showCores } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { domainLink } from "./domain-status.js";
@@ -148,7 +149,7 @@ customElements.define(
           service.id,
           used,
           [
-            { name: "cpu", label: "CPU cores", limit: ((limits.nano_cpus ?? 0) / 1e9) * count, show: (value) => `${+value.toFixed(2)}` },
+            { name: "cpu", label: "CPU cores", limit: ((limits.nano_cpus ?? 0) / 1e9) * count, show: showCores },
             { name: "memory", label: "Memory", limit: (limits.memory ?? 0) * count, show: size },
           ],
           count ? "Waiting for the first report …" : "No tasks are running.",

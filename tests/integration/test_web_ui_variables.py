@@ -1,0 +1,55 @@
+"""In a browser: a pasted file that needs variables, and a changed variable that makes its task crash."""
+
+from __future__ import annotations
+
+from playwright.sync_api import expect
+
+from tests.e2e.browser import check, open_web_ui, visit
+from tests.integration.test_web_ui_releases import check_on_phone, press
+from tests.unit.stack_releases import project, specs, swarm
+
+__all__ = ["project", "swarm"]
+
+FILE = """services:
+  web:
+    image: app
+    command: ["${MODE:?what to run}"]
+    environment: {MOTD: "${MOTD:?}", TAG: $TAG}
+    deploy:
+      update_config: {monitor: 1ms}
+      restart_policy: {condition: none}
+"""
+
+
+def test_variables_are_entered_and_a_crash_takes_one_row(swarm, project, tmp_path):
+    with open_web_ui({"PYSWARM_RUN_DIR": str(swarm.run_dir)}, tmp_path) as page:
+        visit(page, "/deploy")
+        page.get_by_label("compose.yml").fill(FILE)
+        fields = page.get_by_role("region", name="Variables")
+        expect(fields.get_by_role("textbox")).to_have_count(3)
+        check_on_phone(page, "variables")
+        fields.get_by_label("MODE").fill("serve")
+        fields.get_by_label("MOTD").fill("$5 'a' #\nb")
+        page.get_by_label("Stack", exact=True).fill("shop")
+        press(page, "Preview changes")
+        expect(page.locator(".plan")).to_contain_text("Variables to store: MODE, MOTD")
+        check(page, "variables")
+        press(page, "Deploy shop")
+        expect(page.get_by_role("heading", name="shop is running")).to_be_visible()
+        assert "MOTD=$5 'a' #\nb" in specs(swarm)["shop_web"].task.container.env
+
+        visit(page, "/stacks/shop")
+        press(page, "Change MODE")
+        page.get_by_role("dialog").get_by_label("Value").fill("CRASH")
+        check_on_phone(page, "save-and-deploy")
+        press(page, "Save and deploy")
+        expect(page.get_by_role("region", name="Revisions")).to_contain_text("Revision 2")
+        assert specs(swarm)["shop_web"].task.container.args == ("CRASH",)
+
+        visit(page, "/events?kind=task")
+        crash = page.locator("view-events li.bad")
+        expect(crash).to_contain_text("non-zero exit (3)")
+        expect(crash.get_by_text("was assigned")).to_be_hidden()
+        crash.get_by_text("earlier step").click()
+        expect(crash.get_by_text("was assigned")).to_be_visible()
+        check(page, "events")
