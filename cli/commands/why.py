@@ -15,16 +15,14 @@ from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.output.wrap import paragraph
 from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import NoSuchObject, NotFound, PyswarmError
-from pyswarm.objects import GitSource, Node, Service, StackRevision, Task, TaskState, Volume
-from pyswarm.remote.peer_paths import fetch_paths
+from pyswarm.errors import NoSuchObject, NotFound
+from pyswarm.objects import Node, Service, Task, TaskState, Volume
+from pyswarm.remote.status import fetch_cluster
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import diagnosis
 from pyswarm.status.diagnosis import Answer, Cluster
-from pyswarm.status.domains import has_domains
 from pyswarm.status.encryption import plain_text_warnings
 from pyswarm.status.failures import describe, past_failure, past_failures
-from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import with_settings
 
 if TYPE_CHECKING:
@@ -47,7 +45,8 @@ def why(names: tuple[str, ...]) -> int:
     app = current_app()
 
     async def diagnose_all(client: Client) -> list[Answer]:
-        cluster = await _fetch_cluster(client, app.now())
+        info = await client.info()
+        cluster = await fetch_cluster(client, info, app.now())
         answers = [each for name in names for each in await _diagnose(client, name, cluster)]
         answers = answers if names else diagnosis.everything(cluster)
         for answer in answers:
@@ -55,36 +54,12 @@ def why(names: tuple[str, ...]) -> int:
         for name in names:
             await _show_failures(client, name, cluster)
         if not names:
-            for warning in plain_text_warnings((await client.info()).cluster, cluster.known.nodes.values()):
+            for warning in plain_text_warnings(info.cluster, cluster.known.nodes.values()):
                 click.echo(paragraph(f"Warning: {warning}", rest="  "))
         await warn_if_rehearsal(client)
         return answers
 
     return int(not all(answer.well for answer in app.run(diagnose_all)))
-
-
-async def _fetch_cluster(client: Client, now: float) -> Cluster:
-    known = Known(
-        nodes={node.id: node for node in await client.nodes()},
-        services={service.id: service for service in await client.services()},
-    )
-    info = await client.info()
-    domains = await client.domains() if has_domains(info.cluster, known.services.values()) else ()
-    repositories: Sequence[GitSource] = ()
-    revisions: Sequence[StackRevision] = ()
-    with suppress(PyswarmError):  # optional details, and the managers may lack Feature.REVISIONS
-        revisions = await client.revisions()
-        repositories = await client.git_sources()
-    return Cluster(
-        known=known,
-        tasks=await client.tasks(),
-        now=now,
-        volumes=[with_settings(volume, info.cluster) for volume in await client.volumes()],
-        domains=domains,
-        repositories=repositories,
-        revisions=revisions,
-        paths=await fetch_paths(client, list(known.nodes.values())),
-    )
 
 
 async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Answer]:

@@ -51,6 +51,18 @@ class Endpoint:
         """The SSH address in use, if any."""
         return self._tunnel.addresses[0] if self._tunnel is not None else None
 
+    def server_host(self) -> str:
+        """Return the host name or IP address at which this machine reaches the server, with an SSH alias resolved.
+        Returns "" for a Unix socket, a jump host, or a list of which any address may have answered."""
+        if self.login is not None:
+            from pyswarm.contexts.ssh.connection import direct_destination
+
+            destination = direct_destination(self.login)
+            return destination[0] if destination else ""
+        if self._over_ssh or self._host.startswith("unix://") or "," in self._host:
+            return ""
+        return hostport.host_of(self._host.removeprefix("tcp://"))
+
     @contextlib.asynccontextmanager
     async def connection(
         self, warn: Callable[[str], None], *, synchronous: bool = False

@@ -10,7 +10,7 @@ from pyswarm.objects import Node
 from pyswarm.specs import PortConfig, ServiceSpec
 from pyswarm.validation.constraints import node_matches
 
-_DATABASES = {
+DATABASES = {
     1433: "SQL Server",
     1521: "Oracle Database",
     2379: "etcd",
@@ -35,7 +35,7 @@ def database_warnings(services: Iterable[ServiceSpec], nodes: Collection[Node]) 
     """Yield a warning for each well-known database port that a service publishes on a public address."""
     for spec in services:
         for port in spec.endpoint.ports:
-            database = _DATABASES.get(port.target_port) or _DATABASES.get(port.published_port)
+            database = DATABASES.get(port.target_port) or DATABASES.get(port.published_port)
             if database and (address := min(_public_addresses(spec, port, nodes), default="")):
                 published = f"port {port.published_port}" if port.published_port else "a port"
                 yield (

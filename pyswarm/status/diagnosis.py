@@ -369,7 +369,7 @@ def stack(name: str, cluster: Cluster) -> list[Answer]:
     answers += [repository(each) for each in cluster.repositories if each.id == name]
     if all(service.pending_delete for service in services):
         answers += [_never_started(r) for r in cluster.revisions if r.stack == name and r.state == "failed"]
-    answers.sort(key=lambda answer: (_waits_for_others(answer), answer.about))
+    answers.sort(key=lambda answer: (waits_for_others(answer), answer.about))
     return _noteworthy(answers, Answer(about=name, well=True, said=("All services are healthy.",)))
 
 
@@ -395,7 +395,7 @@ def repository(found: GitSource) -> Answer:
     return Answer(about=name, well=False, said=(_sentence(text),), todo=(todo,))
 
 
-def _waits_for_others(answer: Answer) -> bool:
+def waits_for_others(answer: Answer) -> bool:
     return any(each.find(Code.WAITING_FOR_DEPENDENCIES) for each in answer.health.reasons)
 
 

@@ -1,0 +1,387 @@
+"""Summarizes stacks and services for `pyswarm status`, the end of a deploy and the web UI. Does no I/O.
+
+`pyswarm.status.health` and `diagnosis` judge each object. A summary reduces their verdicts to a short state, and to one
+cause and one remedy for each problem. `pyswarm.remote.status` fetches the input."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from pyswarm.docker import human
+from pyswarm.objects import Reason, Service, StackRevision, Task, TaskState, Volume, alive
+from pyswarm.specs import STACK_LABEL
+from pyswarm.status import addresses, diagnosis, health, revisions
+from pyswarm.status.addresses import Address, Entrance
+from pyswarm.status.codes import Code
+from pyswarm.status.convergence.progress import Progress
+from pyswarm.status.diagnosis import Answer, Cluster
+from pyswarm.status.failed_releases import advice_for
+from pyswarm.status.health import Level
+from pyswarm.status.pending_reasons import end_reason
+from pyswarm.status.replica_counts import count_tasks
+from pyswarm.status.restarts import STABLE
+from pyswarm.status.tasks import WENT_WRONG, is_job, lost, running, running_since, updating, wanted
+from pyswarm.status.volume_state import copied_at
+from pyswarm.status.wording import advice
+from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
+
+_SEVERITY: Sequence[Level] = ("healthy", "converging", "warning", "unhealthy")
+_WRAPPERS = (
+    Code.SERVICE_FAILED,
+    Code.NOT_CONVERGED,
+    Code.UPDATE_PAUSED,
+    Code.UPDATE_ROLLED_BACK,
+    Code.ROLLBACK_PAUSED,
+    Code.TASK_FAILED,
+    Code.TASK_STUCK,
+    Code.NO_PROGRESS,
+    Code.NO_CAPACITY,
+    Code.NOT_RESTARTED,
+    Code.RESTART_DELAY,
+    Code.PREVIOUS_TASK_FAILED,
+    Code.PREFLIGHT_FAILED,
+    Code.LAST_RUN_FAILED,
+)
+"""The reasons that only say how the cluster reacted to their cause."""
+_NO_ENTRANCE = Entrance()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Problem:
+    about: str
+    """The full name of the service, volume, domain, node or stack."""
+    level: Level
+    """`warning` or `unhealthy`."""
+    cause: str
+    remedy: str = ""
+    log_of: str = ""
+    """The id of the task whose last log lines have the details; "" for none."""
+    indirect: bool = False
+    """Whether the service only waits for another service."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServiceSummary:
+    id: str
+    name: str
+    short_name: str
+    """The name within its stack."""
+    level: Level
+    """`warning` if an update has failed, but all replicas still run an earlier version."""
+    state: str
+    """One or two words, such as `healthy`, `down`, `update failed` or `scheduled`."""
+    running: int
+    """The replicas that run, in any version. It is never above `desired`."""
+    desired: int
+    """0 for a job, whose tasks are not meant to keep running."""
+    image: str
+    nodes: tuple[str, ...]
+    """The host names of the nodes that run its tasks."""
+    addresses: tuple[Address, ...]
+    problem: Problem | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VolumeSummary:
+    name: str
+    level: Level
+    node: str
+    """The host name of the node that has the data; "" if no single node has it."""
+    backed_up_at: float
+    copied_at: float
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RevisionSummary:
+    number: int
+    state: str
+    """See `RevisionState`."""
+    at: float
+    """When the deploy began."""
+    description: str
+    author: str
+    commit: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StackSummary:
+    name: str
+    level: Level
+    state: str
+    """A few words without counts, such as `healthy`, `deploying`, `down`, `degraded` or `update failed`."""
+    running: int
+    desired: int
+    is_compose_project: bool
+    revision: RevisionSummary | None
+    """The newest revision, which may have failed. None for a Compose project."""
+    addresses: tuple[Address, ...]
+    """Domains first, then other links."""
+    problems: tuple[Problem, ...]
+    """The worst first."""
+    services: tuple[ServiceSummary, ...]
+    volumes: tuple[VolumeSummary, ...]
+
+
+def worst(levels: Iterable[Level]) -> Level:
+    return _SEVERITY[max(map(_SEVERITY.index, levels), default=0)]
+
+
+def names(cluster: Cluster) -> list[str]:
+    """Return the names of all stacks, including those whose first deploy has not created a service."""
+    stacks = {service.spec.labels.get(STACK_LABEL, "") for service in cluster.known.services.values()}
+    stacks |= {revision.stack for revision in cluster.revisions if not revision.applied_at}
+    stacks |= {source.id for source in cluster.repositories if not diagnosis.repository(source).well}
+    return sorted(stacks - {""}, key=human.natural)
+
+
+def summarize(name: str, cluster: Cluster, entrance: Entrance = _NO_ENTRANCE) -> StackSummary:
+    """Summarize a stack. Of the cluster's tasks, volumes, domains and revisions, only the stack's own are needed."""
+    members = [
+        service
+        for service in sorted(cluster.known.services.values(), key=lambda each: human.natural(each.spec.name))
+        if service.spec.labels.get(STACK_LABEL) == name and workload_of(service.spec) is not ONE_OFF
+    ]
+    services = [summarize_service(service, cluster, entrance) for service in members]
+    own_revisions = (revision for revision in cluster.revisions if revision.stack == name)
+    revision = max(own_revisions, key=lambda revision: revision.number, default=None)
+    volumes = _volumes(name, members, cluster)
+    problems = [service.problem for service in services if service.problem]
+    release_problem = None if problems or revision is None else _release_problem(revision)
+    problems += filter(None, (release_problem, *_other_problems(name, volumes, cluster)))
+    deploying = revision is not None and revisions.in_progress(revision)
+    level = worst(
+        [*(each.level for each in (*services, *problems)), "converging" if deploying else "healthy"]
+    )
+    all_addresses = dict.fromkeys(address for service in services for address in service.addresses)
+    return StackSummary(
+        name=name,
+        level=level,
+        state=_stack_state(services, level, deploying, release_problem is not None),
+        running=sum(service.running for service in services),
+        desired=sum(service.desired for service in services),
+        is_compose_project=any(is_project_service(service.spec) for service in members),
+        revision=_revision_summary(revision) if revision else None,
+        addresses=tuple(sorted(all_addresses, key=lambda each: (each.kind != "domain", not each.link))),
+        problems=tuple(
+            sorted(problems, key=lambda problem: (problem.level != "unhealthy", problem.indirect))
+        ),
+        services=tuple(services),
+        volumes=tuple(_volume_summary(volume, cluster) for volume in volumes),
+    )
+
+
+def _stack_state(
+    services: Sequence[ServiceSummary], level: Level, deploying: bool, deploy_failed: bool
+) -> str:
+    states = {service.state for service in services}
+    if states == {"removing"}:
+        return "removing"
+    if failing := [service for service in services if service.level == "unhealthy"]:
+        if not any(service.desired for service in failing):
+            return "job failed"
+        return "degraded" if any(service.running for service in services) else "down"
+    if deploying:
+        return "deploying"
+    for state in ("update failed", "rolled back", "restarting"):
+        if state in states:
+            return state
+    if deploy_failed:
+        return "deploy failed"
+    if level == "converging":
+        return next((state for state in ("updating", "starting", "running") if state in states), "updating")
+    if level != "healthy":
+        return "needs attention"
+    idle = ("scheduled", "stopped", "scaled to 0", "completed")
+    return next(state for state in idle if state in states) if states and states <= {*idle} else "healthy"
+
+
+# ---------------------------------------------------------------------------------------------- services
+
+
+def summarize_service(
+    service: Service, cluster: Cluster, entrance: Entrance = _NO_ENTRANCE
+) -> ServiceSummary:
+    spec, nodes = service.spec, cluster.known.nodes
+    tasks = [task for task in cluster.tasks if task.service_id == service.id]
+    progress = health.progress_of(service, tasks, cluster.now, cluster.known)
+    answer = diagnosis.with_cut_off_tasks(diagnosis.judged(service, tasks, progress, cluster), tasks, cluster)
+    serving = [task for task in tasks if running(task) and wanted(task) and not lost(nodes.get(task.node_id))]
+    idle = is_job(service) or spec.stopped or service.pending_delete
+    desired = 0 if idle else max(0, progress.desired - count_tasks(service, tasks).completed)
+    up = min(desired, len({task.slot or task.node_id for task in serving}))
+    level, state = _service_state(service, progress, answer, up, desired)
+    problem = _service_problem(answer, level, tasks) if level in ("warning", "unhealthy") else None
+    if problem is None and desired and (problem := _crash_loop(spec.name, tasks, cluster.now)):
+        level, state = problem.level, "restarting"
+    return ServiceSummary(
+        id=service.id,
+        name=spec.name,
+        short_name=spec.name.removeprefix(f"{spec.labels.get(STACK_LABEL, '')}_"),
+        level=level,
+        state=state,
+        running=up,
+        desired=desired,
+        image=human.image(spec.task.container.image),
+        nodes=tuple(sorted({cluster.host(task.node_id) for task in serving}, key=human.natural)),
+        addresses=() if service.pending_delete else addresses.of_service(service, tasks, nodes, entrance),
+        problem=problem,
+    )
+
+
+def _service_state(
+    service: Service, progress: Progress, answer: Answer, up: int, desired: int
+) -> tuple[Level, str]:
+    level, notice = answer.health.level, answer.health.notice
+    if service.pending_delete:
+        return "converging", "removing"
+    if level == "unhealthy":
+        if not desired:
+            return level, "failed"
+        if up < desired:
+            return level, "degraded" if up else "down"
+        return ("warning", "update failed") if progress.outdated else (level, "unhealthy")
+    if level == "converging":
+        if not desired:
+            return level, "running" if is_job(service) else "stopping"
+        return level, "updating" if updating(service) or progress.outdated else "starting"
+    if not answer.well:
+        return "unhealthy", "cut off"
+    if notice is not None:
+        if notice.code == Code.UPDATE_ROLLED_BACK:
+            return "warning", "rolled back"
+        if notice.code != Code.RUNS_SKIPPED:
+            return "warning", "check data"
+    if service.spec.stopped:
+        return level, "stopped"
+    if service.spec.cron is not None:
+        return level, "running" if progress.running else "scheduled"
+    if desired:
+        return level, "healthy"
+    return level, "completed" if progress.desired else "scaled to 0"
+
+
+def _service_problem(answer: Answer, level: Level, tasks: Sequence[Task]) -> Problem:
+    state, remedy = answer.health, next(iter(answer.todo), "")
+    if not state.healthy:
+        cause = _service_cause(state.reasons, tasks) or answer.said[0]
+    elif not answer.well or state.notice is None:
+        cause = answer.said[0]
+    elif state.notice.code == Code.UPDATE_ROLLED_BACK:
+        cause = f"its update was rolled back: {cause_text(state.notice)}"
+        remedy = f"Fix the cause and deploy again. `pyswarm why {answer.about}` lists the failed tasks."
+    else:
+        cause = str(state.notice)
+    return Problem(
+        about=answer.about,
+        level=level,
+        cause=cause,
+        remedy=remedy,
+        log_of=answer.log_of,
+        indirect=diagnosis.waits_for_others(answer),
+    )
+
+
+def _crash_loop(name: str, tasks: Sequence[Task], now: float) -> Problem | None:
+    """Return a problem if a task follows several crashes, and has not yet run for long enough to end the loop."""
+    for task in filter(wanted, tasks):
+        if task.backoff < 2 or not alive(task.status.state):
+            continue
+        if running(task) and (task.status.health == "healthy" or now - running_since(task) >= STABLE):
+            continue
+        if last := _last_failed(tasks):
+            return Problem(
+                about=name,
+                level="warning",
+                cause=f"restarted after {task.backoff} failures in a row: {cause_text(end_reason(last))}",
+                remedy=advice(end_reason(last), name=name),
+                log_of=last.id if last.status.container_id else "",
+            )
+    return None
+
+
+def _last_failed(tasks: Sequence[Task]) -> Task | None:
+    failed = (t for t in tasks if t.status.state in WENT_WRONG and t.desired_state < TaskState.REMOVE)
+    return max(failed, key=lambda task: task.status.timestamp, default=None)
+
+
+def _service_cause(reasons: Sequence[Reason], tasks: Sequence[Task]) -> str:
+    """Return the first reason that is more than a step of starting, or else why the latest failed task ended."""
+    steps = (*_WRAPPERS, Code.IN_PROGRESS, Code.STOPPING, Code.WAITING_FOR_PREVIOUS_TASK, Code.PREFLIGHT)
+    causes = [reason for reason in reasons if _root(reason).code not in steps]
+    if not causes and (last := _last_failed(tasks)):
+        causes = [end_reason(last)]
+    return next(map(cause_text, (*causes, *reasons)), "")
+
+
+def _root(reason: Reason) -> Reason:
+    while reason.code in _WRAPPERS and reason.causes:
+        reason = reason.causes[0]
+    return reason
+
+
+def cause_text(reason: Reason) -> str:
+    """Return the cause behind a reason, without task ids and without the cluster's reaction to it."""
+    root = _root(reason)
+    if root.code == Code.EXITED:
+        return f"exited with code {root.argument('exit_code')}"
+    return str(root).removeprefix("task: ")
+
+
+# ---------------------------------------------------------------------------------------------- other objects
+
+
+def problem_of(answer: Answer) -> Problem:
+    """Return the problem of a node, volume, domain or repository whose diagnosis is not well."""
+    level: Level = "warning" if answer.health.level == "warning" else "unhealthy"
+    return Problem(about=answer.about, level=level, cause=answer.said[0], remedy=next(iter(answer.todo), ""))
+
+
+def _other_problems(stack: str, volumes: Sequence[Volume], cluster: Cluster) -> Iterator[Problem]:
+    """These are warnings: whether a stack is down depends only on its services."""
+    answers = [diagnosis.volume(volume, cluster) for volume in volumes]
+    answers += [diagnosis.domain(domain, cluster) for domain in cluster.domains if domain.stack == stack]
+    answers += [diagnosis.repository(source) for source in cluster.repositories if source.id == stack]
+    return (replace(problem_of(answer), level="warning") for answer in answers if not answer.well)
+
+
+def _release_problem(revision: StackRevision) -> Problem | None:
+    """Return a problem if the stack does not run what was last deployed, although its services are healthy."""
+    if revision.automatic:
+        cause = f"the last deploy did not finish, and the stack returned to revision {revision.restores}"
+        remedy = f"`pyswarm stack history {revision.stack}` shows why."
+    elif revision.state == "failed" and not revision.applied_at:
+        cause, remedy = f"revision {revision.number} failed: {revision.reason}", advice_for(revision)
+    else:
+        return None
+    return Problem(about=revision.stack, level="warning", cause=cause, remedy=remedy)
+
+
+def _revision_summary(revision: StackRevision) -> RevisionSummary:
+    return RevisionSummary(
+        number=revision.number,
+        state=revision.state,
+        at=revision.started_at,
+        description=revisions.description(revision),
+        author=revisions.author_of(revision),
+        commit=revisions.short_commit(revision),
+    )
+
+
+def _volumes(stack: str, services: Sequence[Service], cluster: Cluster) -> list[Volume]:
+    """Return the volumes that the stack owns or mounts."""
+    mounted = {mount.source for service in services for mount in service.spec.task.container.mounts}
+    volumes = (
+        v for v in cluster.volumes if v.spec.labels.get(STACK_LABEL) == stack or v.spec.name in mounted
+    )
+    return sorted(volumes, key=lambda volume: human.natural(volume.spec.name))
+
+
+def _volume_summary(volume: Volume, cluster: Cluster) -> VolumeSummary:
+    return VolumeSummary(
+        name=volume.spec.name,
+        level=health.of_volume(volume, cluster.now).level,
+        node=cluster.host(volume.node_id) if volume.node_id else "",
+        backed_up_at=volume.backups.at,
+        copied_at=copied_at(volume),
+    )

@@ -1,0 +1,95 @@
+"""The summary of a stack: its state, its addresses and its problems."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from pyswarm.objects import NodeState, NodeStatus, TaskState, UpdateStatus, Volume, VolumeBackups
+from pyswarm.specs import STACK_LABEL, BackupSpec, EndpointSpec, PortConfig, ServiceMode, VolumeSpec
+from pyswarm.status.addresses import Entrance
+from pyswarm.status.diagnosis import Cluster
+from pyswarm.status.stacks import summarize
+from pyswarm.status.up_to_date import Known
+from tests.unit.pyswarm.status.test_cli_convergence import FAILED, NODES, RUNNING, service, task
+
+LABELS = {STACK_LABEL: "shop"}
+NODE = replace(NODES["n1"], status=NodeStatus(state=NodeState.READY, addr="10.0.0.1"))
+UP = task(1, RUNNING, node="n1", running_since=100.0)
+CRASHED = task(1, FAILED, TaskState.SHUTDOWN, age=9, node="n1", err="task: non-zero exit (3)", exit_code=3)
+
+
+def member(name="web", id="s", **spec):
+    base = service(ServiceMode(replicas=1))
+    return replace(base, id=id, spec=replace(base.spec, name=f"shop_{name}", labels=LABELS, **spec))
+
+
+def summary(tasks, *services, now=110.0, host="", **more):
+    known = Known({"n1": NODE}, {each.id: each for each in services or [member()]})
+    return summarize("shop", Cluster(known=known, tasks=tasks, now=now, **more), Entrance(host, "n1"))
+
+
+@pytest.mark.parametrize(
+    ("tasks", "now", "expected"),
+    [
+        ([UP], 110, ("healthy", "healthy", 1)),
+        ([task(1, TaskState.PREPARING, node="n1")], 110, ("converging", "starting", 0)),
+        ([task(1, TaskState.READY, not_before=120.0, backoff=1), CRASHED], 110, ("unhealthy", "down", 0)),
+        ([replace(UP, backoff=1), CRASHED], 110, ("healthy", "healthy", 1)),
+        ([replace(UP, backoff=3), CRASHED], 110, ("warning", "restarting", 1)),
+        ([replace(UP, backoff=3), CRASHED], 200, ("healthy", "healthy", 1)),
+    ],
+)
+def test_state(tasks, now, expected):
+    stack = summary(tasks, now=now)
+    assert (stack.level, stack.state, stack.running) == expected
+    causes = [problem.cause.endswith("exited with code 3") for problem in stack.problems]
+    assert causes == [True] * (stack.level in ("warning", "unhealthy"))
+
+
+def test_a_failed_update_is_no_outage_while_old_tasks_serve():
+    web = member()
+    template = replace(web.spec.task, container=replace(web.spec.task.container, image="b"))
+    web = replace(member(task=template), spec_version=2, update_status=UpdateStatus(state="paused"))
+    stack = summary([UP, replace(CRASHED, spec=template, spec_version=2)], web)
+    assert (stack.level, stack.state, stack.running, stack.desired) == ("warning", "update failed", 1, 1)
+
+
+def test_a_failing_backup_needs_attention_but_is_no_outage():
+    spec = VolumeSpec(name="shop_data", labels=LABELS, backup=BackupSpec(to="s3:b", secret="k"))
+    volume = Volume(id="v", spec=spec, node_id="n1", backups=VolumeBackups(trouble="access denied"))
+    stack = summary([UP], volumes=[volume])
+    assert (stack.level, stack.state) == ("warning", "needs attention")
+    assert "access denied" in stack.problems[0].cause
+
+
+def test_a_service_that_waits_comes_after_the_cause():
+    waiting = replace(task(1, TaskState.READY, waiting_for="waiting for web (healthy)"), service_id="a")
+    retry = task(1, TaskState.READY, not_before=120.0, backoff=1)
+    stack = summary([waiting, retry, CRASHED], member("api", "a"), member())
+    assert stack.problems[0].about == "shop_web"
+
+
+@pytest.mark.parametrize(
+    ("published", "target", "more", "url"),
+    [
+        (8080, 80, {}, "http://10.0.0.1:8080"),
+        (80, 1234, {}, "http://10.0.0.1"),
+        (4443, 443, {}, "https://10.0.0.1:4443"),
+        (8080, 5432, {}, "10.0.0.1:8080"),
+        (5433, 5433, {}, "10.0.0.1:5433"),
+        (7000, 7000, {"app_protocol": "http"}, "http://10.0.0.1:7000"),
+        (80, 80, {"protocol": "udp"}, "10.0.0.1:80/udp"),
+    ],
+)
+def test_only_a_known_web_port_gets_a_scheme(published, target, more, url):
+    port = PortConfig(published_port=published, target_port=target, **more)
+    (address,) = summary([UP], member(endpoint=EndpointSpec(ports=(port,)))).addresses
+    assert (address.url, address.link) == (url, "://" in url)
+
+
+@pytest.mark.parametrize(("host", "shown"), [("vps.example", "vps.example"), ("127.0.0.1", "10.0.0.1")])
+def test_a_port_is_shown_at_the_host_that_the_user_reached(host, shown):
+    web = member(endpoint=EndpointSpec(ports=(PortConfig(published_port=8080, target_port=80),)))
+    assert summary([UP], web, host=host).addresses[0].url == f"http://{shown}:8080"
