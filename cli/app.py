@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 import click
 
 from cli.lazy import option_set
-from pyswarm.errors import PyswarmError, Unavailable, Unreachable, Untrusted
+from pyswarm.errors import NoSuchObject, PyswarmError, Unavailable, Unreachable, Untrusted
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -55,6 +55,8 @@ class App:
     """Set by the decorators of the same names."""
     node_only: bool = False
     """Whether the command is connected to this machine's agent in place of a manager."""
+    hints: dict[str, Callable[[str], str]] = field(default_factory=dict[str, Callable[[str], str]])
+    """For each argument that may not be found, a correction of the error's suggestion (see `cli.project`)."""
 
     @property
     def socket(self) -> Path:
@@ -225,6 +227,9 @@ class App:
         async with self.connection(synchronous=synchronous) as client:
             try:
                 return await work(client)
+            except NoSuchObject as error:
+                correct_hint(error)
+                raise
             except Unreachable as error:
                 from pyswarm.host import full_disk, manager_findings
 
@@ -292,7 +297,13 @@ def _callback(
 ) -> Callable[P, None]:
     @functools.wraps(command)
     def callback(*args: P.args, **kwargs: P.kwargs) -> None:
-        run(current_app(), lambda client: command(client, *args, **kwargs))
+        from cli.project import with_full_names
+
+        async def work(client: Client) -> None:
+            resolved: Callable[..., Awaitable[None]] = command
+            await resolved(client, *args, **await with_full_names(client, kwargs))
+
+        run(current_app(), work)
 
     return callback
 
@@ -302,6 +313,14 @@ def current_app() -> App:
     app = click.get_current_context().find_object(App)
     assert app is not None, "the root command creates the App"
     return app
+
+
+def correct_hint(error: PyswarmError) -> None:
+    """Make the suggestion in a "no such object" error fit the running command's project."""
+    context = click.get_current_context(silent=True)
+    app = context.find_object(App) if context else None
+    if app is not None and isinstance(error, NoSuchObject) and error.name in app.hints:
+        error.hint = app.hints.pop(error.name)(error.hint)
 
 
 def warn(text: str) -> None:

@@ -31,7 +31,17 @@ class Entry:
 ALIASES: Mapping[str, str] = {"list": "ls", "remove": "rm"}
 """Docker's aliases, valid in every command group."""
 
+_GLOBAL_PROJECT = "pyswarm.project.global"
+"""Key in click's `Context.meta`: the value of `pyswarm -p`, until a command has taken it."""
 _BOOLEAN = re.compile(r"(--[a-z][a-z0-9-]*)=(true|false|t|f|1|0)", re.IGNORECASE)
+
+
+class OmissibleArgument(click.Argument):
+    """A first argument of a `GoCommand` that may be left out even if other arguments follow."""
+
+    def omitted_value(self, ctx: click.Context, parsed: Mapping[str, Any]) -> str | None:
+        """Return the value to insert, or None if it was given. `parsed` has the unconverted values by name."""
+        raise NotImplementedError
 
 
 class GoCommand(click.Command):
@@ -39,7 +49,19 @@ class GoCommand(click.Command):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         options_end = len(args) if ctx.allow_interspersed_args else self._first_argument(args)
-        return super().parse_args(ctx, [*self._rewritten(args[:options_end]), *args[options_end:]])
+        args = [*self._rewritten(args[:options_end]), *args[options_end:]]
+        return super().parse_args(ctx, [*self._omitted(ctx, args), *args])
+
+    def _omitted(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Return the value of the first argument if it was left out."""
+        first = next((each for each in self.params if isinstance(each, OmissibleArgument)), None)
+        if first is None or ctx.resilient_parsing:
+            return []
+        parsed, _, given = self.make_parser(ctx).parse_args(list(args))
+        if any("--help" in each.opts for each in given):
+            return []
+        value = first.omitted_value(ctx, parsed)
+        return [] if value is None else [value]
 
     def _first_argument(self, args: list[str]) -> int:
         """Return the index of the first positional argument. Flags after it belong to the container's command."""
@@ -117,7 +139,7 @@ class LazyGroup(click.Group):
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
         try:
-            return super().resolve_command(ctx, args)
+            name, command, rest = super().resolve_command(ctx, args)
         except click.UsageError as error:
             suggestion = self._suggestion(ctx, args)
             if not suggestion:
@@ -125,6 +147,7 @@ class LazyGroup(click.Group):
             raise click.UsageError(
                 f"{error.message.partition(' Did you mean')[0]} Did you mean {suggestion!r}?", ctx
             ) from None
+        return name, command, [*_project_option(ctx, command, args[0]), *rest]
 
     def _suggestion(self, ctx: click.Context, args: list[str]) -> str | None:
         """Return a "did you mean" suggestion when `args` starts with an unknown command name, or None if there is
@@ -152,6 +175,26 @@ class LazyGroup(click.Group):
         helps |= {name: each.get_short_help_str() for name, each in self.commands.items() if not each.hidden}
         names = [CompletionItem(name, help=helps[name]) for name in helps if name.startswith(incomplete)]
         return [*names, *click.Command.shell_complete(self, ctx, incomplete)]
+
+
+def pass_project_on(ctx: click.Context, param: click.Parameter, name: str | None) -> None:
+    """Keep the global `-p` for the first command below that has this option."""
+    if name is not None:
+        ctx.meta[_GLOBAL_PROJECT] = name
+
+
+def _project_option(ctx: click.Context, command: click.Command | None, name: str) -> list[str]:
+    """Return the global `-p` as an option of `command`. Raises UsageError if the command would ignore it, because
+    `pyswarm -p shop volume prune` must not seem to be limited to one stack."""
+    if command is None or _GLOBAL_PROJECT not in ctx.meta:
+        return []
+    if any("--project-name" in param.opts for param in command.params):
+        return [f"--project-name={ctx.meta.pop(_GLOBAL_PROJECT)}"]
+    if isinstance(command, LazyGroup) or ctx.resilient_parsing:
+        return []
+    raise click.UsageError(
+        f"'{ctx.command_path} {name}' does not take -p: omit it, and give names in full", ctx
+    )
 
 
 def _nearest(word: str, names: list[str]) -> str | None:

@@ -16,43 +16,23 @@ from typing import NoReturn
 
 import click
 
-from cli.lazy import Entry, LazyGroup
+from cli.lazy import Entry, LazyGroup, pass_project_on
 from pyswarm import __version__
 
-_MAIN, _NOUNS, _SECTIONS = "Common Commands", "Management Commands", "Commands"
+_EVERYDAY, _NOUNS = "Everyday Commands", "Management Commands"
+_CLUSTER, _OTHER = "Cluster Commands", "Other Commands"
 _ENTRIES = {
-    "setup": Entry("cli.machine.setup:setup", "Install the packages that a node needs", _MAIN),
-    "init": Entry("cli.commands.cluster:init", "Create a cluster on this machine or over SSH", _MAIN),
-    "join": Entry("cli.commands.cluster:join", "Join a cluster as a worker or a manager", _MAIN),
-    "start": Entry("cli.commands.cluster:start", "Start the daemons of this node after a reboot", _MAIN),
-    "upgrade": Entry("cli.commands.upgrade:upgrade", "Upgrade the cluster while it keeps running", _MAIN),
-    "leave": Entry("cli.commands.cluster:leave", "Leave the cluster", _MAIN),
-    "backup": Entry("cli.commands.backup:backup", "Back up the cluster", _MAIN),
-    "restore": Entry("cli.commands.restore:restore", "Restore a cluster from a backup", _MAIN),
-    "rejoin": Entry("cli.commands.restore:rejoin", "Connect this worker to its restored cluster", _MAIN),
-    "migrate": Entry("cli.commands.migrate:migrate", "Move stacks from Docker Swarm or Compose", _MAIN),
-    "join-token": Entry("cli.commands.cluster:join_token", "Show or rotate the join tokens", _MAIN),
-    "ca": Entry("cli.commands.trust:ca", "Show or rotate the root CA", _MAIN),
-    "unlock": Entry("cli.commands.trust:unlock", "Unlock this machine's manager", _MAIN),
-    "unlock-key": Entry("cli.commands.trust:unlock_key", "Show or rotate the unlock key", _MAIN),
-    "why": Entry("cli.commands.why:why", "Explain what is wrong with a service, task, node or stack", _MAIN),
-    "doctor": Entry("cli.machine.doctor:doctor", "Check this machine, or all nodes, for problems", _MAIN),
-    "ui": Entry("cli.commands.ui:ui", "Open the cluster's web UI", _MAIN),
-    "top": Entry("cli.commands.top:top", "Show live resource usage of nodes and services", _MAIN),
-    "run": Entry("cli.containers.commands:run", "Create and run a standalone container", _MAIN),
-    "ps": Entry("cli.commands.task:ps", "List the cluster's containers", _MAIN),
-    "logs": Entry("cli.commands.logs:logs", "Fetch the logs of a service or task", _MAIN),
-    "exec": Entry("cli.commands.execute:exec_command", "Execute a command in a running task", _MAIN),
-    "cp": Entry("cli.containers.copy:cp", "Copy files between a container and this machine", _MAIN),
-    "port-forward": Entry(
-        "cli.commands.port_forward:port_forward", "Forward local ports to a service", _MAIN
+    "init": Entry("cli.commands.cluster:init", "Create a cluster on this machine or over SSH", _EVERYDAY),
+    "deploy": Entry(
+        "cli.commands.stack_deploy:deploy", "Deploy a Compose project as a stack, or update it", _EVERYDAY
     ),
-    "events": Entry("cli.commands.events:events", "Get real time events from the cluster", _MAIN),
-    "login": Entry("cli.commands.registry:login", "Authenticate to a registry", _MAIN),
-    "logout": Entry("cli.commands.registry:logout", "Log out from a registry", _MAIN),
-    "info": Entry("cli.commands.cluster:info", "Display information about the cluster", _MAIN),
-    "version": Entry("cli.commands.cluster:version", "Show the version information", _MAIN),
-    "completion": Entry("cli.commands.completion:completion", "Print a shell completion script", _MAIN),
+    "logs": Entry("cli.commands.logs:logs", "Fetch the logs of a stack, service or task", _EVERYDAY),
+    "exec": Entry("cli.commands.execute:exec_command", "Execute a command in a running task", _EVERYDAY),
+    "why": Entry(
+        "cli.commands.why:why", "Explain what is wrong with a service, task, node or stack", _EVERYDAY
+    ),
+    "ps": Entry("cli.commands.task:ps", "List the cluster's containers", _EVERYDAY),
+    "ui": Entry("cli.commands.ui:ui", "Open the cluster's web UI", _EVERYDAY),
     "stack": Entry("cli.commands.stack:stack", "Manage stacks", _NOUNS),
     "service": Entry("cli.commands.service:service", "Manage services", _NOUNS),
     "task": Entry("cli.commands.task:task", "Manage tasks", _NOUNS),
@@ -73,21 +53,47 @@ _ENTRIES = {
         "cli.commands.system:system", "Show cluster-wide information and free disk space", _NOUNS
     ),
     "container": Entry("cli.commands.container:container", "Manage the cluster's containers", _NOUNS),
-    "build": Entry("cli.commands.image:build", "Build an image from a Dockerfile", _SECTIONS),
-    "history": Entry("cli.commands.image_files:history", "Show the history of an image", _SECTIONS),
-    "images": Entry("cli.commands.image:list_images", "List images", _SECTIONS),
-    "import": Entry("cli.commands.image_files:import_image", "Create an image from a tarball", _SECTIONS),
+    "setup": Entry("cli.machine.setup:setup", "Install the packages that a node needs", _CLUSTER),
+    "join": Entry("cli.commands.cluster:join", "Join a cluster as a worker or a manager", _CLUSTER),
+    "join-token": Entry("cli.commands.cluster:join_token", "Show or rotate the join tokens", _CLUSTER),
+    "leave": Entry("cli.commands.cluster:leave", "Leave the cluster", _CLUSTER),
+    "start": Entry("cli.commands.cluster:start", "Start the daemons of this node after a reboot", _CLUSTER),
+    "upgrade": Entry("cli.commands.upgrade:upgrade", "Upgrade the cluster while it keeps running", _CLUSTER),
+    "doctor": Entry("cli.machine.doctor:doctor", "Check this machine, or all nodes, for problems", _CLUSTER),
+    "info": Entry("cli.commands.cluster:info", "Display information about the cluster", _CLUSTER),
+    "backup": Entry("cli.commands.backup:backup", "Back up the cluster", _CLUSTER),
+    "restore": Entry("cli.commands.restore:restore", "Restore a cluster from a backup", _CLUSTER),
+    "rejoin": Entry("cli.commands.restore:rejoin", "Connect this worker to its restored cluster", _CLUSTER),
+    "migrate": Entry("cli.commands.migrate:migrate", "Move stacks from Docker Swarm or Compose", _CLUSTER),
+    "ca": Entry("cli.commands.trust:ca", "Show or rotate the root CA", _CLUSTER),
+    "unlock": Entry("cli.commands.trust:unlock", "Unlock this machine's manager", _CLUSTER),
+    "unlock-key": Entry("cli.commands.trust:unlock_key", "Show or rotate the unlock key", _CLUSTER),
+    "build": Entry("cli.commands.image:build", "Build an image from a Dockerfile", _OTHER),
+    "completion": Entry("cli.commands.completion:completion", "Print a shell completion script", _OTHER),
+    "cp": Entry("cli.containers.copy:cp", "Copy files between a container and this machine", _OTHER),
+    "events": Entry("cli.commands.events:events", "Get real time events from the cluster", _OTHER),
+    "history": Entry("cli.commands.image_files:history", "Show the history of an image", _OTHER),
+    "images": Entry("cli.commands.image:list_images", "List images", _OTHER),
+    "import": Entry("cli.commands.image_files:import_image", "Create an image from a tarball", _OTHER),
     "inspect": Entry(
-        "cli.commands.inspect_any:inspect", "Return low-level information on any object", _SECTIONS
+        "cli.commands.inspect_any:inspect", "Return low-level information on any object", _OTHER
     ),
-    "kill": Entry("cli.commands.container:kill", "Send a signal to containers", _SECTIONS),
-    "load": Entry("cli.commands.image_files:load", "Load an image from a tar archive or stdin", _SECTIONS),
-    "pull": Entry("cli.commands.image:pull", "Download an image from a registry", _SECTIONS),
-    "push": Entry("cli.commands.image:push", "Upload an image to a registry", _SECTIONS),
-    "rmi": Entry("cli.commands.image:remove", "Remove one or more images", _SECTIONS),
-    "save": Entry("cli.commands.image_files:save", "Save images to a tar archive", _SECTIONS),
-    "stats": Entry("cli.commands.container:stats", "Display the resource usage of containers", _SECTIONS),
-    "tag": Entry("cli.commands.image:tag", "Add a tag to an image", _SECTIONS),
+    "kill": Entry("cli.commands.container:kill", "Send a signal to containers", _OTHER),
+    "load": Entry("cli.commands.image_files:load", "Load an image from a tar archive or stdin", _OTHER),
+    "login": Entry("cli.commands.registry:login", "Authenticate to a registry", _OTHER),
+    "logout": Entry("cli.commands.registry:logout", "Log out from a registry", _OTHER),
+    "port-forward": Entry(
+        "cli.commands.port_forward:port_forward", "Forward local ports to a service", _OTHER
+    ),
+    "pull": Entry("cli.commands.image:pull", "Download an image from a registry", _OTHER),
+    "push": Entry("cli.commands.image:push", "Upload an image to a registry", _OTHER),
+    "rmi": Entry("cli.commands.image:remove", "Remove one or more images", _OTHER),
+    "run": Entry("cli.containers.commands:run", "Create and run a standalone container", _OTHER),
+    "save": Entry("cli.commands.image_files:save", "Save images to a tar archive", _OTHER),
+    "stats": Entry("cli.commands.container:stats", "Display the resource usage of containers", _OTHER),
+    "tag": Entry("cli.commands.image:tag", "Add a tag to an image", _OTHER),
+    "top": Entry("cli.commands.top:top", "Show live resource usage of nodes and services", _OTHER),
+    "version": Entry("cli.commands.cluster:version", "Show the version information", _OTHER),
 }
 _ALIASES = {
     name: f"container {name}"
@@ -101,7 +107,6 @@ _ALIASES = {
 explanation.
 """
 _SUGGESTIONS = {
-    "deploy": "stack deploy",
     "up": "stack deploy",
     "down": "stack rm",
     "scale": "service scale",
@@ -116,15 +121,39 @@ _SUGGESTIONS = {
     "health": "doctor",
     "install": "setup",
     "token": "join-token",
-    "rollback": "service rollback",
+    "rollback": "stack rollback",
+    "plan": "stack plan",
+    "env": "stack env",
     "drain": "node update",
 }
 """Maps names that are not commands, but that users are likely to try, to the command to suggest instead."""
 _LEVELS = ("debug", "info", "warning", "error", "fatal")
+_BRIEF = "pyswarm.help.brief"
+"""Key in click's `Context.meta`: whether the help is shown for lack of a command."""
+
+
+class _Root(LazyGroup):
+    """The root command. Its help begins with the commands, and without any argument lists only the everyday ones."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        ctx.meta[_BRIEF] = not args
+        return super().parse_args(ctx, args)
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        if not ctx.meta.get(_BRIEF):
+            self.format_commands(ctx, formatter)
+            click.Command.format_options(self, ctx, formatter)
+            return
+        with formatter.section(_EVERYDAY):
+            formatter.write_dl(
+                [(name, entry.help) for name, entry in self.entries.items() if entry.section == _EVERYDAY]
+            )
+        formatter.write_paragraph()
+        formatter.write_text("Run 'pyswarm --help' for all commands and options.")
 
 
 @click.group(
-    cls=LazyGroup,
+    cls=_Root,
     entries=_ENTRIES,
     aliases=_ALIASES,
     suggestions=_SUGGESTIONS,
@@ -138,6 +167,14 @@ _LEVELS = ("debug", "info", "warning", "error", "fatal")
     envvar="PYSWARM_HOST",
     help="Manager to connect to: ssh://user@host, unix:///path or tcp://host:port.",
 )
+@click.option(
+    "-p",
+    "--project-name",
+    metavar="STACK",
+    expose_value=False,
+    callback=pass_project_on,
+    help="The project's stack. Default: that of the current directory.",
+)
 @click.option("-D", "--debug", is_flag=True, help="Enable debug logging and show tracebacks.")
 @click.option("-l", "--log-level", default="warning", type=click.Choice(_LEVELS), help="Logging level.")
 @click.option("--state-dir", default="", envvar="PYSWARM_STATE_DIR", hidden=True)
@@ -147,7 +184,9 @@ _LEVELS = ("debug", "info", "warning", "error", "fatal")
 def cli(
     ctx: click.Context, context: str, host: str, debug: bool, log_level: str, state_dir: str, run_dir: str
 ) -> None:
-    """A container orchestrator that runs Compose files on a cluster of Linux machines."""
+    """A container orchestrator that runs Compose files on a cluster of Linux machines.
+
+    In a project's directory, commands default to its stack, and take the service names of its Compose file."""
     from cli.app import DEFAULT_RUN_DIR, DEFAULT_STATE_DIR, App
 
     if ctx.obj is None:

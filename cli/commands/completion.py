@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -11,6 +11,7 @@ if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
     from cli.app import App
+    from cli.project import Meaning
     from pyswarm.client import Client
     from pyswarm.objects import Kind
 
@@ -46,6 +47,21 @@ def complete_stacks() -> Complete:
         )
 
     return _completer(names)
+
+
+def complete_short_names(meanings: Sequence[Meaning], stack: str = "") -> Complete:
+    """Return a completer for the short names of a stack's services or volumes, by default the project's."""
+
+    def completer(ctx: click.Context, param: click.Parameter, incomplete: str) -> list[CompletionItem]:
+        from cli.project import current_project, short_names
+
+        async def names(client: Client) -> list[str]:
+            return sorted(await short_names(client, project, meanings))
+
+        project = stack or current_project(ctx)
+        return _completer(names)(ctx, param, incomplete) if project else []
+
+    return completer
 
 
 def complete_images() -> Complete:

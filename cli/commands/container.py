@@ -21,6 +21,7 @@ from cli.compose.stats import CLEAR, LAYOUT, PAUSE, CpuShares, stats_row
 from cli.lazy import Entry, GoCommand, LazyGroup, unsupported_command
 from cli.output import inspection
 from cli.output.table import formatted
+from cli.project import TASK, NameArgument, name_argument
 from pyswarm.api.node_commands import Changes, Kill, Pause, Top
 from pyswarm.logs.lines import find
 from pyswarm.objects import Task, TaskState
@@ -84,8 +85,8 @@ for _name, _why in ALTERNATIVES.items():
     container.add_command(unsupported_command(_name, _why))
 
 
-_containers = click.argument(
-    "names", nargs=-1, required=True, metavar="TASK|SERVICE[.N]...", shell_complete=complete("task")
+_containers = name_argument(
+    "names", TASK, nargs=-1, required=True, metavar="TASK|SERVICE[.N]...", shell_complete=complete("task")
 )
 
 
@@ -132,7 +133,7 @@ async def _set_paused(client: Client, names: Sequence[str], paused: bool) -> Non
 
 
 @click.command(cls=GoCommand)
-@click.argument("name", metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
+@name_argument("name", TASK, metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
 @connected
 async def diff(client: Client, name: str) -> None:
     """Inspect changes to files or directories on a container's filesystem: A added, C changed, D deleted."""
@@ -142,7 +143,10 @@ async def diff(client: Client, name: str) -> None:
 
 
 @click.command(cls=GoCommand, context_settings={"ignore_unknown_options": True})
-@click.argument("name", metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
+# -p is an option of ps here
+@click.argument(
+    "name", cls=NameArgument, meanings=TASK, metavar="TASK|SERVICE[.N]", shell_complete=complete("task")
+)
 @click.argument("options", nargs=-1, metavar="[ps OPTIONS]", type=click.UNPROCESSED)
 @works_locally
 @connected
@@ -161,7 +165,7 @@ async def processes(client: Client, task: Task, options: str = "") -> str:
 
 
 @click.command(cls=GoCommand)
-@click.argument("names", nargs=-1, metavar="[TASK|SERVICE...]", shell_complete=complete("task"))
+@name_argument("names", TASK, nargs=-1, metavar="[TASK|SERVICE...]", shell_complete=complete("task"))
 @click.option(
     "-a", "--all", "everything", is_flag=True, help="Show all containers (default shows just running)."
 )

@@ -25,6 +25,7 @@ from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.output.pipes import write_all
 from cli.parsing import values
+from cli.project import TASK, full_name, name_argument
 from cli.signals import handling
 from pyswarm.api import ExecInputMessage, ExecStart
 from pyswarm.errors import Conflict, Invalid, Unavailable
@@ -53,9 +54,10 @@ if TYPE_CHECKING:
 @click.option("-i", "--interactive", is_flag=True, help="Keep STDIN open even if not attached.")
 @click.option("--privileged", is_flag=True, help="Give extended privileges to the command.")
 @click.option("-t", "--tty", is_flag=True, help="Allocate a pseudo-TTY.")
+@click.option("-T", "--no-tty", is_flag=True, help="Do not assume -it on a terminal.")
 @click.option("-u", "--user", default="", help="Username or UID (format: <name|uid>[:<group|gid>]).")
 @click.option("-w", "--workdir", default="", help="Working directory inside the container.")
-@click.argument("name", metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
+@name_argument("name", TASK, metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
 @click.argument("argv", nargs=-1, required=True, type=click.UNPROCESSED, metavar="COMMAND [ARG]...")
 @works_locally
 @click.pass_context
@@ -68,6 +70,7 @@ def exec_command(
     interactive: bool,
     privileged: bool,
     tty: bool,
+    no_tty: bool,
     user: str,
     workdir: str,
     name: str,
@@ -75,15 +78,20 @@ def exec_command(
 ) -> None:
     """Execute a command in a running task.
 
-    SERVICE.N selects replica number N; SERVICE selects any running task of the service.
+    SERVICE.N selects replica number N; SERVICE selects any running task of the service. On a terminal, -it is
+    the default.
     """
+    if tty and no_tty:
+        raise click.UsageError("give either -t or -T")
+    if not (detach or interactive or tty or no_tty) and _owns_terminal():
+        interactive = tty = True
     if tty and not detach and not sys.stdin.isatty():
         raise Invalid("the input device is not a TTY: omit -t")
     app: App = current_app()
     keys = Keys(detach_keys)
 
     async def work(client: Client) -> int:
-        task = await running_task(client, name)
+        task = await running_task(client, await full_name(client, name, TASK))
         start = ExecStart(
             task=task.id,
             argv=argv,
@@ -97,6 +105,17 @@ def exec_command(
         return await attach(client, start, keys, detach=detach)
 
     ctx.exit(app.run(work))
+
+
+def _owns_terminal() -> bool:
+    """Return whether no standard stream is redirected, and this is not a background job, which the terminal would
+    stop for reading from it."""
+    if not all(stream and stream.isatty() for stream in (sys.stdin, sys.stdout, sys.stderr)):
+        return False
+    try:
+        return os.tcgetpgrp(0) == os.getpgrp()
+    except OSError:  # not the controlling terminal, so there is no job control
+        return True
 
 
 @contextlib.contextmanager

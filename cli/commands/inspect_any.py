@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import click
@@ -12,6 +13,7 @@ from cli.commands.completion import complete
 from cli.commands.volume import mountpoint
 from cli.lazy import GoCommand, ignored_option
 from cli.output import inspection
+from cli.project import SERVICE, TASK, VOLUME, full_name, given_project, name_argument, project_option
 from engine_api import structs
 from pyswarm.api.node_commands import InspectImage
 from pyswarm.docker.gotemplate import Struct
@@ -25,6 +27,8 @@ if TYPE_CHECKING:
 
 Lookup = Callable[[str], Awaitable[Struct]]
 KINDS = ("container", "image", "network", "volume", "node", "service", "task", "secret", "config")
+_MEANINGS = {None: (*TASK, *VOLUME), "container": TASK, "task": TASK, "service": SERVICE, "volume": VOLUME}
+"""For each `--type`, the objects of the project that a short name can stand for."""
 
 
 @click.command(cls=GoCommand)
@@ -32,6 +36,7 @@ KINDS = ("container", "image", "network", "volume", "node", "service", "task", "
 @inspect_format_option
 @ignored_option("-s", "--size")
 @click.option("--type", "kind", type=click.Choice(KINDS), help="Only inspect objects of this type.")
+@project_option
 @works_locally
 @connected
 async def inspect(client: Client, names: tuple[str, ...], format: str, kind: str | None) -> None:
@@ -41,13 +46,20 @@ async def inspect(client: Client, names: tuple[str, ...], format: str, kind: str
     chosen = [lookups[kind]] if kind else [any_kind[each] for each in KINDS if each != "container"]
 
     async def fetch(ref: str) -> Struct:
+        if kind in _MEANINGS:
+            if not given_project():
+                with suppress(NoSuchObject):  # any object with this name comes first, even an image
+                    return await _first_match(ref, chosen, "object")
+            ref = await full_name(client, ref, _MEANINGS[kind])
         return await _first_match(ref, chosen, kind or "object")
 
     await inspection.inspect(names, fetch, lambda found: found, format, strict=True)
 
 
 @click.command("inspect", cls=GoCommand)
-@click.argument("names", nargs=-1, required=True, metavar="CONTAINER...", shell_complete=complete("task"))
+@name_argument(
+    "names", TASK, nargs=-1, required=True, metavar="CONTAINER...", shell_complete=complete("task")
+)
 @inspect_format_option
 @ignored_option("-s", "--size")
 @works_locally

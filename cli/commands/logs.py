@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -12,9 +12,10 @@ from cli.app import connected, current_app, works_locally
 from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.output.log_levels import LEVELS, Threshold
+from cli.project import SERVICE, TASK, current_project, given_project, name_argument, short_names
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.docker.time_parsing import moment
-from pyswarm.errors import Invalid
+from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.logs.lines import Prefix, chosen, lines
 
 if TYPE_CHECKING:
@@ -30,7 +31,9 @@ def parse_tail(text: str) -> int:
 
 
 @click.command(cls=GoCommand)
-@click.argument("names", nargs=-1, metavar="SERVICE|TASK|STACK...", shell_complete=complete("service"))
+@name_argument(
+    "names", (*TASK, "stack"), nargs=-1, metavar="[SERVICE|TASK|STACK]...", shell_complete=complete("service")
+)
 @click.option("--all", "everything", is_flag=True, help="Show the logs of all services.")
 @click.option("--details", is_flag=True, help="Show extra details provided to logs.")
 @click.option(
@@ -56,10 +59,22 @@ def parse_tail(text: str) -> int:
 @click.option("--until", default="", help="Show logs before a timestamp or a relative time (42m).")
 @works_locally
 @connected
-async def logs(
+async def logs(client: Client, names: tuple[str, ...], everything: bool, **options: Any) -> None:
+    """Fetch the logs of services, tasks or whole stacks, merged by time.
+
+    Without a name, show those of the project's stack."""
+    if not names and (given_project() or not everything) and (project := current_project()):
+        if not await short_names(client, project, SERVICE):
+            raise NoSuchObject("stack", project)
+        names = (project,)
+    elif bool(names) == everything:
+        raise click.UsageError("specify services, tasks or stacks, or use --all")
+    await show_logs(client, names, **options)
+
+
+async def show_logs(
     client: Client,
     names: tuple[str, ...],
-    everything: bool,
     details: bool,
     grep: str,
     follow: bool,
@@ -73,12 +88,10 @@ async def logs(
     timestamps: bool,
     until: str,
 ) -> None:
-    """Fetch the logs of services, tasks or whole stacks, merged by time."""
+    """Print the logs of the named services, tasks and stacks, or of all services if `names` is empty."""
     from pyswarm.remote.resuming import log_lines
 
     del details  # pyswarm's log driver records no details, like Docker's json-file driver without labels.
-    if bool(names) == everything:
-        raise click.UsageError("specify services, tasks or stacks, or use --all")
     wanted = pattern(grep)
     services, tasks = await chosen(client, names)
     now = current_app().now()

@@ -17,6 +17,7 @@ import click
 from cli.app import connected, warn
 from cli.commands.completion import complete
 from cli.lazy import GoCommand
+from cli.project import TASK, name_argument
 from pyswarm import hostport
 from pyswarm.api.node_commands import ForwardPort
 from pyswarm.compatibility import Feature
@@ -38,7 +39,7 @@ _PORTS = re.compile(r"(?:([0-9]{0,5}):)?([0-9]{1,5})(?:/tcp)?")
 
 @click.command("port-forward", cls=GoCommand)
 @click.option("--address", default="127.0.0.1", show_default=True, help="Local address to listen on.")
-@click.argument("name", metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
+@name_argument("name", TASK, metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
 @click.argument("ports", nargs=-1, required=True, metavar="[LOCAL:]PORT...")
 @connected
 async def port_forward(client: Client, address: str, name: str, ports: tuple[str, ...]) -> None:

@@ -26,6 +26,7 @@ from cli.output import inspection, rows
 from cli.output.table import formatted
 from cli.parsing import values
 from cli.parsing.parameters import DURATION
+from cli.project import SERVICE, NameArgument, name_argument
 from engine_api import structs
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
@@ -89,7 +90,7 @@ async def list_services(client: Client, filters: tuple[str, ...], format: str, q
 
 
 @service.command()
-@click.argument("services", nargs=-1, required=True, shell_complete=complete("service"))
+@name_argument("services", SERVICE, nargs=-1, required=True, shell_complete=complete("service"))
 @task_options
 @read_only
 async def ps(
@@ -130,7 +131,7 @@ async def show_tasks(
 
 
 @service.command()
-@click.argument("services", nargs=-1, required=True, shell_complete=complete("service"))
+@name_argument("services", SERVICE, nargs=-1, required=True, shell_complete=complete("service"))
 @inspect_format_option
 @click.option(
     "--pretty", "human_friendly", is_flag=True, help="Print the information in a human-friendly format."
@@ -154,7 +155,7 @@ async def inspect(client: Client, services: tuple[str, ...], format: str, human_
 
 
 @service.command()
-@click.argument("name", metavar="SERVICE", shell_complete=complete("service"))
+@name_argument("name", SERVICE, metavar="SERVICE", shell_complete=complete("service"))
 @_wait_options
 @connected
 async def rollback(client: Client, name: str, **options: Any) -> None:
@@ -165,7 +166,7 @@ async def rollback(client: Client, name: str, **options: Any) -> None:
 
 
 @service.command()
-@click.argument("name", metavar="SERVICE", shell_complete=complete("service"))
+@name_argument("name", SERVICE, metavar="SERVICE", shell_complete=complete("service"))
 @_wait_options
 @connected
 async def promote(client: Client, name: str, **options: Any) -> None:
@@ -185,8 +186,14 @@ def _scale(text: str) -> tuple[str, int]:
 
 
 @service.command()
-@click.argument(
-    "scales", nargs=-1, required=True, metavar="SERVICE=REPLICAS...", shell_complete=complete("service")
+@name_argument(
+    "scales",
+    SERVICE,
+    separator="=",
+    nargs=-1,
+    required=True,
+    metavar="SERVICE=REPLICAS...",
+    shell_complete=complete("service"),
 )
 @_wait_options
 @frees_space
@@ -218,7 +225,15 @@ async def _scale_one(client: Client, name: str, count: int) -> str:
 
 
 @service.command("rm")
-@click.argument("services", nargs=-1, required=True, shell_complete=complete("service"))
+@click.argument(
+    "services",
+    cls=NameArgument,
+    meanings=SERVICE,
+    deletes=True,
+    nargs=-1,
+    required=True,
+    shell_complete=complete("service"),
+)
 @frees_space
 @connected
 async def remove(client: Client, services: tuple[str, ...]) -> None:

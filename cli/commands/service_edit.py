@@ -16,6 +16,7 @@ from cli.lazy import GoCommand
 from cli.output.domains import show_addresses
 from cli.parsing import values
 from cli.parsing.service_flags import apply, create_options, update_options
+from cli.project import SERVICE, name_argument
 from deployer.credentials import with_login
 from pyswarm.clock import RandomIds
 from pyswarm.docker.names import random_name
@@ -78,7 +79,7 @@ def _resolve(options: Mapping[str, Any]) -> str:
 
 @click.command(cls=GoCommand)
 @update_options
-@click.argument("name", metavar="SERVICE", shell_complete=complete("service"))
+@name_argument("name", SERVICE, metavar="SERVICE", shell_complete=complete("service"))
 @connected
 async def update(client: Client, name: str, **options: Any) -> None:
     """Update a service."""

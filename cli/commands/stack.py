@@ -23,6 +23,7 @@ from cli.commands.completion import complete_stacks
 from cli.lazy import Entry, LazyGroup
 from cli.output.table import Layout, formatted, row
 from cli.parsing.parameters import DURATION
+from cli.project import stack_argument
 from pyswarm.compatibility import Feature
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
@@ -50,6 +51,7 @@ ENTRIES = {
     "export": Entry("cli.releases.export:export", "Print or save the files of a stack's revision."),
     "git": Entry("cli.releases.git:git", "Manage the git repositories that stacks are deployed from."),
     "history": Entry("cli.releases.history:history", "List the revisions of a stack, newest first."),
+    "logs": Entry("cli.releases.logs:stack_logs", "Fetch the logs of a stack's services."),
     "plan": Entry(
         "cli.commands.stack_deploy:plan", "Show what a deploy would change, without changing anything."
     ),
@@ -65,9 +67,6 @@ ENTRIES = {
 @click.group(cls=LazyGroup, entries=ENTRIES, aliases={"up": "deploy", "down": "rm"})
 def stack() -> None:
     """Manage stacks."""
-
-
-stack_argument = click.argument("name", metavar="STACK", shell_complete=complete_stacks())
 
 
 async def suggestion(client: Client, name: str) -> str:
@@ -90,7 +89,7 @@ async def list_stacks(client: Client, format: str, quiet: bool) -> None:
 
 
 @stack.command()
-@stack_argument
+@stack_argument()
 @filter_option
 @format_option
 @quiet_option()
@@ -111,7 +110,7 @@ async def services(client: Client, name: str, filters: tuple[str, ...], format: 
 
 
 @stack.command()
-@stack_argument
+@stack_argument()
 @task_options
 @read_only
 async def ps(

@@ -26,6 +26,7 @@ from cli.lazy import Entry, GoCommand, LazyGroup
 from cli.output import inspection
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
+from cli.project import TASK, name_argument
 from engine_api import structs
 from pyswarm.api.node_commands import InspectImage, Sizes
 from pyswarm.clock import rfc3339
@@ -224,7 +225,7 @@ async def list_tasks(
 
 
 @task.command()
-@click.argument("tasks", nargs=-1, required=True, shell_complete=complete("task"))
+@name_argument("tasks", TASK, nargs=-1, required=True, shell_complete=complete("task"))
 @inspect_format_option
 @read_only
 async def inspect(client: Client, tasks: tuple[str, ...], format: str) -> None:

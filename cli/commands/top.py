@@ -19,6 +19,7 @@ from cli.compose.stats import CLEAR, PAUSE, CpuShares
 from cli.lazy import GoCommand
 from cli.output import rows
 from cli.output.table import Layout, formatted, row
+from cli.project import TASK, NameArgument
 from pyswarm import api
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
@@ -153,7 +154,14 @@ def _service(service: Service, use: ResourceUsage, replicas: str) -> Struct:
 
 
 @click.command(cls=GoCommand, context_settings={"ignore_unknown_options": True})
-@click.argument("name", required=False, metavar="[TASK|SERVICE[.N]]", shell_complete=complete("task"))
+@click.argument(
+    "name",
+    cls=NameArgument,
+    meanings=TASK,
+    required=False,
+    metavar="[TASK|SERVICE[.N]]",
+    shell_complete=complete("task"),
+)
 @click.argument("options", nargs=-1, metavar="[ps OPTIONS]", type=click.UNPROCESSED)
 @click.option("--no-stream", is_flag=True, help="Print once and exit.")
 @click.pass_context

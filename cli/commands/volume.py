@@ -31,6 +31,7 @@ from cli.machine.status_line import StatusLine
 from cli.output import inspection
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
+from cli.project import VOLUME, NameArgument, name_argument
 from engine_api import structs
 from pyswarm.api.node_commands import Backup, ListBackups, VerifyBackup
 from pyswarm.clock import RandomIds, rfc3339
@@ -195,7 +196,7 @@ def _copy_fields(app: App, volume: Volume, copy: Copy | None) -> dict[str, str]:
 
 
 @volume.command()
-@click.argument("volumes", nargs=-1, required=True, shell_complete=complete("volume"))
+@name_argument("volumes", VOLUME, nargs=-1, required=True, shell_complete=complete("volume"))
 @inspect_format_option
 @connected
 async def inspect(client: Client, volumes: tuple[str, ...], format: str) -> None:
@@ -211,7 +212,7 @@ async def inspect(client: Client, volumes: tuple[str, ...], format: str) -> None
 
 
 @volume.command()
-@click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
+@name_argument("ref", VOLUME, metavar="VOLUME", shell_complete=complete("volume"))
 @click.option(
     "--node",
     metavar="NODE",
@@ -263,7 +264,7 @@ def _last_written(app: App, copy: Copy) -> str:
 
 
 @volume.command()
-@click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
+@name_argument("ref", VOLUME, metavar="VOLUME", shell_complete=complete("volume"))
 @click.argument("node", metavar="NODE", shell_complete=complete("node"))
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the move to finish.")
 @connected
@@ -292,7 +293,9 @@ async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> N
 
 
 @volume.command("backup")
-@click.argument("refs", metavar="VOLUME...", nargs=-1, required=True, shell_complete=complete("volume"))
+@name_argument(
+    "refs", VOLUME, metavar="VOLUME...", nargs=-1, required=True, shell_complete=complete("volume")
+)
 @click.option(
     "--take-over", is_flag=True, help="Succeed the lost volume whose backup was restored into this one."
 )
@@ -327,7 +330,7 @@ repository_node_option = click.option(
 
 
 @volume.command()
-@click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
+@name_argument("ref", VOLUME, metavar="VOLUME", shell_complete=complete("volume"))
 @format_option
 @repository_node_option
 @quiet_option("Only display backup IDs.")
@@ -361,7 +364,7 @@ async def backups(client: Client, ref: str, format: str, node: str, quiet: bool)
 
 
 @volume.command()
-@click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
+@name_argument("ref", VOLUME, metavar="VOLUME", shell_complete=complete("volume"))
 @click.option("--snapshot", default=LATEST, show_default=True, help="Backup to verify.")
 @repository_node_option
 @connected
@@ -381,7 +384,14 @@ async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
 
 
 @volume.command()
-@click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
+@click.argument(
+    "ref",
+    cls=NameArgument,
+    meanings=VOLUME,
+    deletes=True,
+    metavar="VOLUME",
+    shell_complete=complete("volume"),
+)
 @click.option("--snapshot", default=LATEST, show_default=True, help="Backup to restore.")
 @at_option
 @click.option(
@@ -433,7 +443,15 @@ async def restore(
 
 
 @volume.command("rm")
-@click.argument("volumes", nargs=-1, required=True, shell_complete=complete("volume"))
+@click.argument(
+    "volumes",
+    cls=NameArgument,
+    meanings=VOLUME,
+    deletes=True,
+    nargs=-1,
+    required=True,
+    shell_complete=complete("volume"),
+)
 @click.option("-f", "--force", is_flag=True, help="Force the removal of one or more volumes.")
 @works_locally
 @frees_space

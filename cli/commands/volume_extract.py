@@ -17,6 +17,7 @@ from cli.commands.completion import complete
 from cli.commands.volume import repository_node_option
 from cli.containers import extraction
 from cli.lazy import GoCommand
+from cli.project import VOLUME, name_argument
 from deployer.binds.deployed import PATH_LABEL
 from pyswarm.api.node_commands import ExtractBackup, Extracted
 from pyswarm.bundles import CONTENT
@@ -29,7 +30,7 @@ from pyswarm.status.backup_reference import LATEST
 
 
 @click.command(cls=GoCommand)
-@click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
+@name_argument("ref", VOLUME, metavar="VOLUME", shell_complete=complete("volume"))
 @click.argument("path")
 @click.argument("destination", default=".", metavar="[DEST_PATH|-]")
 @click.option("--snapshot", default=LATEST, show_default=True, help="Backup to read.")

@@ -14,6 +14,7 @@ from cli.backups.rehearsal import warn_if_rehearsal
 from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.output.wrap import paragraph
+from cli.project import Meaning, full_name, given_project, name_argument
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Node, Service, Task, TaskState, Volume
@@ -29,11 +30,13 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 SHOWN_FAILURES = 5
+_MEANINGS: tuple[Meaning, ...] = ("service", "stack", "node", "task", "volume")
 
 
 @click.command(cls=GoCommand)
-@click.argument(
+@name_argument(
     "names",
+    _MEANINGS,
     nargs=-1,
     metavar="[SERVICE|TASK|NODE|VOLUME|STACK|DOMAIN]...",
     shell_complete=complete("service"),
@@ -45,6 +48,10 @@ def why(names: tuple[str, ...]) -> int:
     app = current_app()
 
     async def diagnose_all(client: Client) -> list[Answer]:
+        nonlocal names
+        names = tuple(
+            [await full_name(client, name, _MEANINGS) for name in names or filter(None, [given_project()])]
+        )
         info = await client.info()
         cluster = await fetch_cluster(client, info, app.now())
         answers = [each for name in names for each in await _diagnose(client, name, cluster)]

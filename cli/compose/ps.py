@@ -47,11 +47,19 @@ def ports(published: Sequence[PortConfig]) -> str:
     )
 
 
+def published_ports(task: Task, service: Service | None) -> list[PortConfig]:
+    """Return the ports that lead to a task: those of its node, and its service's ports in the routing mesh."""
+    allocated = service.endpoint.ports if service is not None and service.endpoint is not None else ()
+    mesh = (each for each in allocated if each.publish_mode == "ingress")
+    return list(dict.fromkeys((*task.status.ports, *mesh)))
+
+
 def container_row(container: Container, now: float, full: bool) -> Struct:
     """Build a row of `compose ps`."""
     spec, status = container.task.spec.container, container.task.status
     command = shlex.join([*(spec.command or ()), *(spec.args or ())])
     restarts = container.restarts
+    published = published_ports(container.task, container.owner)
     state = container_state.state(container.task, again=restarts)
     labels = {**spec.labels, **container.task.service_labels}
     return row(
@@ -69,7 +77,7 @@ def container_row(container: Container, now: float, full: bool) -> Struct:
         State=state,
         Health=status.health if state == "running" or status.health == "starting" else "",
         ExitCode=exit_code(container.task) if state == "exited" else 0,
-        Ports=ports(status.ports) if state == "running" else "",
+        Ports=ports(published) if state == "running" else "",
         Publishers=[
             {
                 "URL": p.host_ip or "0.0.0.0",
@@ -77,7 +85,7 @@ def container_row(container: Container, now: float, full: bool) -> Struct:
                 "PublishedPort": p.published_port,
                 "Protocol": p.protocol,
             }
-            for p in status.ports
+            for p in published
         ],
     )
 
@@ -197,7 +205,8 @@ async def top(scope: Scope, names: tuple[str, ...]) -> None:
 async def port(scope: Scope, index: int, protocol: str, name: str, private: int) -> None:
     """Print the public port for a port binding."""
     found = scope.running(name, index)
-    for each in found.status.ports:
+    service = next(each for each in scope.services if each.id == found.service_id)
+    for each in published_ports(found, service):
         if each.target_port == private and each.protocol == protocol:
             click.echo(f"{each.host_ip or '0.0.0.0'}:{each.published_port}")
             return

@@ -23,6 +23,7 @@ from cli.app import connected
 from cli.containers.extraction import extract
 from cli.lazy import GoCommand
 from cli.output.pipes import write_all
+from cli.project import TASK, NameArgument, name_argument
 from engine_api.containers.logs_stats import find
 from engine_api.containers.view import Container
 from pyswarm.api.node_commands import ReadFiles, StatFile, WriteFiles
@@ -43,8 +44,8 @@ _MAX_LINKS = 40
 @click.option("-a", "--archive", is_flag=True, help="Archive mode (copy all uid/gid information).")
 @click.option("-L", "--follow-link", is_flag=True, help="Always follow a symbolic link in SRC_PATH.")
 @click.option("-q", "--quiet", is_flag=True, hidden=True, expose_value=False)
-@click.argument("source", metavar="[CONTAINER:]SRC_PATH|-")
-@click.argument("target", metavar="[CONTAINER:]DEST_PATH|-")
+@click.argument("source", cls=NameArgument, meanings=TASK, separator=":", metavar="[CONTAINER:]SRC_PATH|-")
+@name_argument("target", TASK, separator=":", metavar="[CONTAINER:]DEST_PATH|-")
 @connected
 async def cp(client: Client, archive: bool, follow_link: bool, source: str, target: str) -> None:
     """Copy files between a container and this machine.

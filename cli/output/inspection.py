@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import click
 
+from cli.app import correct_hint
 from cli.output.errors import error_text
 from cli.output.table import inspected
 from pyswarm.docker.gotemplate import Struct
@@ -38,6 +39,7 @@ class Failures:
         try:
             yield
         except self._kinds as error:
+            correct_hint(error)
             self.errors.append(reworded(error, f"{name}: {error}") if name else error)
 
     def finish(self) -> None:

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.app import connected, warn
-from cli.commands.stack import stack_argument
 from cli.lazy import GoCommand
 from cli.output.deploy import deploy_display
+from cli.project import stack_argument
 from deployer.rollout import Rollout
 from pyswarm.remote import releases
 from pyswarm.validation.stacks import check_name
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 @click.command(cls=GoCommand)
-@stack_argument
+@stack_argument()
 @click.option("-d", "--detach", is_flag=True, help="Do not wait until a cancelled rollout is undone.")
 @connected
 async def cancel(client: Client, name: str, detach: bool) -> None:

@@ -14,13 +14,13 @@ from cli.commands.completion import complete_stacks
 from cli.compose.files import explained
 from cli.lazy import LazyGroup
 from cli.output.table import Layout, formatted, row
+from cli.project import stack_argument
 from pyswarm.errors import Invalid
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
 LAYOUT = Layout(columns=("Name", "Value"), quiet="Name")
-stack_argument = click.argument("stack", shell_complete=complete_stacks())
 deploy_option = click.option(
     "--deploy", is_flag=True, help="Then deploy the latest commit of a stack from git."
 )
@@ -32,7 +32,7 @@ def env() -> None:
 
 
 @env.command("ls")
-@stack_argument
+@stack_argument("stack")
 @click.option("--reveal", is_flag=True, help="Show the values. Needs the operator role.")
 @format_option
 @quiet_option("Only display names.")
@@ -51,7 +51,7 @@ async def list_variables(client: Client, stack: str, reveal: bool, format: str, 
 
 
 @env.command("set")
-@stack_argument
+@stack_argument("stack", following="assignment")
 @click.argument("assignments", nargs=-1, metavar="[NAME=VALUE | NAME]...")
 @click.option(
     "--env-file", "files", multiple=True, metavar="FILE", help="Read variables from a file, or - for stdin."
@@ -78,7 +78,7 @@ def set_variables(
 
 
 @env.command()
-@stack_argument
+@click.argument("stack", shell_complete=complete_stacks())
 @click.argument("names", nargs=-1, metavar="[NAME]...")
 @click.option("--all", "everything", is_flag=True, help="Remove all the stack's variables.")
 @deploy_option
@@ -86,7 +86,7 @@ def set_variables(
 async def unset(client: Client, stack: str, names: Sequence[str], everything: bool, deploy: bool) -> None:
     """Remove stored variables."""
     if bool(names) == everything:
-        raise click.UsageError("either name the variables to remove, or pass --all")
+        raise click.UsageError("after the stack, either name the variables to remove, or pass --all")
     names = names or sorted({*await client.variables(stack), *await client.variable_operators(stack)})
     await _change(client, stack, {}, names, deploy=deploy)
 

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.app import connected, warn
-from cli.commands.stack import stack_argument
 from cli.lazy import GoCommand
+from cli.project import stack_argument
 from cli.releases.history import REVISION, history_of
 from pyswarm.api import KEPT_SECRET, StackSources
 from pyswarm.errors import Invalid, PermissionDenied
@@ -25,7 +25,7 @@ VARIABLES_FILE = "variables.sh"
 
 
 @click.command(cls=GoCommand)
-@stack_argument
+@stack_argument(following="revision")
 @click.argument("number", metavar="[REVISION]", type=REVISION, required=False)
 @click.option(
     "-o",

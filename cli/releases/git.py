@@ -19,6 +19,7 @@ from cli.lazy import LazyGroup
 from cli.output.activity import activity
 from cli.output.deploy import deploy_display
 from cli.output.table import Layout, formatted, row
+from cli.project import stack_argument
 from cli.releases.project import show_target
 from deployer import credentials
 from deployer.events import if_interrupted
@@ -44,7 +45,6 @@ LAYOUT = Layout(
     others=("Path", "Poll", "Author"),
     quiet="Stack",
 )
-stack_argument = click.argument("name", metavar="STACK", shell_complete=complete_stacks())
 
 
 def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
@@ -273,7 +273,7 @@ def _row(source: GitSource, status: CommitStatus, full: bool) -> Row:
 
 
 @git.command()
-@stack_argument
+@stack_argument()
 @connected
 async def pause(client: Client, name: str) -> None:
     """Stop deploying new commits."""
@@ -282,7 +282,7 @@ async def pause(client: Client, name: str) -> None:
 
 
 @git.command()
-@stack_argument
+@stack_argument()
 @connected
 async def resume(client: Client, name: str) -> None:
     """Resume deploying new commits. A commit that was rolled back is not redeployed."""
@@ -292,7 +292,7 @@ async def resume(client: Client, name: str) -> None:
 
 
 @git.command()
-@stack_argument
+@stack_argument()
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the deploy.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
 @connected
@@ -308,7 +308,7 @@ async def deploy_latest(client: Client, name: str, options: Mapping[str, Any]) -
 
 
 @git.command()
-@stack_argument
+@click.argument("name", metavar="STACK", shell_complete=complete_stacks())
 @connected
 async def disconnect(client: Client, name: str) -> None:
     """Disconnect a stack from its repository. The stack keeps running."""
@@ -317,7 +317,7 @@ async def disconnect(client: Client, name: str) -> None:
 
 
 @git.command()
-@stack_argument
+@stack_argument()
 @click.option("--rotate", is_flag=True, help="Generate a new webhook secret.")
 @connected
 async def webhook(client: Client, name: str, rotate: bool) -> None:

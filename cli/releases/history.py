@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
-from cli.commands.stack import stack_argument, suggestion
+from cli.commands.stack import suggestion
 from cli.lazy import GoCommand
 from cli.output.table import Layout, formatted, row
 from cli.parsing.parameters import DURATION
+from cli.project import stack_argument
 from pyswarm.api import DeployResponse, RevisionContent
 from pyswarm.compatibility import Feature, supports
 from pyswarm.docker import human
@@ -54,7 +55,7 @@ async def _no_such_stack(client: Client, name: str) -> NotFound:
 
 
 @click.command(cls=GoCommand)
-@stack_argument
+@stack_argument()
 @format_option
 @click.option("--no-trunc", is_flag=True, help="Do not truncate output.")
 @quiet_option("Only display revision numbers.")
@@ -99,7 +100,7 @@ def _row(revision: StackRevision, is_current: bool, full: bool) -> Row:
 
 
 @click.command(cls=GoCommand)
-@stack_argument
+@stack_argument(following="revision")
 @click.argument("first", metavar="[A]", type=REVISION, required=False)
 @click.argument("second", metavar="[B]", type=REVISION, required=False)
 @click.option("--exit-code", is_flag=True, help="Exit with 3 if there are differences.")
@@ -144,7 +145,7 @@ def _show_changes(
 
 
 @click.command(cls=GoCommand)
-@stack_argument
+@stack_argument(following="revision")
 @click.argument("number", metavar="[REVISION]", type=REVISION, required=False)
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the services to converge.")
 @click.option("--dry-run", is_flag=True, help="Show the plan without changing anything.")

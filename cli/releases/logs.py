@@ -1,15 +1,17 @@
-"""`pyswarm stack deploy-log`."""
+"""`pyswarm stack logs` and `pyswarm stack deploy-log`."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.app import read_only, warn
-from cli.commands.stack import stack_argument
+from cli.app import connected, read_only, warn
+from cli.commands.logs import logs, show_logs
 from cli.lazy import GoCommand
+from cli.project import complete_stack_services, stack_argument
 from cli.releases.history import REVISION
+from cli.releases.services import find_services
 from pyswarm.validation.stacks import check_name
 
 if TYPE_CHECKING:
@@ -22,8 +24,21 @@ _HEADINGS = {
 }
 
 
+_LOG_OPTIONS = [each for each in logs.params if each.name not in ("names", "everything", "project_name")]
+
+
+@click.command("logs", cls=GoCommand, params=_LOG_OPTIONS)
+@stack_argument(following="service")
+@click.argument("services", nargs=-1, metavar="[SERVICE...]", shell_complete=complete_stack_services)
+@connected
+async def stack_logs(client: Client, name: str, services: tuple[str, ...], **options: Any) -> None:
+    """Fetch the logs of a stack's services, merged by time."""
+    found = await find_services(client, name, services)
+    await show_logs(client, tuple(each.spec.name for each in found) if services else (name,), **options)
+
+
 @click.command("deploy-log", cls=GoCommand)
-@stack_argument
+@stack_argument(following="revision")
 @click.argument("number", metavar="[REVISION]", type=REVISION, required=False)
 @click.option("--commit", default="", help="Select the deploy of this git commit, even if its build failed.")
 @read_only

@@ -8,10 +8,10 @@ import click
 
 from cli.app import connected, warn
 from cli.commands.service import converge
-from cli.commands.stack import stack_argument
 from cli.lazy import GoCommand
 from cli.output.inspection import Failures
 from cli.parsing.parameters import DURATION
+from cli.project import complete_stack_services, stack_argument
 from cli.releases.services import find_services
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service, TaskState
@@ -25,8 +25,8 @@ if TYPE_CHECKING:
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the services to converge.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
-@stack_argument
-@click.argument("names", nargs=-1, metavar="[SERVICE...]")
+@stack_argument(following="service")
+@click.argument("names", nargs=-1, metavar="[SERVICE...]", shell_complete=complete_stack_services)
 @connected
 async def restart(client: Client, name: str, names: tuple[str, ...], **options: Any) -> None:
     """Restart a stack's services with a rolling update, and wait for them.

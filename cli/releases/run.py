@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, current_app, warn
-from cli.commands.stack import stack_argument
 from cli.compose.run import Foreground, has_input, terminals
 from cli.compose.state import exit_code
 from cli.lazy import GoCommand
 from cli.parsing import values
+from cli.project import complete_stack_services, stack_argument
 from cli.releases.services import find_services
 from pyswarm.api import LogsRequest
 from pyswarm.clock import RandomIds
@@ -43,8 +43,8 @@ if TYPE_CHECKING:
 @click.option("-T", "--no-tty", is_flag=True, help="Do not allocate a terminal.")
 @click.option("-u", "--user", default="", help="Run the command as this user.")
 @click.option("-w", "--workdir", default="", help="Working directory inside the container.")
-@stack_argument
-@click.argument("service", metavar="SERVICE")
+@stack_argument(following="service")
+@click.argument("service", metavar="SERVICE", shell_complete=complete_stack_services)
 @click.argument("command", nargs=-1, type=click.UNPROCESSED, metavar="[-- COMMAND [ARGS]...]")
 @connected
 async def run(client: Client, name: str, service: str, command: tuple[str, ...], **options: Any) -> None:

@@ -45,14 +45,15 @@ def random_name(ids: IdSource) -> str:
 
 def did_you_mean(word: str, names: Iterable[str]) -> str:
     """Return ` (did you mean shop_web?)` for a name that is misspelled or lacks its stack prefix, or "" if none is
-    similar."""
+    similar. If several stacks have the name, it offers up to three of them."""
     import difflib
 
     known = list(names)
-    found = [name for name in known if name.endswith(f"_{word}")] or difflib.get_close_matches(
+    found = sorted({name for name in known if name.endswith(f"_{word}")}) or difflib.get_close_matches(
         word, known, n=1
     )
-    return f" (did you mean {found[0]}?)" if found else ""
+    more = f" or {len(found) - 3} more" if len(found) > 3 else ""
+    return f" (did you mean {' or '.join(found[:3])}{more}?)" if found else ""
 
 
 def part_of(wanted: str, name: str) -> bool:

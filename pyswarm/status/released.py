@@ -192,7 +192,7 @@ def backup_failure(text: str) -> Reason:
 def typed_error(error: PyswarmError) -> PyswarmError:
     """Convert an older peer's "no such ..." error, which arrives as a plain `NotFound`, to `NoSuchObject`. Return any
     other error unchanged."""
-    pattern = r"no such ([a-z ]+): (.*?)( \(did you mean \S+\)|)"
+    pattern = r"no such ([a-z ]+): (.*?)( \(did you mean [^()]+\)|)"
     found = re.fullmatch(pattern, str(error)) if type(error) is NotFound else None
     return NoSuchObject(*found.groups()) if found else error
 

@@ -56,6 +56,7 @@ class AgentScript:
     """The agents' scripted replies, and the requests that they received."""
 
     logs: list[LogMessage] = field(default_factory=list[LogMessage])
+    log_requests: list[LogsRequest] = field(default_factory=list[LogsRequest])
     answers: dict[str, Any] = field(default_factory=dict[str, Any])
     """The scripted reply for each command verb. If it is an exception, it is raised."""
     asked: list[tuple[str, dict[str, Any]]] = field(default_factory=list[tuple[str, dict[str, Any]]])
@@ -70,6 +71,7 @@ class ScriptedStreams(AgentStreams):
     played: AgentScript
 
     async def logs(self, request: LogsRequest, peer: Peer) -> AsyncIterator[LogMessage]:
+        self.played.log_requests.append(request)
         for message in _tails(self.played.logs, request):
             yield message
 

@@ -877,7 +877,7 @@ def test_logs_of_several_services_and_with_grep(swarm: CliManager) -> None:
 @pytest.mark.parametrize(
     ("words", "answer"),
     [
-        (["deploy", "-c", "x.yml", "shop"], "Did you mean 'stack deploy'?"),
+        (["rollback", "shop"], "Did you mean 'stack rollback'?"),
         (["up"], "Did you mean 'stack deploy'?"),
         (["sevice", "ls"], "Did you mean 'service'?"),
     ],

@@ -22,7 +22,6 @@ FILES = {
     "memory.yml": "services:\n  web:\n    image: a\n    mem_limit: lots\n",
 }
 MISTAKES = [
-    ("deploy -c tabs.yml shop", "No such command 'deploy'", "'stack deploy'"),
     ("up", "No such command 'up'", "'stack deploy'"),
     ("down", "No such command 'down'", "'stack rm'"),
     ("services", "No such command 'services'", "'service ls'"),

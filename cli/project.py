@@ -1,0 +1,316 @@
+"""Command arguments that refer to the current project: the stack that `-p` names, or that a deploy here would choose.
+
+A command that needs a stack defaults to the project's, and `web` stands for its service `shop_web`. An object that is
+itself named `web` comes first, unless `-p` was given. An id that merely starts with a name such as `db` comes last, as
+it does in the managers' own lookups. Commands that delete or replace data accept only full names."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Literal, TypeVar
+
+import click
+
+from cli.app import App, current_app
+from cli.lazy import OmissibleArgument, option_set
+from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound, PermissionDenied
+
+if TYPE_CHECKING:
+    from click.shell_completion import CompletionItem
+
+    from pyswarm.client import Client
+
+# `Any`: click's parameters and their values.
+
+Command = TypeVar("Command", bound=Callable[..., Any])
+Meaning = Literal["service", "task", "stack", "node", "volume"]
+"""A kind of object that an argument can name."""
+
+SERVICE: tuple[Meaning, ...] = ("service",)
+TASK: tuple[Meaning, ...] = ("service", "task")
+VOLUME: tuple[Meaning, ...] = ("volume",)
+_OPTION = "project_name"
+_GIVEN, _FOUND = "pyswarm.project.given", "pyswarm.project.found"
+"""Keys in click's `Context.meta`: the value of `-p`, and the name that the working directory gave."""
+_TASK_SUFFIX = r"(\.([0-9]+|[0-9a-z]{25})(\.[0-9a-z]+)?)?"
+"""What a task's name adds to its service's: the slot or the node's id, then the task's id. A domain does not match."""
+
+
+def _remember(ctx: click.Context, param: click.Parameter | None, name: str | None) -> None:
+    if name is not None:
+        from pyswarm.validation.stacks import check_name
+
+        check_name(name)
+        ctx.meta[_GIVEN] = name
+
+
+project_option = click.option(
+    "-p",
+    "--project-name",
+    _OPTION,
+    metavar="STACK",
+    expose_value=False,
+    is_eager=True,
+    callback=_remember,
+    help="The project's stack. Default: that of the current directory.",
+)
+
+
+def given_project() -> str:
+    """Return the value of `-p`, or ""."""
+    return click.get_current_context().meta.get(_GIVEN, "")
+
+
+def current_project(ctx: click.Context | None = None) -> str:
+    """Return the name of the project's stack, which need not be deployed, or "" outside a project."""
+    meta = (ctx or click.get_current_context()).meta
+    if _GIVEN not in meta and _FOUND not in meta:
+        meta[_FOUND] = _directory_project()
+    return meta.get(_GIVEN) or meta[_FOUND]
+
+
+def _directory_project() -> str:
+    """Return the name that a deploy in the working directory would choose. Only the name has to be valid."""
+    from compose.start import begin
+    from pyswarm.validation.stacks import check_name
+
+    with suppress(Invalid, OSError):
+        name = os.environ.get("COMPOSE_PROJECT_NAME")
+        if not name:
+            begin((), None, (), os.environ)  # outside a project, this fails before the loader is imported
+            from compose.load import load_name
+
+            name = load_name((), environ=os.environ, guess=True)[0]
+        check_name(name)
+        return name
+    return ""
+
+
+# ------------------------------------------------------------------------------------------- stacks
+
+Following = Literal["nothing", "revision", "service", "assignment"]
+"""The kind of argument that follows STACK, and so comes first when STACK is left out."""
+
+
+class StackArgument(OmissibleArgument):
+    """A command's first argument, STACK, which defaults to the project's stack."""
+
+    def __init__(self, *args: Any, following: Following, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self.following = following
+
+    def omitted_value(self, ctx: click.Context, parsed: Mapping[str, Any]) -> str | None:
+        if isinstance(given := parsed.get(_OPTION), str):
+            _remember(ctx, None, given)
+            return given
+        first = parsed.get(self.name or "")
+        if isinstance(first, str) and not self._is_following(ctx, first):
+            return None
+        if project := current_project(ctx):
+            return project
+        raise click.UsageError(
+            "Missing argument 'STACK'. Name the stack, or run this in its project's directory.", ctx
+        )
+
+    def _is_following(self, ctx: click.Context, word: str) -> bool:
+        """Return whether the first word is the argument that follows STACK. A stack with that name comes first."""
+        if self.following == "assignment":
+            return "=" in word
+        possible = self.following == "service" or (self.following == "revision" and word.isdecimal())
+        if not possible or current_project(ctx) in ("", word):
+            return False
+
+        async def is_following(client: Client) -> bool:
+            if await _is_named(client, "stack", word):
+                return False
+            if self.following == "revision":
+                return not await client.revisions(word)  # a removed stack keeps its history
+            members = await short_names(client, current_project(ctx), SERVICE)
+            return word in members or word in members.values()
+
+        return ctx.ensure_object(App).run(is_following)
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        from cli.commands.completion import complete_short_names, complete_stacks
+
+        services = complete_short_names(SERVICE)(ctx, self, incomplete) if self.following == "service" else []
+        return services if _GIVEN in ctx.meta else [*services, *complete_stacks()(ctx, self, incomplete)]
+
+
+def complete_stack_services(
+    ctx: click.Context, param: click.Parameter, incomplete: str
+) -> list[CompletionItem]:
+    """Complete a service after the first word, which is a stack or already one of the project's services."""
+    from cli.commands.completion import complete_short_names
+
+    first = "" if _GIVEN in ctx.meta else ctx.params.get("name") or ""
+    named = complete_short_names(SERVICE, first)(ctx, param, "") if first else []
+    items = named or complete_short_names(SERVICE)(ctx, param, "")
+    return [item for item in items if item.value.startswith(incomplete)]
+
+
+def stack_argument(name: str = "name", *, following: Following = "nothing") -> Callable[[Command], Command]:
+    """Declare the argument STACK and the option `-p`."""
+    return option_set(
+        click.argument(name, cls=StackArgument, following=following, metavar="[STACK]"), project_option
+    )
+
+
+# ------------------------------------------------------------------------------ services and volumes
+
+
+class NameArgument(click.Argument):
+    """An argument that names objects. `connected` and `read_only` pass the command their full names."""
+
+    def __init__(
+        self,
+        *args: Any,
+        meanings: Sequence[Meaning],
+        separator: str = "",
+        deletes: bool = False,
+        **kwargs: Any,
+    ) -> None:
+        """`separator` ends the name in a value such as `web=3`. With `deletes`, a short name is only suggested."""
+        super().__init__(*args, **kwargs)
+        self.meanings, self.separator, self.deletes = meanings, separator, deletes
+
+    async def resolve(self, client: Client, value: str) -> str:
+        name, separator, rest = value.partition(self.separator) if self.separator else (value, "", "")
+        if not name or "/" in name or name.startswith(".") or separator != self.separator:
+            return value  # a path, a URL or a mistake
+        return await full_name(client, name, self.meanings, deletes=self.deletes) + separator + rest
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        from cli.commands.completion import complete_short_names
+
+        if self.separator == ":":  # the shell completes a path
+            return super().shell_complete(ctx, incomplete)
+        short = [] if self.deletes else complete_short_names(self.meanings)(ctx, self, incomplete)
+        full = [] if _GIVEN in ctx.meta else super().shell_complete(ctx, incomplete)
+        return list({item.value: item for item in (*short, *full)}.values())
+
+
+def name_argument(name: str, meanings: Sequence[Meaning], **settings: Any) -> Callable[[Command], Command]:
+    """Declare a `NameArgument` and the option `-p`."""
+    return option_set(click.argument(name, cls=NameArgument, meanings=meanings, **settings), project_option)
+
+
+async def with_full_names(client: Client, values: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the values of the running command's parameters, with each `NameArgument` resolved."""
+    resolved = dict(values)
+    for param in click.get_current_context().command.params:
+        if isinstance(param, NameArgument) and param.name and (value := values.get(param.name)):
+            words: Sequence[str] = [value] if param.nargs == 1 else value
+            names = tuple([await param.resolve(client, word) for word in words])
+            resolved[param.name] = names[0] if param.nargs == 1 else names
+    return resolved
+
+
+async def full_name(client: Client, name: str, meanings: Sequence[Meaning], *, deletes: bool = False) -> str:
+    """Return the full name of the project's object that `name` stands for, or else `name`.
+
+    Raises NotFound if `-p` names a stack that has no such object."""
+    given = given_project()
+    if not given and await _is_taken(client, meanings, name):
+        return name
+    project = current_project()
+    if not project:
+        return name
+    members = await short_names(client, project, meanings)
+    short = _member(name, list(members), meanings)
+    if short and not deletes:
+        is_other_replica = not given and short != name and await _is_named(client, "service", short)
+        return name if is_other_replica else members[short] + name.removeprefix(short)
+    if not given:
+        current_app().hints[name] = await _hint(client, project, name, members, meanings, deletes)
+    elif not (name == given and "stack" in meanings) and not await _belongs(
+        client, name, list(members.values()), meanings
+    ):
+        raise NoSuchObject(meanings[0], name, _contents(project, members, meanings))
+    return name
+
+
+async def _belongs(client: Client, name: str, members: Sequence[str], meanings: Sequence[Meaning]) -> bool:
+    """Return whether `name` is one of these full names, or the name or id of one of their tasks."""
+    from pyswarm.objects import Task
+
+    if _member(name, members, meanings):
+        return True
+    with suppress(NotFound):
+        return "task" in meanings and (await client.get(Task, name)).service_name in members
+    return False
+
+
+def _member(name: str, members: Sequence[str], meanings: Sequence[Meaning]) -> str:
+    """Return the member that `name` is, or is a task of (`web.1`), or "" if there is none."""
+    suffix = _TASK_SUFFIX if "task" in meanings else ""
+    matches = (member for member in members if re.fullmatch(re.escape(member) + suffix, name))
+    return max(matches, key=len, default="")
+
+
+async def short_names(client: Client, project: str, meanings: Sequence[Meaning]) -> dict[str, str]:
+    """Map the short names of the project's services and volumes to their full names. Services take precedence."""
+    from pyswarm.specs import STACK_LABEL
+
+    label = [("label", f"{STACK_LABEL}={project}")]
+    volumes = await client.volumes(label) if "volume" in meanings else ()
+    services = await client.services(label) if "service" in meanings else ()
+    return {each.spec.name.removeprefix(f"{project}_"): each.spec.name for each in (*volumes, *services)}
+
+
+async def _is_taken(client: Client, meanings: Sequence[Meaning], name: str) -> bool:
+    for meaning in meanings:
+        if await _is_named(client, meaning, name):
+            return True
+    return False
+
+
+async def _is_named(client: Client, meaning: Meaning, name: str) -> bool:
+    """Return whether an object has exactly this name. An id that starts with it does not count."""
+    from pyswarm.objects import Node, Service, Task, Volume
+    from pyswarm.specs import STACK_LABEL
+
+    with suppress(NotFound, Conflict, PermissionDenied):
+        match meaning:
+            case "stack":
+                return bool(await client.services([("label", f"{STACK_LABEL}={name}")]))
+            case "service":
+                return (await client.get(Service, name)).spec.name == name
+            case "volume":
+                return (await client.get(Volume, name)).spec.name == name
+            case "task":
+                return "." in name and bool(await client.get(Task, name))
+            case "node":
+                node = await client.get(Node, name)
+                return name in (node.spec.name, node.description.hostname)
+    return False
+
+
+async def _hint(
+    client: Client,
+    project: str,
+    name: str,
+    members: Mapping[str, str],
+    meanings: Sequence[Meaning],
+    full: bool,
+) -> Callable[[str], str]:
+    """Return a function that corrects the suggestion for a name that is not found, so that it prefers the project's
+    objects and does not lead from a short name to another stack."""
+    from pyswarm.docker.names import did_you_mean
+
+    if full and name in members:
+        return lambda _: f" (did you mean {members[name]}?)"
+    if "_" not in name and (similar := did_you_mean(name, members.values() if full else members)):
+        return lambda _: similar
+    prefixes = (
+        [f" {stack}_" for stack in await client.stacks() if stack != project] if "_" not in name else []
+    )
+    contents = _contents(project, members, meanings)
+    return lambda hint: contents if any(prefix in hint for prefix in prefixes) else hint
+
+
+def _contents(project: str, members: Mapping[str, str], meanings: Sequence[Meaning]) -> str:
+    return f" (stack {project} has {', '.join(sorted(members)) or f'no {meanings[0]}s'})"

@@ -1,0 +1,233 @@
+"""Commands default to the current project's stack and accept its short names."""
+
+import os
+import pty
+import subprocess
+import sys
+from pathlib import Path
+
+import click
+import pytest
+from click.shell_completion import ShellComplete
+
+from cli.main import cli, run
+from pyswarm.errors import NoSuchObject, NotFound
+from pyswarm.objects import Cluster, Node, Task, TaskState, TaskStatus
+from pyswarm.status.released import typed_error
+from tests.unit import docker_engine
+from tests.unit.cli_manager import CliManager
+
+FILES = {
+    "shop": "services: {web: {image: shop}, cache: {image: shop}, db: {image: shop, volumes: [data:/data]}}\n"
+    "volumes: {data: {}}",
+    "blog": "services: {web: {image: blog}, feed: {image: blog}}",
+}
+NAME = ("--format", "{{.Spec.Name}}")
+
+
+@pytest.fixture(scope="module")
+def manager(tmp_path_factory):
+    """A manager with the stacks shop and blog, and a service `cache` that belongs to no stack."""
+    root = tmp_path_factory.mktemp("projects")
+    nodes = [each for each in docker_engine.world(0.0) if isinstance(each, Node)]
+    objects = [Cluster(id="c" * 25), *nodes]
+    with (
+        pytest.MonkeyPatch.context() as patch,
+        CliManager(root, live=True, node_id=docker_engine.NODE1, objects=objects) as manager,
+    ):
+        patch.setenv("DOCKER_CONFIG", str(root / "docker"))
+        patch.setenv("PYSWARM_CONFIG", str(root / "pyswarm"))
+        for name in ("PYSWARM_CONTEXT", "PYSWARM_HOST", "COMPOSE_FILE", "COMPOSE_PROJECT_NAME"):
+            patch.delenv(name, raising=False)
+        for name, text in FILES.items():
+            (root / name / "src").mkdir(parents=True)
+            (root / name / "compose.yml").write_text(text)
+            manager("deploy", "-d", "--resolve-image", "never", str(root / name))
+        manager("service", "create", "-d", "--no-resolve-image", "--name", "cache", "redis")
+        task = manager.wait_for(
+            lambda view: next((t for t in view.all(Task) if t.service_name == "shop_web" and t.node_id), None)
+        )
+        manager.report(task, TaskStatus(state=TaskState.RUNNING))
+        manager.web = task.id
+        yield manager
+
+
+@pytest.fixture
+def shop(manager, monkeypatch):
+    monkeypatch.chdir(manager.run_dir / "shop" / "src")
+    return manager
+
+
+@pytest.fixture
+def outside(manager, monkeypatch):
+    monkeypatch.chdir(manager.run_dir)
+    return manager
+
+
+@pytest.mark.parametrize("command", ["ps -q", "services -q", "history -q", "env ls", "export"])
+def test_the_stack_defaults_to_the_project(shop, command):
+    words = ["stack", *command.split()]
+    assert shop(*words).stdout == shop(*words, "shop").stdout
+    assert (
+        shop(*words, "-p", "blog").stdout == shop("-p", "blog", *words).stdout == shop(*words, "blog").stdout
+    )
+
+
+def test_the_first_word_may_be_what_follows_the_stack(shop):
+    assert shop("stack", "export", "1").stdout == shop("stack", "export", "shop", "1").stdout
+    shop("stack", "env", "set", "COLOR=red")
+    assert shop("stack", "env", "ls", "-q", "shop").stdout == "COLOR\n"
+    assert shop("stack", "env", "ls", "-q", "blog").stdout == ""
+
+
+@pytest.mark.parametrize(
+    ("command", "name"),
+    [
+        ("service inspect web", "shop_web"),
+        ("service inspect blog_web", "blog_web"),
+        ("service inspect cache", "cache"),
+        ("service inspect -p shop cache", "shop_cache"),
+        ("-p blog service inspect web", "blog_web"),
+        ("inspect web", "shop_web"),
+        ("inspect cache", "cache"),
+        ("inspect -p shop cache", "shop_cache"),
+    ],
+)
+def test_a_short_name_means_the_projects_service_unless_it_is_taken(shop, command, name):
+    assert shop(*command.split(), *NAME).stdout == f"{name}\n"
+
+
+def test_short_names_in_other_forms(shop):
+    assert shop("service", "scale", "-d", "db=1").stdout.startswith("shop_db scaled")
+    assert shop("volume", "inspect", "data", "-f", "{{.Name}}").stdout == "shop_data\n"
+    assert "shop_db" in shop("why", "db", code=None).stdout
+    for words in (["web"], ["web.1"], ["-p", "shop", shop.web]):
+        shop("exec", *words, "true")
+        assert shop.played.execs.pop().task == shop.web
+
+
+def test_a_domain_is_not_taken_for_a_task(shop):
+    assert "shop_web.example" not in shop("why", "web.example.com", code=1).stderr
+
+
+@pytest.mark.parametrize(
+    ("command", "services"),
+    [
+        ("logs", {"shop_web", "shop_cache", "shop_db"}),
+        ("logs web", {"shop_web"}),
+        ("logs -p blog", {"blog_web", "blog_feed"}),
+        ("stack logs", {"shop_web", "shop_cache", "shop_db"}),
+        ("stack logs web", {"shop_web"}),
+        ("stack logs blog", {"blog_web", "blog_feed"}),
+        ("stack logs blog web", {"blog_web"}),
+    ],
+)
+def test_logs(shop, command, services):
+    shop(*command.split())
+    ids = shop.played.log_requests.pop().services
+    assert set(shop("service", "inspect", *ids, *NAME).stdout.split()) == services
+
+
+def test_the_project_is_named_as_a_deploy_names_it(outside, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("compose.yml").write_text("name: ${STACK}\nservices: {web: {image: '${TAG:?}', broken")
+    Path(".env").write_text("STACK=blog")
+    assert outside("service", "inspect", "web", *NAME).stdout == "blog_web\n"
+    monkeypatch.setenv("COMPOSE_PROJECT_NAME", "shop")
+    assert outside("service", "inspect", "web", *NAME).stdout == "shop_web\n"
+
+
+@pytest.mark.parametrize(
+    ("command", "code", "message"),
+    [
+        ("service rm web", 1, "(did you mean shop_web?)"),
+        ("volume rm data", 1, "(did you mean shop_data?)"),
+        ("volume restore data", 1, "(did you mean shop_data?)"),
+        ("stack rm", 2, "Missing argument"),
+        ("stack env unset --all", 2, "Missing argument"),
+        ("stack git disconnect", 2, "Missing argument"),
+        ("-p shop service rm web", 2, "'pyswarm service rm' does not take -p"),
+        ("-p shop volume prune -f", 2, "'pyswarm volume prune' does not take -p"),
+        ("logs feed", 1, "feed (stack shop has cache, db, web)"),
+        ("service scale feed=2", 1, "feed (stack shop has cache, db, web)"),
+        ("service ps wbe", 1, "(did you mean web?)"),
+        ("service ps -p blog shop_web", 1, "shop_web (stack blog has feed, web)"),
+    ],
+)
+def test_refusals(shop, command, code, message):
+    before = shop("service", "ls", "-q").stdout
+    assert message in shop(*command.split(), code=code).stderr
+    assert shop("service", "ls", "-q").stdout == before
+
+
+def test_outside_a_project_names_are_needed_in_full(outside):
+    assert "Missing argument 'STACK'" in outside("stack", "ps", code=2).stderr
+    assert "specify services" in outside("logs", code=2).stderr
+    assert "web (did you mean blog_web or shop_web?)" in outside("service", "ps", "web", code=1).stderr
+    assert outside("service", "inspect", "cache", *NAME).stdout == "cache\n"
+
+
+def test_several_suggestions_survive_an_older_manager():
+    error = typed_error(NotFound("no such service: web (did you mean blog_web or shop_web?)"))
+    assert isinstance(error, NoSuchObject) and error.name == "web"
+
+
+@pytest.mark.parametrize(("options", "tty"), [([], True), (["-T"], False)])
+def test_exec_on_a_terminal_assumes_it(shop, options, tty):
+    main, terminal = pty.openpty()
+    command = [sys.executable, "-m", "cli.main", "--run-dir", shop.run_dir, "exec", *options, "web", "sh"]
+    try:
+        subprocess.run(command, stdin=terminal, stdout=terminal, stderr=terminal, check=True, timeout=120)
+    finally:
+        os.close(terminal)
+        os.close(main)
+    assert shop.played.execs.pop().tty is tty
+    shop("exec", "web", "sh")
+    assert not shop.played.execs.pop().tty
+
+
+@pytest.mark.parametrize(
+    ("line", "offered"),
+    [
+        ("logs w", ["web"]),
+        ("exec d", ["db"]),
+        ("service ps c", ["cache"]),
+        ("service ps shop_w", ["shop_web"]),
+        ("service rm w", []),
+        ("volume inspect d", ["data"]),
+        ("stack logs w", ["web"]),
+        ("stack logs web d", ["db"]),
+        ("stack restart blog f", ["feed"]),
+        ("stack ps b", ["blog"]),
+        ("logs -p blog ", ["feed", "web"]),
+        ("-p blog service scale f", ["feed"]),
+    ],
+)
+def test_completion_offers_short_names(shop, line, offered):
+    *words, incomplete = line.split(" ")
+    shell = ShellComplete(cli, {}, "pyswarm", "_PYSWARM_COMPLETE")
+    items = shell.get_completions(["--run-dir", str(shop.run_dir), *words], incomplete)
+    assert [item.value for item in items] == offered
+
+
+def test_p_does_not_hide_another_option():
+    def walk(command):
+        yield command
+        if isinstance(command, click.Group):
+            context = click.Context(command)
+            for name in command.list_commands(context):
+                yield from walk(command.get_command(context, name))
+
+    assert [
+        command.name for command in walk(cli) if sum("-p" in param.opts for param in command.params) > 1
+    ] == []
+
+
+def test_help_begins_with_the_everyday_commands(capsys):
+    assert (run(["--help"]), run([])) == (0, 2)
+    full, brief = capsys.readouterr()
+    for text in (full, brief):
+        heading, *rows = text.split("\n\n")[3].splitlines()
+        names = [row.split()[0] for row in rows]
+        assert heading == "Everyday Commands:" and "deploy" in names and len(names) <= 8
+    assert "unlock-key" in full and "unlock-key" not in brief
