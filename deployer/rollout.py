@@ -19,13 +19,13 @@ from pyswarm.errors import PyswarmError
 from pyswarm.objects import StackRevision
 from pyswarm.remote import releases
 from pyswarm.specs import STACK_LABEL
+from pyswarm.status.convergence.causes import Cause, recorded_cause, reported_as, summary
 from pyswarm.status.convergence.progress import Progress
 from pyswarm.status.convergence.wait import (
-    MOST_REASONS,
     NotConverged,
     Wait,
     converged,
-    reason_of,
+    lagging_lines,
     report_progress,
 )
 from pyswarm.status.failed_releases import advice_for, rollback_hint
@@ -82,9 +82,13 @@ class Rollout:
             headline = (
                 f"revision {revision.number} of stack {revision.stack} has not converged after {timeout:g} s"
             )
-            raise NotConverged("\n".join((headline, *progress.lagging, continues(revision.stack)))) from None
+            full, brief = (
+                "\n".join((headline, *lagging_lines(progress.latest, brief=brief), continues(revision.stack)))
+                for brief in (False, True)
+            )
+            raise NotConverged(full).abridged(brief) from None
         if revision.state != "succeeded":
-            raise NotConverged(await self._failure(revision, progress.lagging))
+            raise await self._failure(revision, progress.latest)
 
     async def _pre_deploy(self, revision: StackRevision, response: DeployResponse | None) -> StackRevision:
         ended = await follow_commands(self.client, revision, self.on_event)
@@ -100,32 +104,45 @@ class Rollout:
         async def report() -> None:
             with suppress(PyswarmError):
                 ids = await self._service_ids(revision.stack, revision.services)
-                await report_progress(self.client, ids, SystemClock(), progress)
+                await report_progress(
+                    self.client, ids, SystemClock(), progress, self.timeout or revision.timeout or None
+                )
 
         async with run_concurrently(report()):
             ended = await releases.outcome(self.client, revision.stack, revision.number)
             if ended.state == "succeeded":
                 await within(CATCH_UP, progress.stable.wait())
                 progress.finish(progress.latest)
+            elif cause := recorded_cause(ended):
+                await within(CATCH_UP, progress.shown.wait())
+                progress.add(cause)
         return ended
 
-    async def _failure(self, revision: StackRevision, lagging: Sequence[str]) -> str:
+    async def _failure(self, revision: StackRevision, services: Sequence[Progress]) -> NotConverged:
         """Return the error of a revision that did not succeed, once its automatic rollback has ended."""
         stack, history = revision.stack, list[StackRevision]()
         with suppress(PyswarmError):
             history += await self.client.revisions(stack)
         if revision.state == "superseded":
             successor = next((r.number for r in history if r.number > revision.number), revision.number + 1)
-            return (
+            return NotConverged(
                 f"revision {revision.number} of stack {stack} was replaced by revision {successor} before it had "
                 f"converged: see `pyswarm stack history {stack}`"
             )
+        causes = [cause for service in services for cause in service.causes]
         if revision.rolled_back_by:
             with events.if_interrupted(self.on_event, "The managers continue the rollback."):
-                lagging, ending = (), await self._rollback(revision)
+                services, ending = (), await self._rollback(revision)
         else:
             ending = rollback_hint(revision, history)
-        return "\n".join(filter(None, (releases.explained(revision, lagging), advice_for(revision), ending)))
+        full = releases.explained(revision, lagging_lines(services))
+        error = NotConverged("\n".join(filter(None, (full, advice_for(revision), ending))))
+        failure = revision.reason
+        if failure is None or not (cause := reported_as(failure.argument("service"), failure, causes)):
+            return error
+        unseen = replace(revision, output="") if cause.log else revision
+        brief = releases.explained(unseen, summary=summary(cause, failure))
+        return error.abridged("\n".join(filter(None, (brief, ending))))
 
     async def _rollback(self, failed: StackRevision) -> str:
         """Wait for a failed revision's rollback, and return the line that gives its outcome."""
@@ -155,18 +172,22 @@ class _ProgressEvents:
     on_event: events.Listener
     latest: Sequence[Progress] = ()
     stable: asyncio.Event = field(default_factory=asyncio.Event)
+    shown: asyncio.Event = field(default_factory=asyncio.Event)
 
-    @property
-    def lagging(self) -> list[str]:
-        """Return the lines that say why tasks have not converged."""
-        lines = [reason_of(lag) for service in self.latest for lag in service.lagging[:MOST_REASONS]]
-        lines += (
-            f"{service.name}: {service.restart_loop}" for service in self.latest if service.restart_loop
-        )
-        return [f"  {line}" for line in lines]
+    def add(self, cause: Cause) -> None:
+        """Show a cause that the leader saw before the progress did."""
+        if all(cause.key != seen.key for service in self.latest for seen in service.causes):
+            self.show(
+                [
+                    replace(p, causes=(*p.causes, cause)) if p.name == cause.service else p
+                    for p in self.latest
+                ],
+                0.0,
+            )
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
         self.latest = found
+        self.shown.set()
         if all(service.verdict == "stable" for service in found):
             self.stable.set()
         else:

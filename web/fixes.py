@@ -8,6 +8,7 @@ from pyswarm.objects import Node, NodeState, Reason, Service, Volume
 from pyswarm.status.codes import Code
 from pyswarm.status.diagnosis import can_roll_back
 from pyswarm.status.health import Health
+from pyswarm.status.revisions import recorded_stack
 
 Fix = tuple[str, str]
 """One button: its action, and the name or id of the object that the action applies to ("" if it needs no object)."""
@@ -42,7 +43,8 @@ def for_service(service: Service, health: Health) -> Sequence[Fix]:
             action, argument = _BY_CODE[found.code]
             fixes.append((action, found.argument(argument)))
     if can_roll_back(service):
-        fixes.append(("roll_back", service.id))
+        stack = recorded_stack(service.spec)
+        fixes.append(("roll_back_stack", stack) if stack else ("roll_back", service.id))
     return list(dict.fromkeys(fixes))
 
 

@@ -21,8 +21,9 @@ async def deploy_display(*, quiet: bool = False) -> AsyncGenerator[events.Listen
     """Yield a listener that prints a deploy's events. `quiet` leaves out the progress of the rollout."""
     display = _Display(quiet)
     try:
-        async with run_concurrently(activity.redraw(current_app().clock)):
-            yield display.show
+        with progress.causes_once(quiet):
+            async with run_concurrently(activity.redraw(current_app().clock)):
+                yield display.show
     finally:
         display.close()
 

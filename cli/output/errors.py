@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import re
+import sys
+
 from pyswarm.errors import Invalid, NoSuchObject, PyswarmError
 
 
@@ -11,7 +14,20 @@ class InvalidTemplate(Invalid):
 
 def error_line(error: PyswarmError) -> str:
     """Return the line to print for an error. Docker prints template errors without a prefix."""
-    return str(error) if isinstance(error, InvalidTemplate) else f"Error: {error_text(error)}"
+    if isinstance(error, InvalidTemplate):
+        return str(error)
+    text = f"Error: {error_text(error)}"
+    return "\n".join(map(_wrapped, text.split("\n"))) if "\n" in text and sys.stderr.isatty() else text
+
+
+def _wrapped(line: str) -> str:
+    """Wrap a line of a report, but not inside a command. An indented line quotes a file or a log, and stays whole."""
+    from cli.output.wrap import paragraph
+
+    if line.startswith(" "):
+        return line
+    glued = re.sub(r"`[^`]*`", lambda command: command[0].replace(" ", "\0"), line)
+    return paragraph(glued, rest="  ").replace("\0", " ")
 
 
 def error_text(error: PyswarmError) -> str:

@@ -8,27 +8,86 @@ from __future__ import annotations
 import os
 import shutil
 import sys
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
 from typing import TYPE_CHECKING, TextIO
 
+import click
+
+from cli.output.wrap import paragraph
 from pyswarm.clock import Clock
-from pyswarm.status.convergence.progress import Progress
-from pyswarm.status.convergence.wait import MOST_REASONS, Wait, closing_lines, converged, reason_of
-from pyswarm.status.pending_reasons import change_key
+from pyswarm.status import wording
+from pyswarm.status.codes import Code
+from pyswarm.status.convergence.progress import Lagging, Progress
+from pyswarm.status.convergence.wait import (
+    MOST_REASONS,
+    NotConverged,
+    Wait,
+    closing_lines,
+    converged,
+    reason_of,
+)
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
 BAR = 30
+_MIN_BAR = 10
+_BESIDE_BAR = len("  [] 10/10 updated, 10 running")
 
 
 async def wait(client: Client, goal: Wait, clock: Clock) -> None:
     """Show the services' progress until they have converged. Raises the same errors as `converged`."""
     view = open_view(sys.stderr, goal.quiet)
     try:
-        await converged(client, goal, clock, view)
+        with causes_once(goal.quiet):
+            await converged(client, goal, clock, view)
     finally:
         view.close()
+
+
+@contextmanager
+def causes_once(quiet: bool) -> Generator[None]:
+    """Keep the error of a failed wait from repeating the causes that its progress has shown."""
+    try:
+        yield
+    except NotConverged as error:
+        if quiet or not error.brief:
+            raise
+        raise NotConverged(error.brief) from error
+
+
+class _NewCauses:
+    """Renders each cause, and each statement on how long the command waits, the first time that it appears."""
+
+    def __init__(self, *, wrap: bool) -> None:
+        self._wrap = wrap
+        self._shown: set[object] = set()
+
+    def lines(self, found: Sequence[Progress]) -> list[str]:
+        lines: list[str] = []
+        for cause in (cause for progress in found for cause in progress.causes):
+            if cause.key in self._shown:
+                continue
+            lines += self._indented(cause.headline, "")
+            for output in filter(None, (cause.detail, *cause.log)):
+                lines += self._indented(_printable(output), "  | ")
+            lines += self._indented(cause.remedy, "  ")
+            if cause.outlook and cause.outlook not in self._shown:
+                lines += self._indented(f"{cause.outlook} Ctrl-C only stops waiting.", "  ")
+            self._shown |= {cause.key, cause.outlook}
+        return lines
+
+    def _indented(self, text: str, prefix: str) -> list[str]:
+        if self._wrap:
+            return paragraph(text, prefix, prefix).splitlines()
+        return [prefix + text] if text else []
+
+
+def _printable(output: str) -> str:
+    """Return a program's output without the colours and control characters that would disturb the display."""
+    return "".join(char if char.isprintable() else " " for char in click.unstyle(output).expandtabs())
 
 
 class View:
@@ -45,46 +104,54 @@ class View:
 
 
 class _Lines(View):
-    """A progress display that prints a line whenever a service's status changes, but not for each tick of a
-    restart countdown.
-    """
+    """A progress display for pipes, which prints each service's causes, canary phase and outcome."""
 
     def __init__(self, out: TextIO) -> None:
         self._out = out
-        self._printed: dict[str, object] = {}
+        self._causes = _NewCauses(wrap=False)
+        self._printed: set[str] = set()
+        self._awaited: set[str] = set()
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
-        del waiting
+        for line in self._causes.lines(found):
+            print(line, file=self._out, flush=True)
         for progress in found:
-            text = f"{progress.name}: {_counts(progress)}"
-            reasons = "; ".join(reason_of(lag) for lag in progress.lagging[:MOST_REASONS])
-            reasons = progress.phase or reasons
-            text += f" ({reasons})" if reasons else ""
-            lagging = [
-                (lag.name, lag.state, change_key(lag.cause)) for lag in progress.lagging[:MOST_REASONS]
-            ]
-            key = (_counts(progress), lagging, progress.phase)
-            if self._printed.get(progress.name) != key:
-                self._printed[progress.name] = key
-                print(text, file=self._out, flush=True)
+            if progress.phase:
+                self._print_once(f"{progress.name}: {progress.phase}")
+            if progress.verdict != "stable":
+                self._awaited.add(progress.name)
+            elif not waiting and progress.name in self._awaited:
+                self._print_once(f"{progress.name}: {_counts(progress)}")
+
+    def _print_once(self, line: str) -> None:
+        if line not in self._printed:
+            self._printed.add(line)
+            print(line, file=self._out, flush=True)
 
     def finish(self, found: Sequence[Progress]) -> None:
+        for progress in found:
+            self._print_once(f"{progress.name}: {_counts(progress)}")
         for line in closing_lines(found):
             print(line, file=self._out, flush=True)
 
 
 class _Bars(View):
-    """A progress display for terminals, with one bar per service that is redrawn in place."""
+    """A progress display for terminals, with one bar per service that is redrawn in place below the causes."""
 
     def __init__(self, out: TextIO) -> None:
         self._out = out
+        self._causes = _NewCauses(wrap=True)
         self._drawn = 0
+        self._unfinished: Sequence[Progress] = ()
         self._out.write("\x1b[?25l")
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
         width, height = shutil.get_terminal_size()
-        lines = block(found, waiting, width, max(height - 2, len(found)))
-        self._draw(lines)
+        self._unfinished = found
+        if causes := self._causes.lines(found):
+            self._draw([*causes, ""])
+            self._drawn = 0
+        self._draw(block(found, waiting, width, max(height - 2, len(found))))
 
     def _draw(self, lines: Sequence[str]) -> None:
         up = f"\x1b[{self._drawn}A" if self._drawn else ""
@@ -94,11 +161,14 @@ class _Bars(View):
         self._drawn = len(lines)
 
     def finish(self, found: Sequence[Progress]) -> None:
+        self._unfinished = ()
         width, _ = shutil.get_terminal_size()
         lines = block(found, 0.0, width, len(found))[: len(found)]
         self._draw([*lines, *closing_lines(found)])
 
     def close(self) -> None:
+        if found := self._unfinished:  # the replicas' states and countdowns would be stale
+            self._draw(block(found, 0.0, shutil.get_terminal_size().columns, len(found)))
         self._out.write("\x1b[?25h")
         self._out.flush()
 
@@ -117,6 +187,14 @@ def _counts(progress: Progress) -> str:
     return f"{done} {progress.verb}"
 
 
+def _state(lag: Lagging, progress: Progress) -> str:
+    """Return a replica's line below its bar, without a cause that stands above the bars."""
+    if lag.cause is not None and lag.cause.code == Code.RESTART_DELAY:
+        return f"{lag.name}: {wording.text(replace(lag.cause, causes=()))}"
+    explained = progress.causes and (lag.troubled or lag.state == "starting")
+    return f"{lag.name}: {lag.state}" if explained else reason_of(lag)
+
+
 def bar(done: int, desired: int, width: int = BAR) -> str:
     """Return a progress bar such as `[=====>    ]`."""
     filled = width if not desired else width * done // desired
@@ -129,18 +207,19 @@ def block(found: Sequence[Progress], waiting: float, width: int, height: int) ->
     the countdown "Waiting N seconds to verify that tasks are stable".
     """
     name = max((len(each.name) for each in found), default=0)
+    bar_width = max(_MIN_BAR, min(BAR, width - name - _BESIDE_BAR))
     lines: list[str] = []
     spare = height - len(found)
     for progress in found:
         lines.append(
-            f"{progress.name.ljust(name)}  {bar(progress.running, progress.desired)} {_counts(progress)}"[
+            f"{progress.name.ljust(name)}  {bar(progress.running, progress.desired, bar_width)} {_counts(progress)}"[
                 :width
             ]
         )
         reasons = (
             [progress.phase]
             if progress.phase
-            else [reason_of(lag) for lag in progress.lagging[:MOST_REASONS]]
+            else [_state(lag, progress) for lag in progress.lagging[:MOST_REASONS]]
         )
         reasons = reasons[: max(0, spare)]
         spare -= len(reasons)

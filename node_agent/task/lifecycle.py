@@ -162,6 +162,8 @@ DEFAULT_RETRIES = 3
 DEFAULT_START_INTERVAL = 5.0
 FIRST_PROBE = 0.25
 """Seconds until the first probe of a container whose spec sets no start interval."""
+_REPORTED_OUTPUT = 500
+"""Characters of a probe's output that a task's status carries."""
 OUTPUT_LIMIT = 4096
 MIN_INSTALL_TIME, MAX_INSTALL_TIME = 10.0, 30.0
 """An entrypoint may install the health check's program. It gets the `start_period` for that, within these limits in
@@ -309,9 +311,24 @@ def start_error(error: PyswarmError) -> Reason:
     return reason(external.start_error(str(error)), detail=error)
 
 
+def pull_error(error: PyswarmError, image: str) -> Reason:
+    """Return the reason for an error that occurred while getting an image.
+
+    It is `final` if another attempt would get the same answer. An image with a digest may yet come from another node.
+    """
+    final = "@" not in image and external.image_refused(str(error))
+    return reason(external.pull_error(str(error)), detail=error, final="true" if final else "")
+
+
+def _check_output(health: Health) -> str:
+    """Return the last probe's output as one line. A long one keeps its end, where programs print their error."""
+    line = " ".join(health.output.split())
+    return line if len(line) <= _REPORTED_OUTPUT else f"...{line[-_REPORTED_OUTPUT:]}"
+
+
 def unhealthy_error(health: Health) -> Reason:
     """Return why an unhealthy task failed, with the output of the last probe."""
-    return reason(Code.UNHEALTHY, exit_code=health.exit_code, output=" ".join(health.output.split())[:200])
+    return reason(Code.UNHEALTHY, exit_code=health.exit_code, output=_check_output(health))
 
 
 def missing_program_error(policy: HealthPolicy, health: Health) -> Reason | None:
@@ -319,7 +336,7 @@ def missing_program_error(policy: HealthPolicy, health: Health) -> Reason | None
     install_time = min(max(policy.start_period, MIN_INSTALL_TIME), MAX_INSTALL_TIME)
     if not health.missing_program or health.last_at < health.started_at + install_time:
         return None
-    output = " ".join(health.output.split())[:200]
+    output = _check_output(health)
     return reason(Code.HEALTH_CHECK_NOT_FOUND, program=health.missing_program, output=output)
 
 
@@ -327,7 +344,7 @@ def waiting_message(policy: HealthPolicy, health: Health) -> str:
     """Return the message that `ps` shows while a container is not healthy yet."""
     if not health.probes:
         return "starting container, waiting for the first health check"
-    excerpt = " ".join(health.output.split())[:120]
+    excerpt = _check_output(health)
     failed = f"{health.streak}/{policy.retries} failed checks" if health.streak else "not healthy yet"
     if health.state == "starting" and health.streak >= policy.retries:
         failed = "health check fails, but a first start may take until the progress deadline"

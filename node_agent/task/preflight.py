@@ -12,11 +12,11 @@ from collections.abc import Callable
 
 from node_agent.task import lifecycle, project_files
 from node_agent.task.context import NodeContext
+from node_agent.task.lifecycle import pull_error
 from node_agent.task.preparation import Preparation
 from node_agent.threads import in_thread
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import PreflightResult, Reason, Task
-from pyswarm.status import external
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
@@ -44,7 +44,7 @@ async def _check(context: NodeContext, successor: Task) -> Reason | None:
     try:
         image = await context.images.ensure(spec.image, task.spec.pull_policy, task.spec.registry_auth)
     except PyswarmError as error:
-        return reason(external.pull_error(str(error)), detail=error)
+        return pull_error(error, spec.image)
     lifecycle.health_policy(spec.healthcheck, image.healthcheck, image.shell)
     task = await preparation.with_image_mounts(task, lambda _: None)
     lower = await context.images.mount(image)

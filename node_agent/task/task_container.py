@@ -11,14 +11,13 @@ from node_agent.interfaces import Exit, ImageConfig, Launch
 from node_agent.task import cleanup, lifecycle
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.context import NodeContext, RunningTask
-from node_agent.task.lifecycle import STOP_PER_SPEC, HealthPolicy, StepFailed, StopOverrides
+from node_agent.task.lifecycle import STOP_PER_SPEC, HealthPolicy, StepFailed, StopOverrides, pull_error
 from node_agent.task.preparation import SHARED_MODES, Preparation
 from pyswarm.bundles import is_project_mount
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import TaskState
 from pyswarm.specs import ContainerSpec, PortConfig, ResourceRequirements
-from pyswarm.status import external
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.stopping import grace_period
@@ -121,7 +120,7 @@ class TaskContainer:
             try:
                 return await pull
             except PyswarmError as error:
-                raise StepFailed(reason(external.pull_error(str(error)), detail=error)) from error
+                raise StepFailed(pull_error(error, spec.image)) from error
 
     # ------------------------------------------------------------------------------------ start
 

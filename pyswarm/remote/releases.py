@@ -46,13 +46,13 @@ async def outcome(client: Client, stack: str, number: int) -> StackRevision:
     return await until(client, stack, number, lambda revision: not in_progress(revision))
 
 
-def explained(revision: StackRevision, details: Sequence[str] = ()) -> str:
+def explained(revision: StackRevision, details: Sequence[str] = (), summary: str = "") -> str:
     """Return the error message for a stack revision that failed or was superseded. It includes any log lines recorded
-    with a failure."""
+    with a failure. A `summary` replaces the revision's reason."""
     name = f"revision {revision.number} of stack {revision.stack}"
     if revision.state == "superseded":
         return f"{name} was superseded by another change before it had converged"
-    text = "\n".join((f"{name} failed: {revision.reason}", *details))
+    text = "\n".join((f"{name} failed: {summary or revision.reason}", *details))
     if revision.output:
         text += f"\n  last lines of {output_origin(revision)}:"
         text += "".join(f"\n    {line}" for line in revision.output.splitlines())

@@ -30,7 +30,7 @@ from pyswarm.status import domains, health, left_data
 from pyswarm.status.codes import Code
 from pyswarm.status.convergence.progress import Progress
 from pyswarm.status.data_loss import removal_warnings, unused_inherited_volume
-from pyswarm.status.failed_releases import advice_for
+from pyswarm.status.failed_releases import advice_for, rollback_command
 from pyswarm.status.health import Health
 from pyswarm.status.peer_paths import PathMap
 from pyswarm.status.pending_reasons import end_reason
@@ -282,7 +282,7 @@ def _lacks_built_image(failed: Task, service: Service) -> bool:
 def _rollback_advice(found: Service) -> str:
     if not can_roll_back(found):
         return ""
-    return f"To return to the previous version, run `pyswarm service rollback {found.spec.name}`."
+    return f"To return to the previous version, run `{rollback_command(found)}`."
 
 
 # ---------------------------------------------------------------------------------------------- tasks

@@ -14,6 +14,7 @@ from pyswarm.status.codes import Code
 MANIFEST_UNKNOWN = "manifest unknown"
 """A registry's error message for a tag or digest that it does not have, as the OCI distribution specification words it.
 Docker's clients match on it."""
+_UNKNOWN_IMAGE = re.compile(rf"{MANIFEST_UNKNOWN}|name unknown|repository name not known")
 _DISK_FULL = "no space left on device"
 _DENIED = re.compile(
     r"(?<![\w/.-])(unauthorized|authentication required|(?<!permission )denied)(?![\w/@-]|[:.]\w)"
@@ -36,6 +37,13 @@ _ALTERNATIVE = re.compile(r"\|\|(?!\s*(?:exit\b|false\b))|;|\n")
 def access_denied(output: str) -> bool:
     """Return whether buildah's error output says that a registry refused access."""
     return _DENIED.search(output.lower()) is not None
+
+
+def image_refused(output: str) -> bool:
+    """Return whether a registry has answered that it lacks an image, or will not serve it.
+
+    Docker Hub and others deny access to a repository that does not exist, so as not to reveal the private ones."""
+    return _UNKNOWN_IMAGE.search(output.lower()) is not None or access_denied(output)
 
 
 def pull_error(output: str) -> Code:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from pyswarm.objects import StackRevision
+from pyswarm.objects import Service, StackRevision
 from pyswarm.status.codes import Code
-from pyswarm.status.revisions import current, rollback_target
+from pyswarm.status.revisions import current, recorded_stack, rollback_target
 from pyswarm.status.wording import advice
 
 
@@ -25,6 +25,12 @@ def advice_for(revision: StackRevision) -> str:
             f"needs one, add that to the `depends_on` of {service}."
         )
     return text
+
+
+def rollback_command(service: Service) -> str:
+    """Return the command that undoes a service's last update. A stack's service is rolled back with its stack."""
+    stack = recorded_stack(service.spec)
+    return f"pyswarm stack rollback {stack}" if stack else f"pyswarm service rollback {service.spec.name}"
 
 
 def rollback_hint(revision: StackRevision, history: Sequence[StackRevision]) -> str:

@@ -5,15 +5,22 @@ a data directory, skips the import and serves what is there."""
 
 from __future__ import annotations
 
+import re
+
 from pyswarm.anonymous_volumes import uncovered_paths
 from pyswarm.objects import Reason, Task, TaskState
 from pyswarm.specs import Mount
 from pyswarm.status.codes import Code
 from pyswarm.status.data_loss import is_system_path
-from pyswarm.status.reasons import task_error
+from pyswarm.status.reasons import reason, task_error
 from pyswarm.status.restarts import is_last_attempt, is_step, may_be_step
 from pyswarm.status.tasks import running, wanted
 from pyswarm.workloads import DEPENDS_ON_HEALTH, FINISHES_START_WITH_DATA, OUTLIVES_FAILED_CHECKS
+
+_FAILED_CHECK = re.compile(
+    r"starting container, (?:\d+/\d+ failed checks|health check fails[^:]*)(?:: (.*))?"
+)
+"""The status message in which agents of every release report a failed check after the start period."""
 
 
 def starting(task: Task) -> bool:
@@ -64,6 +71,12 @@ def blocks_rollback(task: Task) -> bool:
     """
     retry = task.backoff > 0 or task.rollout == "failed"
     return starting(task) and has_unlimited_start(task) and not retry
+
+
+def failing_check(task: Task) -> Reason | None:
+    """Return the last failure of a starting task's health check, unless the task is still in its start period."""
+    failed = _FAILED_CHECK.fullmatch(task.status.message) if starting(task) else None
+    return reason(Code.UNHEALTHY, output=failed[1] or "") if failed else None
 
 
 def missing_check(task: Task) -> Reason | None:

@@ -374,10 +374,7 @@ def _exit_advice(fields: Fields) -> str:
 def _health_advice(fields: Fields) -> str:
     if fields["exit_code"] == "127":
         return _NOT_IN_IMAGE
-    return (
-        "Run the health check yourself with `pyswarm exec TASK COMMAND`. "
-        "If the service starts slowly, set a longer `start_period`."
-    )
+    return "Correct the health check, or raise its `start_period` for a slow start."
 
 
 def _challenge_advice(fields: Fields) -> str:
@@ -401,7 +398,7 @@ ADVICE: Mapping[str, Template] = {
     "to another node and deploy with a placement constraint for that node. If it is shared storage, deploy with "
     "`x-pyswarm: {{shared_binds: true}}` on the service.",
     Code.WAITING_FOR_VOLUME_NODE: _volume_node_advice,
-    Code.REGISTRY_DENIED: "The registry refused access. Check the image name. For a private image, run "
+    Code.REGISTRY_DENIED: "Check the image name for a typing error. If the image is private, run "
     "`pyswarm login` and deploy with `--with-registry-auth`.",
     Code.IMAGE_UNAVAILABLE: "Check the image name and tag. To use your own image, add `build:` to the Compose file "
     "or run `pyswarm image build`.",

@@ -68,7 +68,7 @@ def test_a_failing_service_reports_the_cause_and_its_last_log_lines(shared: Clus
     try:
         assert made.returncode == 1
         assert "service bad: bad.1: task: non-zero exit (3)" in made.stderr
-        assert made.stderr.endswith("    the reason\n")
+        assert made.stderr.count(" the reason\n") == 1
     finally:
         shared.cli("service", "rm", "bad")
 

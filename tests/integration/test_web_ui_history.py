@@ -39,6 +39,9 @@ def test_a_release_is_compared_edited_and_rolled_back(swarm, project, tmp_path):
     deploy("CRASH=1", "listen 81;\nroot /static;\n<script>alert(1)</script>\n", code=1)
     with open_web_ui({"PYSWARM_RUN_DIR": str(swarm.run_dir)}, tmp_path) as page:
         visit(page, "/stacks/shop")
+        page.get_by_role("button", name="Roll back", exact=True).click()
+        expect(page.get_by_role("heading", name="Roll back to revision 1")).to_be_visible()
+        visit(page, "/stacks/shop")
         page.get_by_role("link", name="History").click()
         revisions, changes = (
             page.get_by_role("region", name="Revisions"),

@@ -8,6 +8,7 @@ import { may } from "./session.js";
 // `kind`: the type of the object that the action applies to. `when`: whether the action is possible for that object.
 const FIXES = {
   roll_back: { label: "Roll back", needs: "operator", kind: "service", run: async (service) => (await import("./actions.js")).rollBack(service) },
+  roll_back_stack: { label: "Roll back", needs: "operator", run: (_, stack) => go(`/history/${encodeURIComponent(stack)}?rollback`) },
   change_image: { label: "Change image", needs: "operator", kind: "service", run: async (service) => (await import("./actions.js")).updateImage(service) },
   open_service: { label: "Show dependency", kind: "service", run: (service) => go(`/services/${encodeURIComponent(service.spec.name)}`) },
   open_nodes: { label: "Show nodes", run: () => go("/nodes") },

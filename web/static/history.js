@@ -27,7 +27,7 @@ const idOf = (entry) => String(entry.number || entry.commit);
 const nameOf = (entry) => (entry.number ? `Revision ${entry.number}` : `Commit ${entry.commit}`);
 const warningLine = (text) => h("p", { class: "plan-warning break" }, withCode(text));
 
-// The address is /history/STACK[/REVISION]. `?rollback` shows the plan of a rollback, and `?from=N` another comparison.
+// The address is /history/STACK[/REVISION]. `?rollback` shows the plan of a rollback, by default to the last good revision, and `?from=N` another comparison.
 customElements.define(
   "view-history",
   class extends View {
@@ -48,8 +48,9 @@ customElements.define(
     }
 
     get #chosen() {
-      const { revisions } = this.#history;
-      return this.route.parts[1] ? revisions.find((each) => idOf(each) === this.route.parts[1]) : revisions[0];
+      const { revisions, target } = this.#history;
+      const id = this.route.parts[1] || (this.#rollingBack && target && String(target));
+      return id ? revisions.find((each) => idOf(each) === id) : revisions[0];
     }
 
     get #rollingBack() {

@@ -169,6 +169,8 @@ class Registry:
             name = path.removeprefix("/v2/").replace("/manifests/", ":")
             return NotFound(f"registry {self._host} has no image {name}: {MANIFEST_UNKNOWN}")
         if error.code in (401, 403):
+            if "/manifests/" in path:
+                message += "; the image does not exist, or needs a login"
             return access_refused(self._host, message)
         if error.code == 429:
             return Unavailable(

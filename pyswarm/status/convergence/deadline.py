@@ -6,12 +6,14 @@ start, or when nothing has progressed for the services' `progress_deadline`.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from pyswarm.objects import Service
+from pyswarm.objects import Service, Task, TaskState
 from pyswarm.specs import update_config
-from pyswarm.status.convergence.progress import Progress, monitor
+from pyswarm.status.convergence.progress import Progress, monitor, refused_for_good
+from pyswarm.status.restarts import CRASHES, REJECTIONS, crash_delay, followed
 from pyswarm.status.stopping import drain_allowance
 from pyswarm.status.tasks import updating
 
@@ -20,16 +22,17 @@ BLOCKED_TIMEOUT = 30.0
 stop."""
 DEADLINE = 600.0
 """The default `progress_deadline`, in seconds."""
+_MAX_DOUBLINGS = 30
 FITS_NOWHERE = (
     "No node can run the remaining tasks. They start as soon as a node can. Add a node or a label, reserve "
-    "fewer resources, run fewer replicas, or run `pyswarm service rollback`."
+    "fewer resources, or run fewer replicas."
 )
 NOT_THERE = (
     "The remaining tasks wait for a service that is not deployed. Deploy it, or remove it from `depends_on`."
 )
 FAILS = (
     "The remaining tasks fail on every start. The managers keep retrying with increasing delays. Fix the errors above "
-    "and deploy again, or run `pyswarm service rollback`."
+    "and deploy again."
 )
 NO_PROGRESS = "No progress for {:g} s. The managers keep trying; use `--timeout` to wait longer."
 
@@ -75,6 +78,45 @@ class ProgressDeadline:
                 self._best[each.name] = score
                 progressed = True
         return progressed
+
+
+def outlook(service: Service, progress: Progress, failed: Task | None, timeout: float | None) -> str:
+    """Return how long a command keeps waiting if the service's problem persists; "" if the problem ends the wait.
+    `failed` is the task that has just failed, if any."""
+    config = update_config(service.spec.update)
+    ends_update = updating(service) and config.failure_action != "continue" and not config.max_failure_ratio
+    if progress.verdict == "failed" or (
+        failed is not None and (ends_update or not followed(failed, service))
+    ):
+        return ""
+    if failed is not None and refused_for_good(failed) and not progress.running:
+        return ""  # the other replicas are about to get the same answer
+    if timeout is not None:
+        return f"Waiting up to {_rounded(timeout)} (--timeout)."
+    limit = _deadline(service)
+    if failed is not None and (retries := _retry_time(service, failed)) and retries < (limit or math.inf):
+        return f"Retrying for about {_rounded(retries)}."
+    if not updating(service) and all(lag.needs in ("place", "deploy") for lag in progress.lagging):
+        return f"Waiting up to {_rounded(BLOCKED_TIMEOUT)}."
+    return f"Waiting up to {_rounded(limit)} (progress_deadline)." if limit else "Waiting until it starts."
+
+
+def _retry_time(service: Service, failed: Task) -> float:
+    """Return the seconds of restart delays until the wait ends; 0 if they never grow long enough to end it."""
+    policy, total = service.spec.task.restart, 0.0
+    enough = REJECTIONS if failed.status.state == TaskState.REJECTED else CRASHES
+    for failures in range(failed.backoff + 1, failed.backoff + _MAX_DOUBLINGS):
+        delay = crash_delay(policy, failures)
+        if 0 < policy.max_attempts < failures:
+            return total
+        if failures >= enough and delay >= BLOCKED_TIMEOUT:
+            return total + BLOCKED_TIMEOUT
+        total += delay
+    return 0.0
+
+
+def _rounded(seconds: float) -> str:
+    return f"{seconds:.0f} s" if seconds < 100 else f"{seconds / 60:.0f} min"
 
 
 def _blocked_advice(in_progress: Iterable[Progress]) -> str:

@@ -7,8 +7,8 @@ A service has converged when no update is running, and every slot either runs an
 that runs only once. Two things do not delay convergence: a stopping task on a node that is down, and an outdated task
 of a global service on a paused node.
 
-The verdict is `failed` if the service's update was rolled back, if a task has stopped and will not be restarted, or if
-the program of its health check is missing."""
+The verdict is `failed` if the service's update was rolled back, if a task has stopped and will not be restarted, if
+the program of its health check is missing, or if the registry has refused its image to every replica."""
 
 from __future__ import annotations
 
@@ -21,6 +21,8 @@ from pyswarm.objects import Reason, Service, Task, TaskState, alive
 from pyswarm.specs import update_config
 from pyswarm.status import startup
 from pyswarm.status.codes import Code
+from pyswarm.status.convergence.causes import Cause
+from pyswarm.status.failed_releases import rollback_command
 from pyswarm.status.pending_reasons import end_reason, pending_reason, restart_delay
 from pyswarm.status.reasons import reason, task_error, task_waiting, update_state
 from pyswarm.status.restarts import STABLE, fails_each_time, followed
@@ -107,6 +109,8 @@ class Progress:
     """Set if a task keeps exiting with 0 and being restarted, but no lagging slot says so: it may be running now."""
     outdated: int = 0
     """The number of slots that run only a task with an earlier spec."""
+    causes: tuple[Cause, ...] = ()
+    """The failures that a wait has found so far, oldest first. `assess` leaves this empty."""
 
     @property
     def works(self) -> bool:
@@ -279,7 +283,7 @@ def _with_verdict(snapshot: _Snapshot, base: Progress, rolling_back: bool) -> Pr
     if status is not None and status.state in PAUSED_UPDATE:
         why = f"service {status.state.replace('_', ' ')}: {status.message}".rstrip(": ")
         if status.state == "paused" and snapshot.service.previous_spec is not None:
-            why += f". `pyswarm service rollback {snapshot.service.spec.name}` restores the previous version"
+            why += f". `{rollback_command(snapshot.service)}` restores the previous version"
         return replace(base, verdict="failed", why=why, failure=update_state(status))
     if status is not None and status.state == "rollback_completed" and not rolling_back:
         why = f"service rolled back: {status.message}".rstrip(": ")
@@ -299,9 +303,34 @@ def _with_verdict(snapshot: _Snapshot, base: Progress, rolling_back: bool) -> Pr
     for task in snapshot.tasks:
         if (failure := startup.missing_check(task)) and snapshot.up_to_date(task):
             return replace(base, verdict="failed", why=failure.text, failure=failure)
+    if not updating(snapshot.service) and (failure := _refused_image(snapshot, base)):
+        return replace(base, verdict="failed", why=failure.text, failure=failure)
     if updating(snapshot.service) or base.running < base.desired or base.lagging:
         return base
     return replace(base, verdict="stable")
+
+
+def refused_for_good(task: Task) -> bool:
+    """Return whether the task ended with an answer of its registry that another attempt would get as well."""
+    error = task_error(task.status)
+    return error is not None and bool(error.argument("final"))
+
+
+def _refused_image(snapshot: _Snapshot, base: Progress) -> Reason | None:
+    """Return the registry's final answer, if the latest attempt of every slot got it. A slot without that answer may be
+    on a node that has the image."""
+    if base.running or not base.lagging:
+        return None
+    error = None
+    for slot in snapshot.slots:
+        ended = next((task for task in slot if not alive(task.status.state)), None)
+        if ended is None or not snapshot.up_to_date(ended) or not refused_for_good(ended):
+            return None
+        # A new deploy resets the backoff, and gets an attempt of its own. A task that is ready has its image.
+        if slot[0] is not ended and (not slot[0].backoff or slot[0].status.state >= TaskState.READY):
+            return None
+        error = task_error(ended.status)
+    return error
 
 
 def _name(task: Task) -> str:

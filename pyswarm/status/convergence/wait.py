@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pyswarm.api import LogsRequest
 from pyswarm.clock import Clock
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import PyswarmError, Unavailable
-from pyswarm.objects import Node, Service, Task
-from pyswarm.status.convergence.deadline import ProgressDeadline
+from pyswarm.objects import Node, Reason, Service, Task, TaskState, alive
+from pyswarm.status.convergence.causes import LOG_LINES, Cause, cause_of, obstacles, reported_as
+from pyswarm.status.convergence.deadline import ProgressDeadline, outlook
 from pyswarm.status.convergence.progress import Lagging, Progress, assess, monitor
 from pyswarm.status.up_to_date import Known
 
@@ -23,12 +24,19 @@ TICK = 0.2
 """Seconds between checks while no event arrives."""
 MOST_REASONS = 4
 """The maximum number of slots (replicas) that have not converged to list for each service."""
-LOG_LINES = 10
 _KINDS = ("node", "service", "task")
 
 
 class NotConverged(PyswarmError):
     """The wait ended before every service converged. The message names the services and the reasons."""
+
+    brief = ""
+    """The message for a user who has seen the `causes` of the progress; "" if they do not explain the failure."""
+
+    def abridged(self, brief: str) -> NotConverged:
+        """Set `brief`, and return the error."""
+        self.brief = brief
+        return self
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -106,6 +114,51 @@ class _Watched:
         ]
 
 
+class _Causes:
+    """Collects each cause of a wait once, with the log of the first task that failed of it."""
+
+    def __init__(self, client: Client, watched: _Watched, timeout: float | None) -> None:
+        self._client = client
+        self._watched = watched
+        self._timeout = timeout
+        self._found: dict[tuple[str, ...], Cause] = {}
+
+    async def added_to(self, found: Sequence[Progress], now: float) -> list[Progress]:
+        """Return the services' progress with their causes so far."""
+        new: dict[tuple[str, ...], Cause] = {}
+        services = {service.spec.name: service for service in self._watched.known.services.values()}
+        for progress in (each for each in found if each.verdict != "stable"):
+            service = services[progress.name]
+            tasks = list(self._watched.tasks[service.id].values())
+            for reason in dict.fromkeys(self._reasons(service, progress, now)):
+                cause = cause_of(service, reason, tasks)
+                if cause is not None and cause.key not in self._found and cause.key not in new:
+                    new[cause.key] = replace(
+                        cause, outlook=outlook(service, progress, cause.task, self._timeout)
+                    )
+        for key, cause in new.items():  # events may change the watched objects from here on
+            self._found[key] = replace(cause, log=await self._log(cause))
+        causes = self._found.values()
+        return [replace(p, causes=tuple(c for c in causes if c.service == p.name)) for p in found]
+
+    def _reasons(self, service: Service, progress: Progress, now: float) -> Iterator[Reason | None]:
+        yield progress.failure
+        for lag in progress.lagging:
+            task = self._watched.tasks[service.id][lag.task_id]
+            if (
+                lag.needs in ("deploy", "repair")
+                or (lag.needs == "place" and not task.status.err)
+                or (lag.troubled and (not alive(task.status.state) or (task.backoff and not task.status.err)))
+            ):
+                yield lag.cause
+            yield from obstacles(task, now)
+
+    async def _log(self, cause: Cause) -> tuple[str, ...]:
+        if cause.task is None or cause.task.status.state == TaskState.REJECTED:
+            return ()
+        return tuple(await last_lines(self._client, cause.task.id))
+
+
 class View(Protocol):
     """Displays the services' progress."""
 
@@ -129,15 +182,20 @@ async def converged(client: Client, what: Wait, clock: Clock, view: View) -> Non
         await _watch(client, what, clock, watched, view, follower)
 
 
-async def report_progress(client: Client, services: Sequence[str], clock: Clock, view: View) -> None:
-    """Show the progress of the services with these ids until cancelled, for a caller that does not judge it."""
+async def report_progress(
+    client: Client, services: Sequence[str], clock: Clock, view: View, timeout: float | None = None
+) -> None:
+    """Show the progress of the services with these ids until cancelled, for a caller that does not judge it.
+    `timeout` is the caller's limit, which the causes mention."""
     watched = _Watched(services)
+    causes = _Causes(client, watched, timeout)
     stable_since: dict[str, float] = {}
     async with run_concurrently(watched.follow(client)) as (follower,):
         while not follower.done():
             if watched.synced:
                 progress = watched.assess(clock.now(), rolling_back=True)
-                view.show(progress, _monitor_time_left(watched, progress, stable_since, clock))
+                waiting = _monitor_time_left(watched, progress, stable_since, clock)
+                view.show(await causes.added_to(progress, clock.now()), waiting)
             watched.changed.clear()
             await _changed(watched, follower)
 
@@ -152,6 +210,7 @@ async def _watch(
 ) -> None:
     started, progress_deadline = clock.monotonic(), ProgressDeadline(clock.now())
     stable_since: dict[str, float] = {}
+    causes = _Causes(client, watched, wait.timeout)
     while True:
         if follower.done():
             follower.result()
@@ -159,12 +218,13 @@ async def _watch(
         if watched.synced:
             found = watched.assess(clock.now(), wait.rolling_back)
             waiting = _monitor_time_left(watched, found, stable_since, clock)
+            found = await causes.added_to(found, clock.now())
             view.show(found, waiting)
             failed = [each for each in found if each.verdict == "failed"]
             if watched.removed:
                 raise NotConverged(f"service {watched.removed[0]} was removed")
             if failed:
-                raise NotConverged(await _explained(client, failed, "did not converge"))
+                raise await _not_converged(client, failed, "did not converge")
             if found and not waiting and all(each.verdict == "stable" for each in found):
                 view.finish(found)
                 return
@@ -172,10 +232,10 @@ async def _watch(
                 reason := progress_deadline.over(found, watched.known.services.values(), clock.now())
             ):
                 unstable = [each for each in found if each.verdict != "stable"]
-                raise NotConverged(f"{await _explained(client, unstable, 'did not converge')}\n{reason}")
+                raise await _not_converged(client, unstable, "did not converge", reason)
         if wait.timeout is not None and clock.monotonic() - started >= wait.timeout:
             unstable = [each for each in found if each.verdict != "stable"] or found
-            raise NotConverged(await _explained(client, unstable, f"not converged after {wait.timeout:g} s"))
+            raise await _not_converged(client, unstable, f"not converged after {wait.timeout:g} s")
         watched.changed.clear()
         await _changed(watched, follower)
 
@@ -206,18 +266,34 @@ def _monitor_time_left(
     return longest
 
 
-async def _explained(client: Client, failed: Sequence[Progress], headline: str) -> str:
-    parts: list[str] = []
+async def _not_converged(
+    client: Client, failed: Sequence[Progress], headline: str, *advice: str
+) -> NotConverged:
+    full: list[str] = []
+    brief: list[str] = []
     for each in failed:
         text = f"service {each.name} {headline}: {each.running}/{each.desired} {each.verb}"
         if each.why:
             text = f"service {each.name}: {each.why}"
-        reasons = [f"\n  {reason_of(lag)}" for lag in each.lagging[:MOST_REASONS]]
-        if each.restart_loop is not None:
-            reasons.append(f"\n  {each.restart_loop}")
         log = await _last_lines(client, each)
-        parts.append(text + "".join(reasons) + log)
-    return "\n".join(parts) or f"services {headline}: no status was received"
+        full.append("\n".join((text, *lagging_lines([each]))) + log)
+        if (cause := reported_as(each.name, each.failure, each.causes)) and cause.detail:
+            text = text.replace(cause.reason.text, cause.headline)
+        log = "" if any(cause.log for cause in each.causes) else log
+        brief.append("\n".join((text, *lagging_lines([each], brief=True))) + log)
+    message = "\n".join((*full, *advice)) or f"services {headline}: no status was received"
+    return NotConverged(message).abridged("\n".join((*brief, *advice)))
+
+
+def lagging_lines(found: Sequence[Progress], *, brief: bool = False) -> list[str]:
+    """Return the indented lines that say why tasks have not converged. `brief` leaves out the services whose `causes`
+    say so."""
+    lines: list[str] = []
+    for service in (each for each in found if not (brief and each.causes)):
+        lines += map(reason_of, service.lagging[:MOST_REASONS])
+        if service.restart_loop is not None:
+            lines.append(f"{service.name}: {service.restart_loop}")
+    return [f"  {line}" for line in lines]
 
 
 async def _last_lines(client: Client, failed: Progress) -> str:

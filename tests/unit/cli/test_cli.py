@@ -270,7 +270,7 @@ def test_a_timeout_prints_the_reason_and_the_log(swarm: CliManager) -> None:
     )
     result = swarm("service", "update", "--timeout", "20s", "--label-add", "a=b", "web", code=1)
     assert "Error: service web: web.1: task: non-zero exit (3)" in result.stderr
-    assert "    cannot find the database\n" in result.stderr
+    assert result.stderr.count("  | cannot find the database\n") == 1
     result = swarm(
         "service",
         "create",

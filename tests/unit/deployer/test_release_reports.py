@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import io
 import random
 
 import pytest
 
-from cli.output.progress import open_view
+from cli.output.progress import block
 from deployer import deployment, events
 from deployer.loading import load
 from manager.releases import logs
@@ -89,7 +88,7 @@ def test_the_log_keeps_each_phase_whole_and_apart(swarm, project):
     write(project, {"web": migrating("migrate", build=".", image="app", command="CRASH", restart="no")})
     prints(swarm, *(f"line {n}" for n in range(100)))
     stderr = swarm("stack", "deploy", "shop", code=1).stderr
-    assert stderr.count("  line 0\n") == 1 and "last lines of the failed task:\n    line 70\n" in stderr
+    assert stderr.count("  line 0\n") == 1 and "exited with code 3\n  | line 90\n" in stderr
     _, build, migration, task = swarm("stack", "deploy-log", "shop", "1").stdout.split("==> ")
     assert "doing image.build" in build and task.startswith("Last lines of the failed task of shop_web")
     assert migration.splitlines() == ["pre_deploy of shop_web", *(f"line {n}" for n in range(100))]
@@ -152,10 +151,9 @@ def test_progress_counts_an_old_task_as_running_but_not_as_updated(swarm, projec
     swarm("stack", "deploy", "shop")
     write(project, {"web": service(2, deploy=deploy, command="HANG")})
     swarm("stack", "deploy", "-d", "shop")
-    known, piped = Known({node.id: node for node in NODES}), io.StringIO()
+    known = Known({node.id: node for node in NODES})
     progress = swarm.objects(lambda view: assess(view.service_named("shop_web"), view.tasks(), 0.0, known))
-    open_view(piped, quiet=False).show([progress], 0.0)
-    assert piped.getvalue().startswith("shop_web: 0/2 updated, 2 running")
+    assert block([progress], 0.0, 80, 1)[0].endswith("] 0/2 updated, 2 running")
 
 
 @pytest.mark.parametrize(

@@ -142,7 +142,7 @@ def test_an_atomic_deploy_rolls_every_service_back(swarm, project):
     write(project, {"web": service(2, environment=["CRASH=1"]), "db": service(2), "new": service(2)})
     stderr = swarm("stack", "deploy", "--atomic", "shop", code=1).stderr
     assert (
-        "revision 2 of stack shop failed: service shop_web" in stderr
+        "revision 2 of stack shop failed: shop_web exited with code 3" in stderr
         and "rolled back to revision 1" in stderr
     )
     assert specs(swarm) == before

@@ -175,13 +175,15 @@ def test_a_task_that_fails_on_every_start_needs_a_fix(
     assert assess(service(), tasks, 100.0).lagging[0].needs == needs
 
 
-def test_without_a_terminal_a_countdown_is_printed_once() -> None:
+def test_without_a_terminal_only_the_outcome_is_printed() -> None:
     out = StringIO()
     view = _Lines(out)
-    tasks = [task(1, RUNNING), task(2, TaskState.READY, not_before=110.0, backoff=3)]
-    for now in (100.0, 101.0, 102.0):
-        view.show([assess(service(), tasks, now)], 0.0)
-    assert out.getvalue() == "web: 1/2 running (web.2: ready: restarts in 10 s, after 3 failures in a row)\n"
+    for state in (TaskState.PREPARING, TaskState.STARTING, RUNNING):
+        view.show([assess(service(), [task(1, RUNNING), task(2, state)], 100.0)], 1.0)
+    assert out.getvalue() == ""
+    for _ in range(2):
+        view.show([assess(service(), [task(1, RUNNING), task(2, RUNNING)], 100.0)], 0.0)
+    assert out.getvalue() == "web: 2/2 running\n"
 
 
 def test_tasks_of_the_old_spec_do_not_count() -> None:
@@ -360,7 +362,7 @@ def test_progress_bars() -> None:
         "web  [===============>              ] 1/2 running",
         "       web.2: starting: pulling",
     ]
-    assert block([found], 0.0, 20, 1) == ["web  [=============="]
+    assert block([found], 0.0, 20, 1) == ["web  [=====>    ] 1/"]
     stable = assess(service(), [task(1, RUNNING), task(2, RUNNING)], 100.0)
     assert block([stable], 4.2, 80, 10)[-1] == "verify: Waiting 4 seconds to verify that tasks are stable..."
     assert bar(0, 0) == "[" + "=" * 30 + "]"

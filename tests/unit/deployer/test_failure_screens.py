@@ -1,0 +1,158 @@
+"""What a failing deploy shows. The screens in tests/golden/screens are rewritten if PYSWARM_UPDATE_SCREENS is set."""
+
+from __future__ import annotations
+
+import os
+import pty
+import re
+import select
+import subprocess
+import sys
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from node_agent.task.lifecycle import Health, HealthPolicy, pull_error, waiting_message
+from pyswarm.api import LogMessage
+from pyswarm.errors import Invalid
+from pyswarm.objects import TaskState, TaskStatus
+from pyswarm.status.codes import Code
+from pyswarm.status.convergence.progress import assess
+from pyswarm.status.reasons import reason, with_error
+from pyswarm.status.up_to_date import Known
+from tests.unit import stack_releases
+from tests.unit.stack_releases import NODES, service, write
+
+project, swarm = stack_releases.project, stack_releases.swarm
+
+SCREENS = Path(__file__).parents[2] / "golden" / "screens"
+UNKNOWN = "cannot pull image app:latest: reading manifest latest in registry.example/app: manifest unknown"
+DENIED = "cannot pull image app:latest: requested access to the resource is denied"
+UNREACHABLE = "cannot pull image app:latest: dial tcp 127.0.0.1:1: connect: connection refused"
+REFUSED = "wget: can't connect to remote host (127.0.0.1): Connection refused"
+TWO = {"replicas": 2, "restart_policy": {"condition": "any"}}
+
+
+def rejected(error):
+    return lambda now: with_error(TaskStatus(state=TaskState.REJECTED, timestamp=now), error, now)
+
+
+def crashed(now):
+    status = TaskStatus(state=TaskState.FAILED, timestamp=now, started_at=now, exit_code=3)
+    return with_error(status, reason(Code.EXITED, exit_code=3), now)
+
+
+def sick(now):
+    policy = HealthPolicy(argv=("wget",), interval=2, timeout=2, retries=2, start_period=0, start_interval=2)
+    health = Health(state="starting", started_at=now - 6, probes=3, streak=2, output=REFUSED)
+    message = waiting_message(policy, health)
+    return TaskStatus(state=TaskState.STARTING, timestamp=now, started_at=now - 6, message=message)
+
+
+FAILURES = {
+    "missing_image": rejected(pull_error(Invalid(UNKNOWN), "app:latest")),
+    "crash": crashed,
+    "health_check": sick,
+    "port_in_use": rejected(
+        reason(Code.PORT_IN_USE, detail="port 8080/tcp of this node is in use by nginx (pid 812)")
+    ),
+    "missing_variable": crashed,
+}
+
+
+def fail_first_attempts(monkeypatch, failure):
+    def next_status(task, now):
+        return failure(now) if task.status.state == TaskState.ASSIGNED and not task.backoff else None
+
+    monkeypatch.setattr(stack_releases, "_next_status", next_status)
+
+
+def screen(output: str) -> str:
+    """Return what a terminal shows after this output, which redraws only whole lines."""
+    lines = [""]
+    for up, text in re.findall(r"\x1b\[(\d+)A|\x1b\[[?\d;]*[a-zA-Z]|([^\x1b]+)", output.replace("\r", "")):
+        if up:
+            lines[-1 - int(up) :] = [""]
+        else:
+            lines[-1:] = (lines[-1] + text).split("\n")
+    return "\n".join(lines)
+
+
+def deploy_on_terminal(swarm) -> str:
+    """Return the screen when the deploy ends or, if it says that it waits, the part above the bars."""
+    ours, theirs = pty.openpty()
+    command = [sys.executable, "-m", "cli.main", "--run-dir", str(swarm.run_dir), "stack", "deploy", "shop"]
+    env = {**os.environ, "TERM": "xterm", "COLUMNS": "80", "LINES": "24"}
+    output = b""
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=theirs, stderr=theirs, env=env) as deploy:
+        os.close(theirs)
+        with suppress(OSError):  # the command has ended
+            while not re.search(rb"(?s)Ctrl-C.*\] ", output) and select.select([ours], [], [], 60)[0]:
+                output += os.read(ours, 1 << 16)
+        deploy.kill()
+    os.close(ours)
+    shown = screen(output.decode())
+    return shown.partition("shop_web  [")[0] if "Ctrl-C" in shown else shown
+
+
+@pytest.mark.parametrize("name", FAILURES)
+def test_the_screen_of_a_failure(swarm, project, monkeypatch, name):
+    fail_first_attempts(monkeypatch, FAILURES[name])
+    if name == "crash":
+        swarm.played.logs[:] = [
+            LogMessage(data=b"starting\n\x1b[31mFATAL\x1b[0m cannot open /etc/app.conf\n")
+        ]
+    variables = ["KEY=${SHOP_KEY:?set it in .env}"] if name == "missing_variable" else []
+    write(project, {"web": service(deploy=TWO, environment=variables)})
+    shown, golden = deploy_on_terminal(swarm).replace(f"{project}/", ""), SCREENS / f"{name}.txt"
+    if os.environ.get("PYSWARM_UPDATE_SCREENS"):
+        golden.write_text(shown)
+    assert shown == golden.read_text()
+    assert max(map(len, shown.splitlines())) <= 80
+
+
+@pytest.mark.parametrize("flags", [(), ("-q",)])
+def test_a_cause_is_said_once_in_a_pipe(swarm, project, monkeypatch, flags):
+    fail_first_attempts(monkeypatch, rejected(pull_error(Invalid(DENIED), "app:latest")))
+    write(project, {"web": service(deploy={**TWO, "replicas": 1})})
+    stderr = swarm("stack", "deploy", *flags, "shop", code=1).stderr
+    assert stderr.count("for a typing error") == 1 and DENIED in stderr
+    assert flags or stderr.count(DENIED) == 1
+
+
+@pytest.mark.parametrize(
+    ("error", "image", "other_replica", "verdict"),
+    [
+        (UNKNOWN, "app:latest", None, "failed"),
+        (UNKNOWN, "app:latest", TaskState.PREPARING, "going"),
+        (UNKNOWN, "app:latest", TaskState.RUNNING, "going"),
+        (UNKNOWN, stack_releases.pinned(1), None, "going"),
+        (UNREACHABLE, "app:latest", None, "going"),
+    ],
+)
+def test_only_a_final_answer_to_every_replica_ends_the_wait(
+    swarm, project, monkeypatch, error, image, other_replica, verdict
+):
+    fail_first_attempts(monkeypatch, rejected(pull_error(Invalid(error), image)))
+    write(project, {"web": service(deploy=TWO)})
+    swarm("stack", "deploy", "-d", "shop")
+    tasks = swarm.wait_for(
+        lambda view: list(view.tasks()) if sum(t.backoff for t in view.tasks()) == 2 else None
+    )
+    if other_replica:
+        other = next(task for task in tasks if task.slot == 2 and task.backoff)
+        other = replace(other, backoff=0, status=TaskStatus(state=other_replica))
+        tasks = [other, *(task for task in tasks if task.slot == 1)]
+    web = swarm.objects(lambda view: view.service_named("shop_web"))
+    assert assess(web, tasks, 0.0, Known({node.id: node for node in NODES})).verdict == verdict
+
+
+def test_a_stacks_service_is_rolled_back_with_its_stack(swarm, project):
+    write(project, {"web": service(1)})
+    swarm("stack", "deploy", "shop")
+    write(project, {"web": service(2, command="CRASH")})
+    for command in (("stack", "deploy", "shop"), ("why", "shop_web")):
+        output = " ".join(swarm(*command, code=1).output.split())
+        assert "pyswarm stack rollback shop" in output and "service rollback" not in output
