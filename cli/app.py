@@ -37,6 +37,15 @@ def _clock() -> Clock:
     return SystemClock()
 
 
+def _may_exist(path: Path) -> bool:
+    """Return False only if the path is known to be absent. A node's directories are closed to other users."""
+    try:
+        path.lstat()
+    except OSError as error:
+        return not isinstance(error, FileNotFoundError)
+    return True
+
+
 @dataclass(slots=True)
 class App:
     """The global options. `context` and `host` are mutually exclusive; `host` takes precedence over the environment."""
@@ -68,6 +77,15 @@ class App:
         from pyswarm.contexts import context_store
 
         return not self.host and (self.context or context_store.current()) == context_store.DEFAULT
+
+    @property
+    def has_cluster(self) -> bool:
+        """Return whether any cluster is configured, reachable or not: by --host, by a context, or as this machine's."""
+        from pyswarm.contexts import context_store
+
+        if not self.is_local or context_store.names() != [context_store.DEFAULT]:
+            return True
+        return _may_exist(self.socket) or _may_exist(self.state_dir / "node.json")
 
     @property
     def uses_ssh(self) -> bool:

@@ -19,6 +19,8 @@ from compose.interpolate import Substitution, TemplateError
 Lookup = Callable[[str], "str | None"]
 _SPACES = "\t\v\f\r \x85\xa0"
 _BLANK = re.compile(r"(?:\s+|#[^\n]*)*")
+_UNQUOTED = re.compile(r"""[^=:\n]*[=:][^\S\n]*["']|[^\n]*""")
+"""Matches a statement up to the quote that opens its value, or else to the end of its line."""
 _EXPORT = re.compile(r"export[\t\v\f\r \x85\xa0]+")
 _ESCAPE = re.compile(r"""\\(?:([abcfnrtv$"\\])|(0\d{0,3}))""")
 _PLAIN = re.compile(r"[\w.,:/@%+=-]*")
@@ -62,6 +64,7 @@ def parse(
     the env files that were read before this one, which values may also refer to. The names of unset variables
     that values refer to are added to `blank`. `budget` is that of the load; without it, the file gets its own.
     """
+    source = _with_line_feeds(source)
     return _Parser(source, lookup, above or {}, set() if blank is None else blank, budget or Budget()).parse()
 
 
@@ -78,8 +81,11 @@ def parse_raw(source: Source, lookup: Lookup = nothing, budget: Budget | None = 
     interpolation."""
     found: dict[str, str] = {}
     budget = budget or Budget()
+    source = _with_line_feeds(source)
     for number, line in enumerate(source.text.split("\n"), 1):
         position = Position(source, number, 1)
+        if "\r" in line.strip():
+            raise _mixed_line_ends(source, number)
         budget.spend(position, values=1)
         line = line.rstrip("\r").lstrip()
         if not line or line.startswith("#"):
@@ -95,6 +101,17 @@ def parse_raw(source: Source, lookup: Lookup = nothing, budget: Budget | None = 
             budget.spend(position, size=byte_size(inherited))
             found[name] = inherited
     return found
+
+
+def _with_line_feeds(source: Source) -> Source:
+    """Convert a file whose lines all end with a bare carriage return."""
+    return source if "\n" in source.text else replace(source, text=source.text.replace("\r", "\n"))
+
+
+def _mixed_line_ends(source: Source, line: int) -> ComposeErrors:
+    """Return the error for a carriage return within a line, which would hide the variable after it."""
+    message = "a bare carriage return (CR) joins two lines: save the file with LF or CRLF line ends"
+    return _error(source, line, message)
 
 
 _INVALID_BYTES = re.compile("[\udc80-\udcff]")
@@ -133,6 +150,8 @@ class _Parser:
             line = self._position.line + self._text.count("\n", start, self._at)
             start, self._position = self._at, Position(self._source, line, 1)
             self._budget.spend(self._position, values=1)
+            if unquoted := _UNQUOTED.match(self._text, start):
+                self._check_line_ends(start, unquoted.end())
             name, inherited = self._name()
             if inherited:
                 value = self._lookup(name)
@@ -153,8 +172,15 @@ class _Parser:
         Returns False at the end of the file.
         """
         if blank := _BLANK.match(self._text, self._at):
+            self._check_line_ends(self._at, blank.end())
             self._at = blank.end()
         return self._at < len(self._text)
+
+    def _check_line_ends(self, start: int, end: int) -> None:
+        for line in self._text[start:end].split("\n"):
+            if "\r" in line.strip():
+                raise _mixed_line_ends(self._source, self._text.count("\n", 0, start) + 1)
+            start += len(line) + 1
 
     def _name(self) -> tuple[str, bool]:
         """Parse a variable's name. Returns the name, and whether it stands alone without `=value`."""
@@ -235,7 +261,7 @@ def _unescape(value: str) -> str:
     if "\\" not in value:
         return value
 
-    def replace(match: re.Match[str]) -> str:
+    def unescaped(match: re.Match[str]) -> str:
         char, octal = match.groups()
         if octal is not None:
             digits = octal[1:]
@@ -246,4 +272,4 @@ def _unescape(value: str) -> str:
             return "$$"
         return _ESCAPES.get(char, match.group())
 
-    return _ESCAPE.sub(replace, value)
+    return _ESCAPE.sub(unescaped, value)

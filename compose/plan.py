@@ -236,6 +236,14 @@ def dependency_graph(desired: StackSpecs) -> nx.DiGraph[Key]:
     return graph
 
 
+def start_order(desired: StackSpecs) -> list[list[ServiceSpec]]:
+    """Group the services so that each depends only on services of earlier groups. Raises Invalid for a cycle."""
+    services: dict[Key, ServiceSpec] = {("service", spec.name): spec for spec in desired.services}
+    graph = dependency_graph(desired)
+    graph.remove_nodes_from([key for key in graph if key not in services])
+    return [[services[key] for key in wave] for wave in _waves(graph)]
+
+
 def _dependencies(service: ServiceSpec) -> list[Key]:
     container = service.task.container
     used: tuple[tuple[Kind, list[str]], ...] = (

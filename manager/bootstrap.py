@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from manager.backup_series import as_copy
+from manager.built_in import built_in_networks
 from manager.keys import lock, tls_check, trust
 from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer
@@ -26,7 +27,6 @@ from pyswarm.objects import (
     EncryptionState,
     ManagerStatus,
     Meta,
-    Network,
     Node,
     NodeState,
     NodeStatus,
@@ -34,7 +34,7 @@ from pyswarm.objects import (
     Volume,
     kind_of,
 )
-from pyswarm.specs import INGRESS, ClusterSpec, Driver, NetworkSpec, NodeSpec
+from pyswarm.specs import ClusterSpec, NodeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.encryption import mode_of
 from pyswarm.status.reasons import reason, with_node_reason
@@ -63,7 +63,7 @@ def prepare(
     pair = authority.issue_node(cluster, node)
     tls_check.check_signed(pair, cluster.root_ca.cert)
     node = trust.issued(node, pki.identity(pair.cert), clock.now())
-    _write_initial_files(config, cluster, pair, [cluster, node, *_networks(ids, clock.now())], sealer)
+    _write_initial_files(config, cluster, pair, [cluster, node, *built_in_networks(ids, clock.now())], sealer)
     return cluster
 
 
@@ -172,16 +172,6 @@ def _first_node(config: NodeConfig, spec: NodeSpec, now: float) -> Node:
         external_addrs=(config.external_addr,) if config.external_addr else (),
         meta=Meta(created_at=now, updated_at=now),
     )
-
-
-def _networks(ids: IdSource, now: float) -> list[Object]:
-    """Return the built-in networks: ingress, and the default network for services that specify none."""
-    meta = Meta(created_at=now, updated_at=now)
-    default = NetworkSpec(name="bridge", attachable=True, driver=Driver(name="overlay"))
-    return [
-        Network(id=ids.new_id(), meta=meta, spec=INGRESS),
-        Network(id=ids.new_id(), meta=meta, spec=default),
-    ]
 
 
 # ------------------------------------------------------------------------------------------ lost root CA

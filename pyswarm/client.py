@@ -211,7 +211,8 @@ class Client:
         if not exists:
             raise Unavailable(
                 f"cannot connect to the pyswarm manager at unix://{socket}: is this node in a cluster? "
-                "Create one with `pyswarm init`, or select a manager with --host or --context"
+                "Create one with `pyswarm init` as root, or on a server with `pyswarm init ssh://root@server`, or "
+                "select a manager with --host or --context"
             )
         if not at_once:
             return cls(f"unix:{socket}", timeout=timeout)

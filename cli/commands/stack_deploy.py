@@ -287,7 +287,11 @@ def _show_dry_run(report: PlanReport) -> None:
 def plan(
     arguments: Sequence[str], format: str, unchanged: bool, detailed_exitcode: bool, **options: Any
 ) -> None:
-    """Show what a deploy would change, field by field, without changing anything."""
+    """Show what a deploy would change, field by field, without changing anything.
+
+    If no cluster is configured, the plan is for an empty one, and also shows the start order, ports, domains, builds
+    and shipped files.
+    """
     sources, name = project.split_arguments(arguments, Sources.of(options))
     if options["git"] is not None:
         from cli.releases.git import plan_from_git
@@ -296,7 +300,12 @@ def plan(
         report = plan_from_git(name, {**options, "files": sources.files}, format, unchanged=unchanged)
     else:
         _refuse_options(_GIT_ONLY, "needs --git")
-        report = _plan_from_files(project.load(sources, name), options, format, unchanged=unchanged)
+        if current_app().has_cluster or options["build"]:
+            report = _plan_from_files(project.load(sources, name), options, format, unchanged=unchanged)
+        else:
+            from cli.releases.offline_plan import plan_offline
+
+            report = plan_offline(sources, name, _options(options), format)
     _show_plan(report)
     if detailed_exitcode and report.has_changes:
         click.get_current_context().exit(3)

@@ -14,7 +14,7 @@ from cli.app import App, current_app, warn
 from cli.backups import status as backup_status
 from cli.commands.completion import complete
 from cli.lazy import GoCommand
-from cli.machine import doctor_fix, tunnels
+from cli.machine import doctor_fix, privileges, tunnels
 from cli.output.peer_paths import overview
 from cli.output.wrap import paragraph
 from pyswarm import hostport, node_addresses
@@ -69,6 +69,13 @@ def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
         if problems := [each for each in backup_status.findings(backups) if each.text not in reported]:
             report = {**report, "backups": problems}
     click.echo("\n".join(format_report(report)))
+    if not app.has_cluster and (missing := privileges.missing_privilege()):
+        # Not a finding, which would set the exit code: a client needs no privileges.
+        warn(
+            paragraph(
+                f"note: this user cannot run a node here: {missing}. {privileges.ALTERNATIVES}", "", "  "
+            )
+        )
     return int(any(report.values()))
 
 

@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from cli.machine import disk, leaving
-from cli.machine.privileges import check_privileges
+from cli.machine.privileges import ALTERNATIVES, missing_privilege
 from pyswarm import hostport
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
@@ -255,7 +255,8 @@ def check_machine() -> None:
             f"{sys.executable} was built without os.pidfd_open, as conda's Python is, and a node needs it: "
             "install pyswarm with the distribution's Python"
         )
-    check_privileges()
+    if problem := missing_privilege():
+        raise Invalid(f"{problem}. {ALTERNATIVES}")
     missing = {package: name for name, package in PROGRAMS.items() if shutil.which(name) is None}
     missing |= {package: Path(path).name for path, package in FILES.items() if not Path(path).exists()}
     if not _loads(LIBRARY[0]):

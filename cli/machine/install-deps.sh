@@ -24,6 +24,17 @@ machines=(busybox-static curl debian-archive-keyring docker-registry e2fsprogs l
     qemu-system-x86 qemu-utils xz-utils)
 fast_tests=(ca-certificates git iproute2 openssh-client openssl python3 python3-venv)
 probe=$(dirname "$0")/check-privileges.sh
+refuse_demo() {
+    cat >&2 << 'TEXT'
+
+These work here, without root:
+  python3 -m venv .venv && . .venv/bin/activate && pip install -e .
+  pyswarm stack plan examples/stacks/shop   # what a deploy would do; needs no cluster
+  pyswarm init ssh://root@server            # create a cluster on a Debian server
+To run the demo in a virtual machine on a Mac, see docs/getting-started/mac.md.
+TEXT
+    exit 1
+}
 case "${1:-}" in
     --test)
         # The tests report what they have to skip.
@@ -39,7 +50,11 @@ case "${1:-}" in
     --dev) packages+=("${examples[@]}" "${dev[@]}") ;;
     --machines) packages+=("${machines[@]}") ;;
     --demo)
-        sh "$probe"
+        sh "$probe" || refuse_demo
+        if ! command -v dpkg-query > /dev/null; then
+            echo "this needs Debian or Ubuntu, because the demo installs its packages with apt" >&2
+            refuse_demo
+        fi
         packages+=("${examples[@]}")
         ;;
 esac

@@ -31,6 +31,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from cli.machine.lab_hardware import CGROUPS, Disk, Memory, call, unmount_below
+from cli.machine.privileges import ALTERNATIVES
 from pyswarm.errors import Conflict, Fatal, Invalid, MissingProgram, NoSuchObject, Unavailable
 from pyswarm.host import supervisor
 from pyswarm.host.daemons import systemd_runs
@@ -609,7 +610,9 @@ def _check_name(name: str) -> None:
 
 def _check_machine() -> None:
     if os.geteuid() != 0:
-        raise Invalid("this needs root, because a lab is made of namespaces, mounts and containers: use sudo")
+        raise Invalid(
+            f"this needs root, because a lab is made of namespaces, mounts and containers: use sudo. {ALTERNATIVES}"
+        )
     for program, package in _PROGRAMS.items():
         if shutil.which(program) is None:
             raise MissingProgram(program, package, "needed to create the lab's machines")

@@ -48,8 +48,9 @@ def _is_path(argument: str) -> bool:
     )
 
 
-def load(sources: Sources, name: str | None, *, deploying: bool = False) -> Stack:
-    """Load the stack, and print what is used. Raises Invalid with all errors found."""
+def load(sources: Sources, name: str | None, *, deploying: bool = False, cluster: str = "") -> Stack:
+    """Load the stack, and print what is used. `cluster` names a cluster other than the selected one. Raises Invalid
+    with all errors found."""
     from compose.start import DEFAULT_FILES, shown_path
     from deployer import loading
 
@@ -75,7 +76,7 @@ def load(sources: Sources, name: str | None, *, deploying: bool = False) -> Stac
             raise
     assert stack.project is not None
     files = ("standard input" if file == "-" else shown_path(file) for file in stack.project.given_files)
-    show_target(" and ".join(files), stack.name)
+    show_target(" and ".join(files), stack.name, cluster)
     if override := loading.unused_override(stack.project):
         warn(f"note: {override} is not used, because you named the files: name it too, or only the directory")
     return stack
@@ -115,8 +116,8 @@ async def with_stored_variables(client: Client, stack: Stack) -> Stack:
     return stack
 
 
-def show_target(source: str, stack: str) -> None:
-    warn(f"Using {source} for stack {stack} on {current_app().cluster_description}")
+def show_target(source: str, stack: str, cluster: str = "") -> None:
+    warn(f"Using {source} for stack {stack} on {cluster or current_app().cluster_description}")
 
 
 async def refuse_foreign_file(client: Client, sources: Sources, stack: Stack) -> None:

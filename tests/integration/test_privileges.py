@@ -42,6 +42,7 @@ def test_a_missing_privilege_is_named_before_anything_changes(command, restricti
     )
     assert (result.returncode, result.stdout) == (1, "")
     assert f"this needs {privilege}," in result.stderr
+    assert "pyswarm init ssh://root@server" in result.stderr
     assert list(tmp_path.iterdir()) == []
 
 

@@ -23,6 +23,8 @@ def _parse(text: str, environment: dict[str, str] | None = None) -> dict[str, st
         ("# only a comment", {}),
         ("A=1", {"A": "1"}),
         ("A=1\r\nB=2\r\n", {"A": "1", "B": "2"}),
+        ("# comment\rA=1\r\rB='2'\r", {"A": "1", "B": "2"}),
+        ("A='x\ry'\nB=2\r\r\n", {"A": "x\ry", "B": "2"}),
         ("A = spaced ", {"A": "spaced"}),
         ("A: yaml", {"A": "yaml"}),
         ("export A=1", {"A": "1"}),
@@ -126,3 +128,14 @@ def test_variables_are_listed() -> None:
         Variable("D", alternate="d$E"),
         Variable("E"),
     ]
+
+
+def test_a_raw_file_may_end_its_lines_with_carriage_returns() -> None:
+    assert parse_raw(Source("x.env", "A=1\rB=2\r")) == {"A": "1", "B": "2"}
+
+
+@pytest.mark.parametrize("parser", [parse, parse_raw])
+@pytest.mark.parametrize("line", ["B=2\rC=3", "# comment\rC=3"])
+def test_a_carriage_return_that_would_hide_a_variable_is_refused(parser, line) -> None:
+    with pytest.raises(ComposeErrors, match=r"x.env:2.*bare carriage return"):
+        parser(Source("x.env", f"A=1\n{line}\n"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import subprocess
 import sys
@@ -289,7 +290,7 @@ def test_dockers_default_socket_is_linked_only_if_it_is_free(tmp_path: Path) -> 
     assert default.readlink() == Path("podman.sock")
 
 
-_LIKE_MACOS = """
+_WITHOUT_LINUX = """
 import importlib, os, select, signal, socket, sys
 import click
 MISSING = {
@@ -302,13 +303,16 @@ MISSING = {
 for module, names in MISSING.items():
     for name in names.split():
         vars(module).pop(name, None)
-ALLOWED = ("node_agent.self_update",)
 class Block:
     def find_spec(self, name, path=None, target=None):
         if name.startswith(("manager", "node_agent.", "ctypes")) and not name.startswith(ALLOWED):
             raise ImportError(f"{name} is only for nodes")
 sys.meta_path.insert(0, Block())
 from cli.main import cli, run
+"""
+_LIKE_MACOS = f"""
+ALLOWED = ("node_agent.self_update",)
+{_WITHOUT_LINUX}
 def load(group):
     ctx = click.Context(group)
     for name in group.list_commands(ctx):
@@ -336,6 +340,23 @@ def test_the_client_needs_no_linux_only_or_node_modules(tmp_path: Path) -> None:
         done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     assert "shop_web" in done.stdout
+
+
+def test_a_plan_without_a_cluster_needs_no_linux_only_modules(tmp_path: Path) -> None:
+    (tmp_path / "compose.yml").write_text("services: {web: {image: nginx, volumes: ['.:/www:ro']}}")
+    script = f"""
+ALLOWED = ("manager",)  # the managers' dry run takes place in the client
+{_WITHOUT_LINUX}
+import types, pyswarm.host.listed_files
+pyswarm.host.listed_files.sys = types.SimpleNamespace(platform="darwin")
+sys.exit(run(sys.argv[1:]))
+"""
+    options = ["--state-dir", tmp_path, "--run-dir", tmp_path, "stack", "plan", "-p", "shop", tmp_path]
+    environment = {**os.environ, "PYSWARM_CONFIG": str(tmp_path)}
+    command = [sys.executable, "-c", script, *options]
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    assert "+ service shop_web" in done.stdout
 
 
 def test_signals_have_the_numbers_of_linux() -> None:

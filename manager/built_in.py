@@ -1,0 +1,17 @@
+"""The networks with which every cluster starts."""
+
+from __future__ import annotations
+
+from pyswarm.clock import IdSource
+from pyswarm.objects import Meta, Network, Object
+from pyswarm.specs import INGRESS, Driver, NetworkSpec
+
+
+def built_in_networks(ids: IdSource, now: float) -> list[Object]:
+    """Return the built-in networks: ingress, and the default network for services that specify none."""
+    meta = Meta(created_at=now, updated_at=now)
+    default = NetworkSpec(name="bridge", attachable=True, driver=Driver(name="overlay"))
+    return [
+        Network(id=ids.new_id(), meta=meta, spec=INGRESS),
+        Network(id=ids.new_id(), meta=meta, spec=default),
+    ]
