@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import shlex
-import sys
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
@@ -17,9 +16,10 @@ import click
 from cli.app import connected, format_option, works_locally
 from cli.commands.completion import complete
 from cli.compose.state import Container
-from cli.compose.stats import CLEAR, LAYOUT, PAUSE, CpuShares, stats_row
+from cli.compose.stats import LAYOUT, PAUSE, CpuShares, stats_row
 from cli.lazy import Entry, GoCommand, LazyGroup, unsupported_command
 from cli.output import inspection
+from cli.output.live import frames
 from cli.output.table import formatted
 from cli.project import TASK, NameArgument, name_argument
 from pyswarm.api.node_commands import Changes, Kill, Pause, Top
@@ -189,29 +189,29 @@ async def stats(
         layout = LAYOUT.with_columns(
             "Name", "Node", *(each for each in LAYOUT.columns if each not in ("ID", "Name"))
         )
-    while True:
-        found = [task for task in await _tasks(client, names) if everything or state(task) == "running"]
-        tasks = {each.id: each for each in found}
-        usage = {sample.task_id: sample for sample in await client.stats(list(tasks))}
-        busy = {
-            id: shares.share(use, tasks[id].status.started_at) for id, use in usage.items() if id in tasks
-        }
-        shown = [
-            stats_row(
-                Container(name=each.name, service=each.service_name, task=each),
-                usage.get(each.id),
-                busy.get(each.id, 0.0),
-                machines[each.node_id].resources.memory if each.node_id in machines else 0,
-                no_trunc,
-                machines[each.node_id].hostname if each.node_id in machines else each.node_id,
-            )
-            for each in sorted(found, key=lambda each: -busy.get(each.id, 0.0))
-        ]
-        live = not no_stream and sys.stdout.isatty()
-        click.echo((CLEAR if live else "") + formatted(shown, layout, format), nl=False)
-        if no_stream:
-            return
-        await asyncio.sleep(PAUSE)
+    with frames(once=no_stream) as show:
+        while True:
+            found = [task for task in await _tasks(client, names) if everything or state(task) == "running"]
+            tasks = {each.id: each for each in found}
+            usage = {sample.task_id: sample for sample in await client.stats(list(tasks))}
+            busy = {
+                id: shares.share(use, tasks[id].status.started_at) for id, use in usage.items() if id in tasks
+            }
+            shown = [
+                stats_row(
+                    Container(name=each.name, service=each.service_name, task=each),
+                    usage.get(each.id),
+                    busy.get(each.id, 0.0),
+                    machines[each.node_id].resources.memory if each.node_id in machines else 0,
+                    no_trunc,
+                    machines[each.node_id].hostname if each.node_id in machines else each.node_id,
+                )
+                for each in sorted(found, key=lambda each: -busy.get(each.id, 0.0))
+            ]
+            show(formatted(shown, layout, format))
+            if no_stream:
+                return
+            await asyncio.sleep(PAUSE)
 
 
 async def _tasks(client: Client, names: Sequence[str]) -> list[Task]:

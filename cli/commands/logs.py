@@ -16,7 +16,7 @@ from cli.project import SERVICE, TASK, current_project, given_project, name_argu
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import Invalid, NoSuchObject
-from pyswarm.logs.lines import Prefix, chosen, lines
+from pyswarm.logs.lines import Prefix, ShortPrefix, chosen, lines
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -110,6 +110,11 @@ async def show_logs(
             [1, *(service.spec.mode.replicas for service in services), *(task.slot for task in tasks)]
         )
         prefix = Prefix(nodes, not no_resolve, not no_task_ids, no_trunc, slots)
+        if sys.stdout.isatty() and sys.stderr.isatty() and not (no_resolve or no_trunc):
+            replicas = (
+                await client.tasks([("service", service.id) for service in services]) if services else ()
+            )
+            prefix = ShortPrefix(services, [*tasks, *replicas], nodes)
     threshold = Threshold(level) if level else None
 
     def severe_enough(message: LogMessage) -> bool:
@@ -129,7 +134,7 @@ def pattern(text: str) -> re.Pattern[bytes]:
         raise Invalid(f"invalid value for --grep: {text}: {error}") from None
 
 
-def show(message: LogMessage, prefix: Prefix | None, timestamps: bool) -> None:
+def show(message: LogMessage, prefix: Prefix | ShortPrefix | None, timestamps: bool) -> None:
     """Write one log message to the stream that the container wrote it to. Warnings go to standard error."""
     if message.warning:
         click.echo(f"warning: {message.warning}", err=True)

@@ -23,7 +23,7 @@ from cli.app import (
 from cli.commands.completion import complete
 from cli.lazy import Entry, LazyGroup, option_set
 from cli.output import inspection, rows
-from cli.output.table import formatted
+from cli.output.table import formatted, is_fitted
 from cli.parsing import values
 from cli.parsing.parameters import DURATION
 from cli.project import SERVICE, NameArgument, name_argument
@@ -117,6 +117,7 @@ async def show_tasks(
         tasks,
         nodes,
         current_app().now(),
+        whole_error=is_fitted(format),
         resolve=not no_resolve,
         full=no_trunc or quiet,
         indent=not format or format.startswith("table"),

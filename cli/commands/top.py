@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-import sys
 import time
 from collections.abc import AsyncGenerator, Iterable, Sequence
 from contextlib import aclosing
@@ -13,11 +12,12 @@ from typing import TYPE_CHECKING, cast
 
 import click
 
-from cli.app import current_app
+from cli.app import current_app, is_terminal
 from cli.commands.completion import complete
-from cli.compose.stats import CLEAR, PAUSE, CpuShares
+from cli.compose.stats import PAUSE, CpuShares
 from cli.lazy import GoCommand
 from cli.output import rows
+from cli.output.live import frames
 from cli.output.table import Layout, formatted, row
 from cli.project import TASK, NameArgument
 from pyswarm import api
@@ -172,7 +172,7 @@ def top(context: click.Context, name: str | None, options: tuple[str, ...], no_s
 
         context.invoke(processes, name=name, options=options)
         return
-    current_app().run(lambda client: _watch(client, no_stream or not sys.stdout.isatty()))
+    current_app().run(lambda client: _watch(client, no_stream or not is_terminal()))
 
 
 async def _machines(client: Client) -> Sequence[api.Use]:
@@ -182,13 +182,14 @@ async def _machines(client: Client) -> Sequence[api.Use]:
 
 async def _watch(client: Client, once: bool) -> None:
     watch = Watch()
-    while True:
-        nodes, services, tasks, stats, machines = await asyncio.gather(
-            client.nodes(), client.services(), client.tasks(), client.stats(), _machines(client)
-        )
-        height = 10**6 if once else shutil.get_terminal_size().lines
-        text = watch.text(nodes, services, tasks, stats, height, machines)
-        click.echo(text if once else f"{CLEAR}{time.strftime('%X')}\n{text}", nl=False)
-        if once:
-            return
-        await asyncio.sleep(PAUSE)
+    with frames(once=once) as show:
+        while True:
+            nodes, services, tasks, stats, machines = await asyncio.gather(
+                client.nodes(), client.services(), client.tasks(), client.stats(), _machines(client)
+            )
+            height = 10**6 if once else shutil.get_terminal_size().lines
+            text = watch.text(nodes, services, tasks, stats, height, machines)
+            show(text if once else f"{time.strftime('%X')}\n{text}")
+            if once:
+                return
+            await asyncio.sleep(PAUSE)

@@ -6,7 +6,6 @@ one report, it is the average since its start."""
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
@@ -16,6 +15,7 @@ import click
 from cli.app import format_option
 from cli.compose.session import ComposeCommand, Scope, in_project
 from cli.compose.state import Container, containers
+from cli.output.live import frames
 from cli.output.table import Layout, formatted, row
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
@@ -36,7 +36,6 @@ LAYOUT = Layout(
 )
 PAUSE = 1.0
 """Seconds between refreshes."""
-CLEAR = "\x1b[H\x1b[2J"
 
 
 @dataclass(slots=True)
@@ -94,14 +93,14 @@ async def stats(
     """Display live resource usage of containers until interrupted."""
     shares = CpuShares()
     memory = {node.id: node.description.resources.memory for node in await scope.client.nodes()}
-    while True:
-        shown = await _rows(scope, names, shares, memory, everything, no_trunc)
-        text = formatted(shown, LAYOUT, format)
-        click.echo((CLEAR if not no_stream and sys.stdout.isatty() else "") + text, nl=False)
-        if no_stream:
-            return
-        await asyncio.sleep(PAUSE)
-        await scope.refresh()
+    with frames(once=no_stream) as show:
+        while True:
+            shown = await _rows(scope, names, shares, memory, everything, no_trunc)
+            show(formatted(shown, LAYOUT, format))
+            if no_stream:
+                return
+            await asyncio.sleep(PAUSE)
+            await scope.refresh()
 
 
 async def _rows(

@@ -66,6 +66,7 @@ def tasks(
     resolve: bool = True,
     full: bool = False,
     indent: bool = True,
+    whole_error: bool = False,
 ) -> list[Struct]:
     """Return the rows of `ps`, sorted by name with each replica's newest task first.
 
@@ -86,7 +87,9 @@ def tasks(
                 Node=node.description.hostname if node is not None and resolve else task.node_id,
                 DesiredState=human.state(task.desired_state),
                 CurrentState=human.current_state(task.status.state, task.status.timestamp, now),
-                Error=f'"{error if full else human.ellipsis(error, ERROR_WIDTH)}"' if error else "",
+                Error=f'"{error if full or whole_error else human.ellipsis(error, ERROR_WIDTH)}"'
+                if error
+                else "",
                 Ports=human.host_ports(task.status.ports) if task.status.state == TaskState.RUNNING else "",
             )
         )

@@ -72,6 +72,11 @@ def _label_header(name: str) -> str:
     return name.split(".")[-1].replace("-", " ").replace("_", " ")
 
 
+def is_fitted(format: str) -> bool:
+    """Return whether a table is fitted to the terminal. Such a table wraps causes, so its rows need not clip them."""
+    return not format and screen.width() > 0
+
+
 def formatted(rows: Sequence[Struct], layout: Layout, format: str = "", quiet: bool = False) -> str:
     """Render `rows` in the given format. The text ends in a newline unless it is empty. Raises Invalid for a bad
     template."""
@@ -86,11 +91,13 @@ def formatted(rows: Sequence[Struct], layout: Layout, format: str = "", quiet: b
         template = parsed(source)
         return "".join(f"{executed(template, each)}\n" for each in rows)
     table = _lines(rows, layout, source.removeprefix("table").strip())
-    if format or not (columns := screen.width()):
-        return aligned(table)
-    table = screen.fit_to_width(table, columns)
-    shown = (aligned(table, padding) for padding in (PADDING, PADDING - 1))
-    return screen.coloured(next((text for text in shown if screen.fits(text, columns)), aligned(table, 1)))
+    text = aligned(table)
+    if not is_fitted(format):
+        return text
+    columns = screen.width()
+    if not screen.fits(text, columns):
+        text = "".join(f"{line}\n" for line in screen.fit_to_width(table, columns))
+    return screen.coloured(text)
 
 
 def _lines(rows: Sequence[Struct], layout: Layout, source: str) -> list[str]:

@@ -18,7 +18,7 @@ from cli.commands.completion import complete_stacks
 from cli.lazy import LazyGroup
 from cli.output.activity import activity
 from cli.output.deploy import deploy_display
-from cli.output.table import Layout, formatted, row
+from cli.output.table import Layout, formatted, is_fitted, row
 from cli.project import stack_argument
 from cli.releases.project import show_target
 from deployer import credentials
@@ -247,15 +247,16 @@ async def list_sources(client: Client, format: str, no_trunc: bool, quiet: bool)
     """List the stacks that are deployed from git, with their live and newest commits."""
     full = no_trunc or format in ("json", "yaml")
     rows = [
-        _row(source, commit_status(source, await client.revisions(source.id)), full)
+        _row(source, commit_status(source, await client.revisions(source.id)), full, is_fitted(format))
         for source in await client.git_sources()
     ]
     click.echo(formatted(rows, LAYOUT, format, quiet), nl=False)
     await warn_if_rehearsal(client)
 
 
-def _row(source: GitSource, status: CommitStatus, full: bool) -> Row:
+def _row(source: GitSource, status: CommitStatus, full: bool, whole_error: bool) -> Row:
     error, digits = source.trouble or status.error, None if full else 7
+    one_line = " ".join(error.split())
     return row(
         Stack=source.id,
         Repository=source.settings.url,
@@ -268,7 +269,7 @@ def _row(source: GitSource, status: CommitStatus, full: bool) -> Row:
         Commit=status.newest[:digits],
         Outcome=status.outcome,
         Revision="" if source.preparing else str(source.revision or ""),
-        Error=error if full else human.ellipsis(" ".join(error.split()), 60),
+        Error=error if full else one_line if whole_error else human.ellipsis(one_line, 60),
     )
 
 

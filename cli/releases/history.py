@@ -11,7 +11,7 @@ import click
 from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
 from cli.commands.stack import suggestion
 from cli.lazy import GoCommand
-from cli.output.table import Layout, formatted, row
+from cli.output.table import Layout, formatted, is_fitted, row
 from cli.parsing.parameters import DURATION
 from cli.project import stack_argument
 from pyswarm.api import DeployResponse, RevisionContent
@@ -72,12 +72,15 @@ async def history(client: Client, name: str, format: str, no_trunc: bool, quiet:
         raise await _no_such_stack(client, name)
     full = no_trunc or format in ("json", "yaml")
     rows = [
-        _row(each, each == current(revisions), full) for each in reversed(revisions if quiet else entries)
+        _row(each, each == current(revisions), full, is_fitted(format))
+        for each in reversed(revisions if quiet else entries)
     ]
     click.echo(formatted(rows, HISTORY, format, quiet), nl=False)
 
 
-def _row(revision: StackRevision, is_current: bool, full: bool) -> Row:
+def _row(revision: StackRevision, is_current: bool, full: bool, whole_error: bool) -> Row:
+    error = str(revision.reason or "")
+
     def shorten(text: str, width: int) -> str:
         return text if full else human.ellipsis(" ".join(text.split()), width)
 
@@ -92,7 +95,7 @@ def _row(revision: StackRevision, is_current: bool, full: bool) -> Row:
         Trigger=revision.trigger,
         Commit=revision.commit if full else short_commit(revision),
         Description=shorten(description(revision), 40),
-        Error=shorten(str(revision.reason or ""), 60),
+        Error=" ".join(error.split()) if whole_error else shorten(error, 60),
         Images=", ".join(revision.images),
         Warnings="; ".join(warnings(revision)),
         Output=revision.output,

@@ -39,6 +39,30 @@ class Prefix:
         return f"{name}@{node}{padding}    | "
 
 
+class ShortPrefix:
+    """Builds the prefix of each line on a terminal, `web.1 | `, with the bars aligned.
+
+    The stack's name is left out if all the logs are from one stack. A global service's task is named by its node.
+    """
+
+    def __init__(self, services: Sequence[Service], tasks: Sequence[Task], nodes: dict[str, str]) -> None:
+        self._nodes = nodes
+        stacks = {service.spec.labels.get(STACK_LABEL, "") for service in services}
+        stacks |= {task.service_labels.get(STACK_LABEL, "") for task in tasks}
+        self._stack = stacks.pop() if len(stacks) == 1 else ""
+        names = [self._name(task.service_name, task.slot, task.node_id) for task in tasks]
+        self._width = max(map(len, names), default=0)
+
+    def of(self, message: LogMessage) -> str:
+        name = self._name(message.service_name or message.service_id, message.slot, message.node_id)
+        self._width = max(self._width, len(name))  # a task may be newer than the command
+        return f"{name:<{self._width}} | "
+
+    def _name(self, service: str, slot: int, node_id: str) -> str:
+        service = service.removeprefix(f"{self._stack}_") if self._stack else service
+        return f"{service}.{slot or self._nodes.get(node_id) or human.short(node_id)}"
+
+
 def lines(message: LogMessage, prefix: str, timestamps: bool, details: str = "") -> list[bytes]:
     """Split a message into output lines, each with its timestamp and prefix."""
     stamp = f"{rfc3339_nanos(message.nanos)} " if timestamps else ""

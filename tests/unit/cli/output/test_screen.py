@@ -1,33 +1,53 @@
-"""Tables fit the terminal's width."""
+"""Tables, log prefixes and live views on a terminal."""
 
 from __future__ import annotations
 
 import pytest
 
+from cli.output import live, screen
 from cli.output.screen import coloured, fit_to_width
-from cli.output.table import aligned
+from pyswarm.api import LogMessage
+from pyswarm.logs.lines import ShortPrefix
+from pyswarm.objects import Task
+from pyswarm.specs import STACK_LABEL
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+from tests.unit import stack_releases
+from tests.unit.stack_releases import service, write
+
+project, swarm = stack_releases.project, stack_releases.swarm
 
 NODES = [
     "ID\tHOSTNAME\tSTATUS\tAVAILABILITY\tMANAGER STATUS",
     "2zn1cddex0pybys866qip25js *\tm1\tDown\tActive\tLeader",
 ]
+CAUSE = "port 8080/tcp of this node is in use by nginx (pid 812), so the container cannot be given its ports"
 
 
-def test_ids_are_shortened_first() -> None:
-    wide, narrow = aligned(NODES), aligned(fit_to_width(NODES, 70))
-    assert max(map(len, wide.splitlines())) > 70 >= max(map(len, narrow.splitlines()))
-    assert "2zn1cddex0py * " in narrow
-    assert fit_to_width(NODES, 200) == NODES
+@pytest.mark.parametrize(
+    ("columns", "start"),
+    [(80, "2zn1cddex0pybys866qip25js *  m1"), (70, "2zn1cddex0py *  m1"), (50, "m1 *  ")],
+)
+def test_ids_are_shortened_and_then_dropped(columns: int, start: str) -> None:
+    header, row = fit_to_width(NODES, columns)
+    assert row.startswith(start) and row.split()[-3:] == ["Down", "Active", "Leader"]
+    assert len(header) <= columns
 
 
-def test_long_texts_are_truncated_and_names_are_kept() -> None:
+def test_a_containers_name_loses_its_task_id() -> None:
+    table = ["CONTAINER ID\tSTATUS\tNAMES", f"{'a' * 12}\tUp 2 minutes\tshop_web.2.{'a' * 25}"]
+    assert fit_to_width(table, 50)[1].split() == ["a" * 12, "Up", "2", "minutes", "shop_web.2"]
+
+
+def test_long_texts_are_truncated_but_names_and_causes_are_whole() -> None:
     name = "a_long_name_of_a_service"
-    table = ["ID\tNAME\tIMAGE\tERROR\tPORTS", f"1\t{name}\t{'i' * 60}\t{'e' * 50}\t", "2\tweb\timage\t\t"]
-    shown = aligned(fit_to_width(table, 80), 1).splitlines()
+    table = ["ID\tNAME\tIMAGE\tERROR\tPORTS", f"1\t{name}\t{'i' * 60}\t{CAUSE}\t", "2\tweb\timage\t\t"]
+    header, first, *cause, second = shown = fit_to_width(table, 80)
     assert max(map(len, shown)) <= 80
-    assert shown[0].split() == ["ID", "NAME", "IMAGE", "ERROR"], "there are no ports"
-    assert name in shown[1]
-    assert shown[1].count("…") == 2
+    assert header.split() == ["NAME", "IMAGE"], "there are no ports"
+    assert first.startswith(name) and first.count("…") == 1
+    assert " ".join(map(str.strip, cause)) == CAUSE
+    assert second.split() == ["web", "image"]
 
 
 def test_a_row_that_does_not_fit_is_wrapped() -> None:
@@ -37,9 +57,9 @@ def test_a_row_that_does_not_fit_is_wrapped() -> None:
         f"{'1' * 25}\t{name}\t{image}\tworker-eu-central-1a-07\tRunning\tRunning 2 minutes ago\t",
         f"{'2' * 25}\t{name}\t{image}\tworker-eu-central-1a-07\tShutdown\tFailed 3 minutes ago\tnon-zero exit (1)",
     ]
-    shown = aligned(fit_to_width(table, 80), 1).splitlines()
+    shown = fit_to_width(table, 80)
     assert max(map(len, shown)) <= 80
-    assert any(line.startswith(f"{'1' * 12} {name}") for line in shown), "names are not truncated"
+    assert any(line.startswith(name) for line in shown), "names are not truncated"
     text = " ".join(shown)
     assert all(
         word in text for word in (":1.4", "worker-eu-central-1a-07", "Failed 3 minutes ago", "exit (1)")
@@ -51,3 +71,46 @@ def test_bad_states_are_red(monkeypatch: pytest.MonkeyPatch) -> None:
     assert coloured("m1  Down  Ready") == "m1  \x1b[31mDown\x1b[0m  Ready"
     monkeypatch.setenv("NO_COLOR", "1")
     assert coloured("m1  Down") == "m1  Down"
+
+
+@pytest.mark.parametrize("command", ["ps", "history"])
+def test_a_cause_is_clipped_only_for_scripts(swarm, project, monkeypatch, command) -> None:
+    write(project, {"web": service()})
+    swarm("stack", "deploy")
+    monkeypatch.setattr(stack_releases, "reason", lambda *_, **__: reason(Code.PORT_IN_USE, detail=CAUSE))
+    write(project, {"web": service(command="CRASH")})
+    swarm("stack", "deploy", code=1)
+    assert CAUSE not in swarm("stack", command, "project").stdout
+    monkeypatch.setattr(screen, "width", lambda: 80)
+    assert CAUSE not in swarm("stack", command, "project", "--format", "{{.Error}}").stdout
+    shown = swarm("stack", command, "project").stdout
+    assert CAUSE in " ".join(shown.split()) and max(map(len, shown.splitlines())) <= 80
+
+
+@pytest.mark.parametrize(
+    ("other_stack", "expected"),
+    [("shop", ["web.1    | ", "agent.m1 | "]), ("blog", ["shop_web.1    | ", "blog_agent.m1 | "])],
+)
+def test_log_prefixes_are_short_and_aligned(other_stack: str, expected: list[str]) -> None:
+    tasks = [
+        Task(
+            id=name,
+            service_name=f"{stack}_{name}",
+            service_labels={STACK_LABEL: stack},
+            slot=slot,
+            node_id="n",
+        )
+        for stack, name, slot in (("shop", "web", 1), (other_stack, "agent", 0))
+    ]
+    prefix = ShortPrefix([], tasks, {"n": "m1"})
+    messages = [LogMessage(service_name=task.service_name, slot=task.slot, node_id="n") for task in tasks]
+    assert list(map(prefix.of, messages)) == expected
+
+
+def test_a_live_view_leaves_the_alternate_screen_when_interrupted(monkeypatch, capsys) -> None:
+    monkeypatch.setattr(live, "is_terminal", lambda: True)
+    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
+    with pytest.raises(KeyboardInterrupt), live.frames(once=False) as show:
+        show("frame")
+        raise KeyboardInterrupt
+    assert capsys.readouterr().out == "\x1b[?1049h\x1b[H\x1b[Jframe\x1b[?1049l"
