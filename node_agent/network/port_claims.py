@@ -181,10 +181,7 @@ def _bind(port: PortConfig) -> socket.socket:
 
 
 def port_in_use_message(port: PortConfig) -> str:
-    return (
-        f"port {_text(port)} of this node is in use by {port_owners.describe_listener(port)}: stop that program (`ss "
-        "-ltnup` shows it), or publish another port"
-    )
+    return f"port {_text(port)} of this node is in use by {port_owners.describe_listener(port)}"
 
 
 def _key(port: PortConfig) -> tuple[str, str, int]:

@@ -420,7 +420,7 @@ ADVICE: Mapping[str, Template] = {
         "If no backup or other tool needs it stopped, run `docker start {container}`, or deploy the stack again."
     ),
     Code.DEPENDENCY_NOT_DEPLOYED: "Deploy {service}, or remove it from `depends_on`.",
-    Code.PORT_IN_USE: "Stop the program that uses the port, or publish another port.",
+    Code.PORT_IN_USE: "Stop the program (`ss -ltnup` shows it), or publish another port.",
     Code.PROXY_NOT_INSTALLED: "Install HAProxy on the node with `pyswarm doctor --fix`.",
     Code.PROXY_PORT_HELD: "Stop the program that uses the port. The proxy then starts by itself.",
     Code.OPTION_NEEDS_UPGRADE: "Upgrade all nodes with `pyswarm upgrade`.",

@@ -194,6 +194,7 @@ def test_a_port_of_another_program(shared: Cluster, tmp_path: Path, program: int
         assert result.returncode == 1, result.stdout + result.stderr
         assert f"port {program}/tcp of this node is in use by " in result.stderr
         assert f"(pid {os.getpid()})" in result.stderr
+        assert result.stderr.count("publish another port") == 1
         with socket.create_connection(("127.0.0.1", program), 5):
             pass
     finally:
