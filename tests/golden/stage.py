@@ -12,7 +12,6 @@ from dataclasses import replace
 from functools import partial
 
 from manager.allocator import Allocator
-from manager.bootstrap import INGRESS
 from manager.changes.desired import create_service, promote_service, rollback_service, update_service
 from manager.changes.retry import retry_failed
 from manager.changes.volumes import bind_volume, restore_volume
@@ -44,6 +43,7 @@ from pyswarm.objects import (
     alive,
 )
 from pyswarm.specs import (
+    INGRESS,
     Autoscale,
     BackupSpec,
     Canary,
