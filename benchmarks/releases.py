@@ -91,7 +91,7 @@ def histories(cluster: Cluster, directory: Path, count: int, revisions: int) -> 
     print(f"manager's CPU per deploy: {(after[0] - before[0]) / count / revisions * 1000:.0f} ms")
     pyswarm = [sys.executable, "-m", "cli.main", "--run-dir", str(cluster.run)]
     commands = {"python -c pass": [sys.executable, "-c", "pass"]}
-    commands |= {line: [*pyswarm, *line.split()] for line in ("stack ls", "stack history stack0")}
+    commands |= {line: [*pyswarm, *line.split()] for line in ("stack ls -q", "stack history stack0")}
     for name, command in commands.items():
         served = usage(manager)[0]
         found = cost(command, 10, directory)

@@ -28,6 +28,9 @@ _ENTRIES = {
     ),
     "logs": Entry("cli.commands.logs:logs", "Fetch the logs of a stack, service or task", _EVERYDAY),
     "exec": Entry("cli.commands.execute:exec_command", "Execute a command in a running task", _EVERYDAY),
+    "status": Entry(
+        "cli.commands.status:status", "Show the health and URLs of all stacks, or of one", _EVERYDAY
+    ),
     "why": Entry(
         "cli.commands.why:why", "Explain what is wrong with a service, task, node or stack", _EVERYDAY
     ),
@@ -117,7 +120,6 @@ _SUGGESTIONS = {
     "configs": "config ls",
     "contexts": "context ls",
     "containers": "ps",
-    "status": "why",
     "health": "doctor",
     "install": "setup",
     "token": "join-token",

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from cli.app import current_app
 from pyswarm.remote.status import fetch_cluster
 from pyswarm.status import stacks
 from pyswarm.status.addresses import Entrance
+from pyswarm.status.overview import summarize_stacks
 
 if TYPE_CHECKING:
     from pyswarm.api import InfoResponse
@@ -25,3 +27,23 @@ async def fetch_summary(client: Client, stack: str) -> stacks.StackSummary:
     return stacks.summarize(
         stack, await fetch_cluster(client, info, current_app().now(), stack), entrance(info)
     )
+
+
+async def fetch_summaries(client: Client, names: Sequence[str]) -> list[stacks.StackSummary]:
+    if not names:
+        return []
+    info = await client.info()
+    return summarize_stacks(names, await fetch_cluster(client, info, current_app().now()), entrance(info))
+
+
+async def fetch_services(
+    client: Client, stack: str, names: Sequence[str]
+) -> list[stacks.ServiceSummary | None]:
+    """Summarize these services of a stack, including one-off jobs. A service that no longer exists gives None."""
+    info = await client.info()
+    cluster = await fetch_cluster(client, info, current_app().now(), stack)
+    summaries = {
+        service.spec.name: stacks.summarize_service(service, cluster, entrance(info))
+        for service in cluster.known.services.values()
+    }
+    return [summaries.get(name) for name in names]

@@ -23,14 +23,15 @@ from cli.app import (
 from cli.commands.completion import complete
 from cli.lazy import Entry, LazyGroup, option_set
 from cli.output import inspection, rows
-from cli.output.table import formatted, is_fitted
+from cli.output.table import formatted, is_fitted, with_more_columns
 from cli.parsing import values
 from cli.parsing.parameters import DURATION
 from cli.project import SERVICE, NameArgument, name_argument
 from engine_api import structs
+from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
-from pyswarm.objects import Service, TaskState
+from pyswarm.objects import Service, TaskState, alive
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.status.wording import advice
@@ -109,9 +110,16 @@ async def ps(
 
 
 async def show_tasks(
-    client: Client, tasks: Sequence[Any], format: str, no_resolve: bool, no_trunc: bool, quiet: bool
+    client: Client,
+    tasks: Sequence[Any],
+    format: str,
+    no_resolve: bool,
+    no_trunc: bool,
+    quiet: bool,
+    with_health: bool = False,
 ) -> None:
-    """Print a table of tasks. Nodes are fetched only if their names are shown."""
+    """Print a table of tasks. Nodes are fetched only if their names are shown. `with_health` adds a column to the
+    default table if a task has a health check."""
     nodes = {} if no_resolve or quiet else {node.id: node for node in await client.nodes()}
     shown = rows.tasks(
         tasks,
@@ -122,7 +130,13 @@ async def show_tasks(
         full=no_trunc or quiet,
         indent=not format or format.startswith("table"),
     )
-    click.echo(formatted(shown, rows.TASKS, format, quiet), nl=False)
+    layout = rows.TASKS
+    health = {human.short(t.id, no_trunc): t.status.health for t in tasks if alive(t.status.state)}
+    if with_health and not (format or quiet) and any(health.values()):
+        shown, layout = with_more_columns(
+            shown, layout, {"Health": [health.get(each["ID"], "") for each in shown]}
+        )
+    click.echo(formatted(shown, layout, format, quiet), nl=False)
     if not (quiet or format):
         errors = filter(None, (task_error(t.status) for t in tasks if t.desired_state <= TaskState.RUNNING))
         for hint in dict.fromkeys(

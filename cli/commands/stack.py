@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -21,7 +22,7 @@ from cli.app import (
 )
 from cli.commands.completion import complete_stacks
 from cli.lazy import Entry, LazyGroup
-from cli.output.table import Layout, formatted, row
+from cli.output.table import Layout, formatted, row, with_more_columns
 from cli.parsing.parameters import DURATION
 from cli.project import stack_argument
 from pyswarm.compatibility import Feature
@@ -33,6 +34,7 @@ from pyswarm.validation.stacks import action_line, check_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
+    from pyswarm.docker.gotemplate import Struct
 
 STACKS = Layout(columns=("Name", "Services"), others=("Orchestrator", "Namespace"), quiet="Name")
 
@@ -61,6 +63,7 @@ ENTRIES = {
         "cli.releases.run:run",
         "Run a one-off command with a service's settings, or start a scheduled job now.",
     ),
+    "status": Entry("cli.commands.status:stack_status", "Show a stack's health, URLs, services and volumes."),
 }
 
 
@@ -79,13 +82,20 @@ async def suggestion(client: Client, name: str) -> str:
 @quiet_option("Only display stack names.")
 @read_only
 async def list_stacks(client: Client, format: str, quiet: bool) -> None:
-    """List stacks."""
+    """List stacks, with their state and first URL. `--format` has only Docker's fields."""
     counts = await client.stacks()
-    shown = [
+    shown: Sequence[Struct] = [
         row(Name=name, Services=str(counts[name]), Orchestrator="Swarm", Namespace="")
         for name in sorted(counts, key=human.natural)
     ]
-    click.echo(formatted(shown, STACKS, format, quiet), nl=False)
+    layout = STACKS
+    if not (format or quiet):
+        from cli.output.status import stack_columns
+        from cli.summaries import fetch_summaries
+
+        summaries = await fetch_summaries(client, [each["Name"] for each in shown])
+        shown, layout = with_more_columns(shown, layout, stack_columns(summaries))
+    click.echo(formatted(shown, layout, format, quiet), nl=False)
 
 
 @stack.command()
@@ -95,7 +105,7 @@ async def list_stacks(client: Client, format: str, quiet: bool) -> None:
 @quiet_option()
 @read_only
 async def services(client: Client, name: str, filters: tuple[str, ...], format: str, quiet: bool) -> None:
-    """List the services in the stack."""
+    """List the services in the stack, with their state, nodes and domains."""
     from cli.output import rows
     from cli.parsing import values
 
@@ -106,7 +116,14 @@ async def services(client: Client, name: str, filters: tuple[str, ...], format: 
     if filters:
         matching = {service.id for service in await client.services(values.filters(filters))}
         found = [each for each in found if each.id in matching]
-    click.echo(formatted(rows.services(found, counts), rows.SERVICES, format, quiet), nl=False)
+    shown, layout = rows.services(found, counts), rows.SERVICES
+    if not (format or quiet):
+        from cli.output.status import service_columns
+        from cli.summaries import fetch_services
+
+        summaries = await fetch_services(client, name, [each["Name"] for each in shown])
+        shown, layout = with_more_columns(shown, layout, service_columns(summaries))
+    click.echo(formatted(shown, layout, format, quiet), nl=False)
 
 
 @stack.command()
@@ -130,7 +147,7 @@ async def ps(
     if filters:
         matching = {task.id for task in await client.tasks(values.filters(filters))}
         tasks = tuple(task for task in tasks if task.id in matching)
-    await show_tasks(client, tasks, **shown)
+    await show_tasks(client, tasks, with_health=True, **shown)
 
 
 @stack.command("rm")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import click
@@ -15,6 +14,7 @@ from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.output.wrap import paragraph
 from cli.project import Meaning, full_name, given_project, name_argument
+from pyswarm.api.history import MAX_FAILURES
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Node, Service, Task, TaskState, Volume
@@ -23,7 +23,7 @@ from pyswarm.specs import STACK_LABEL
 from pyswarm.status import diagnosis
 from pyswarm.status.diagnosis import Answer, Cluster
 from pyswarm.status.encryption import plain_text_warnings
-from pyswarm.status.failures import describe, past_failure, past_failures
+from pyswarm.status.failures import by_cause, describe, describe_group, past_failure, past_failures
 from pyswarm.status.volume_state import with_settings
 
 if TYPE_CHECKING:
@@ -82,9 +82,9 @@ async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Ans
             diagnosis.domain(domain, cluster) for domain in cluster.domains if domain.service_id == service.id
         )
         namesakes = (
-            replace(diagnosis.volume(volume, cluster), about=f"volume {name}")
+            diagnosis.listed_volume(volume, cluster)
             for volume in cluster.volumes
-            if volume.spec.name == name
+            if volume.spec.name == service.spec.name
         )
         unwell = (answer for answer in domain_answers if not answer.well)
         return [diagnosis.service(service, cluster), *unwell, *namesakes]
@@ -126,7 +126,7 @@ async def _show(client: Client, answer: Answer) -> None:
 
 
 async def _show_failures(client: Client, name: str, cluster: Cluster) -> None:
-    """List the past failures of a service, or of each service of a stack: the latest few and the first."""
+    """List the past failures of a service, or of each service of a stack, by cause: the latest few and the first."""
     services = [
         service.spec.name
         for service in cluster.known.services.values()
@@ -134,17 +134,24 @@ async def _show_failures(client: Client, name: str, cluster: Cluster) -> None:
     ]
     for service in filter(None, sorted(services) or [name]):
         tasks = await past_failures(client, service=service)
-        if tasks:
-            click.echo(f"Failures of {service} in the last 30 days:")
-        for task in tasks[:SHOWN_FAILURES]:
-            _show_failure(task, cluster)
-        if skipped := tasks[SHOWN_FAILURES:-1]:
-            click.echo(f"  At least {len(skipped)} more: pyswarm events --since 720h -f service={service}")
-        if len(tasks) > SHOWN_FAILURES:
-            _show_failure(tasks[-1], cluster)
+        if not tasks:
+            continue
+        scope = "Failures" if len(tasks) < MAX_FAILURES else f"The latest {len(tasks)} failures"
+        click.echo(f"{scope} of {service} in the last 30 days:")
+        groups = by_cause(tasks)
+        for group in groups[:SHOWN_FAILURES]:
+            _show_group(group, cluster)
+        if skipped := sum(map(len, groups[SHOWN_FAILURES:-1])):
+            click.echo(f"  At least {skipped} more: pyswarm events --since 720h -f service={service}")
+        if len(groups) > SHOWN_FAILURES:
+            _show_group(groups[-1], cluster)
 
 
-def _show_failure(task: Task, cluster: Cluster) -> None:
-    click.echo(paragraph(describe(task, cluster.host(task.node_id)), "  ", "    "))
-    if task.status.state == TaskState.FAILED:
-        click.echo(f"    > pyswarm logs {task.id}")
+def _show_group(tasks: Sequence[Task], cluster: Cluster) -> None:
+    """Show failures with one cause, and how to get the logs of the latest and the first."""
+    click.echo(paragraph(describe_group(tasks, cluster.host), "  ", "    "))
+    ids = [task.id for task in tasks if task.status.state == TaskState.FAILED]
+    if len(ids) > 1:
+        click.echo(f"    > pyswarm logs {ids[0]}   # the latest\n    > pyswarm logs {ids[-1]}   # the first")
+    elif ids:
+        click.echo(f"    > pyswarm logs {ids[0]}")

@@ -59,6 +59,17 @@ def row(labels: Mapping[str, str] | None = None, **fields: Any) -> Row:
     return Row(dict(sorted(values.items())), go_type="*formatter.Context")
 
 
+def with_more_columns(
+    rows: Sequence[Struct], layout: Layout, columns: Mapping[str, Sequence[str]]
+) -> tuple[list[Struct], Layout]:
+    """Append columns, each with one cell per row. Default tables use this for what Docker's formats do not have."""
+    longer: list[Struct] = [
+        Row({**fields, **{name: cells[index] for name, cells in columns.items()}})
+        for index, fields in enumerate(rows)
+    ]
+    return longer, layout.with_columns(*layout.columns, *columns)
+
+
 def label_method(labels: Mapping[str, str]) -> Callable[[str], str]:
     """Return the function behind `{{.Label "name"}}` for these labels."""
 

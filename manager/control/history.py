@@ -27,14 +27,13 @@ from pyswarm.api import (
     PastUsageResponse,
     StoredFailure,
 )
+from pyswarm.api.history import MAX_FAILURES
 from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Node, Task
 from pyswarm.transport.rpc import Peer
 
 log = logging.getLogger(__name__)
-
-MAX_FAILURES = 100
 
 
 class HistoryService:

@@ -9,6 +9,9 @@ from pyswarm.transport.message import Message, dataclass
 
 HISTORY_SECONDS = 30 * 86400
 
+MAX_FAILURES = 100
+"""The most tasks in a `FailuresResponse`."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FailuresRequest(Message):

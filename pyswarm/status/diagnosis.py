@@ -161,10 +161,11 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
             *data,
         )
         return Answer(about=name, well=True, said=sentences, of_data=data, health=state)
+    shortfall = tuple(_shortfall(found, progress, state, cluster))
     sentences = (
-        *_shortfall(found, progress, state, cluster),
+        *shortfall,
         *data,
-        *_attempts(failed, tasks, cluster),
+        *_attempts(failed, tasks, cluster, " ".join(shortfall)),
         *_update(found, progress),
         *notice,
     )
@@ -209,9 +210,10 @@ def _recent_failures(failed: Sequence[Task], cluster: Cluster) -> Iterable[str]:
         yield f"{_count(len(recent), 'task')} failed in the last hour, most recently {_failure(recent[0], cluster)}"
 
 
-def _failure(task: Task, cluster: Cluster) -> str:
+def _failure(task: Task, cluster: Cluster, said: str = "") -> str:
+    """Return when and where a task failed, and why, unless `said` already has the cause."""
     when, why = cluster.ago(task.status.timestamp), end_reason(task).text.rstrip(".")
-    return f"{when} on {cluster.host(task.node_id)}: {why}."
+    return f"{when} on {cluster.host(task.node_id)}{'' if why in said else f': {why}'}."
 
 
 def _shortfall(found: Service, progress: Progress, state: Health, cluster: Cluster) -> Iterable[str]:
@@ -238,10 +240,11 @@ def _shortfall(found: Service, progress: Progress, state: Health, cluster: Clust
         yield f"{', '.join(names[:3])}{more}: {text}."
 
 
-def _attempts(failed: Sequence[Task], tasks: Sequence[Task], cluster: Cluster) -> Iterable[str]:
+def _attempts(failed: Sequence[Task], tasks: Sequence[Task], cluster: Cluster, said: str) -> Iterable[str]:
     if failed:
         count = max(len(failed), *(task.backoff for task in tasks))  # the history keeps only the latest tasks
-        yield f"It failed {'once' if count == 1 else f'{count} times'}, most recently {_failure(failed[0], cluster)}"
+        times = "once" if count == 1 else f"{count} times"
+        yield f"It failed {times}, most recently {_failure(failed[0], cluster, said)}"
 
 
 def _update(found: Service, progress: Progress) -> Iterable[str]:
@@ -364,7 +367,7 @@ def stack(name: str, cluster: Cluster) -> list[Answer]:
     services come last."""
     services = [each for each in cluster.known.services.values() if each.spec.labels.get(STACK_LABEL) == name]
     answers = [service(each, cluster) for each in services]
-    answers += [volume(v, cluster) for v in cluster.volumes if v.spec.labels.get(STACK_LABEL) == name]
+    answers += [listed_volume(v, cluster) for v in cluster.volumes if v.spec.labels.get(STACK_LABEL) == name]
     answers += [domain(each, cluster) for each in cluster.domains if each.stack == name]
     answers += [repository(each) for each in cluster.repositories if each.id == name]
     if all(service.pending_delete for service in services):
@@ -403,7 +406,7 @@ def everything(cluster: Cluster) -> list[Answer]:
     """Return all objects that need attention, nodes first."""
     answers = [node(each, cluster) for each in cluster.known.nodes.values()]
     answers += [service(each, cluster) for each in cluster.known.services.values()]
-    answers += [volume(each, cluster) for each in cluster.volumes]
+    answers += [listed_volume(each, cluster) for each in cluster.volumes]
     answers += [domain(each, cluster) for each in cluster.domains]
     answers += map(repository, cluster.repositories)
     return _noteworthy(
@@ -414,11 +417,11 @@ def everything(cluster: Cluster) -> list[Answer]:
 def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
     """Return the diagnoses that are worth showing to the user.
 
-    Those of unhealthy objects come first. If there are none, `all_healthy` takes their place. They are followed by the
-    diagnoses of objects that are healthy but have a notice for the user.
+    Those of unhealthy objects come first, then those of healthy objects with a notice for the user. If there are
+    neither, `all_healthy` takes their place.
     """
     notices = [each for each in answers if each.well and each.health.notice is not None]
-    return [*([each for each in answers if not each.well] or [all_healthy]), *notices]
+    return [*(each for each in answers if not each.well), *notices] or [all_healthy]
 
 
 # ---------------------------------------------------------------------------------------------- domains
@@ -502,6 +505,13 @@ def volume(found: Volume, cluster: Cluster) -> Answer:
         of_data=data,
         health=state,
     )
+
+
+def listed_volume(found: Volume, cluster: Cluster) -> Answer:
+    """Diagnose a volume for a list of diagnoses, in which it must not be taken for a service of the same name."""
+    answer = volume(found, cluster)
+    has_namesake = any(each.spec.name == answer.about for each in cluster.known.services.values())
+    return replace(answer, about=f"volume {answer.about}") if has_namesake else answer
 
 
 def _freeze_cost(found: Volume, cluster: Cluster) -> Iterable[str]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
@@ -32,10 +32,36 @@ async def past_failure(client: Client, name: str) -> Task | None:
     return tasks[0] if len(tasks) == 1 else None
 
 
+def by_cause(tasks: Iterable[Task]) -> list[list[Task]]:
+    """Group failed tasks by their cause, keeping their order."""
+    groups: dict[str, list[Task]] = {}
+    for task in tasks:
+        groups.setdefault(_cause(task), []).append(task)
+    return list(groups.values())
+
+
 def describe(task: Task, host: str) -> str:
     """Return when, where and why a task failed."""
+    return f"{_time(task)} on {host}: {_cause(task)}"
+
+
+def describe_group(tasks: Sequence[Task], host: Callable[[str], str]) -> str:
+    """Describe failures with one cause, given newest first. `host` returns the name for a node's id."""
+    latest = tasks[0]
+    if len(tasks) == 1:
+        return describe(latest, host(latest.node_id))
+    hosts = list(dict.fromkeys(host(task.node_id) for task in tasks))
+    where = ", ".join(hosts) if len(hosts) <= 3 else f"{len(hosts)} nodes"
+    return f"{len(tasks)} times from {_time(tasks[-1])} to {_time(latest)} on {where}: {_cause(latest)}"
+
+
+def _time(task: Task) -> str:
+    return f"{datetime.fromtimestamp(ended_at(task), UTC):%Y-%m-%dT%H:%M:%SZ}"
+
+
+def _cause(task: Task) -> str:
     status = task.status
     cause = status.err or status.state.name.lower()
     if status.exit_code and f"({status.exit_code})" not in cause:
         cause += f" (exit code {status.exit_code})"
-    return f"{datetime.fromtimestamp(ended_at(task), UTC):%Y-%m-%dT%H:%M:%SZ} on {host}: {cause}"
+    return cause

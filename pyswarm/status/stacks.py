@@ -6,14 +6,17 @@ cause and one remedy for each problem. `pyswarm.remote.status` fetches the input
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
+from typing import Literal
 
+from pyswarm.api import Domain
 from pyswarm.docker import human
 from pyswarm.objects import Reason, Service, StackRevision, Task, TaskState, Volume, alive
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import addresses, diagnosis, health, revisions
 from pyswarm.status.addresses import Address, Entrance
 from pyswarm.status.codes import Code
+from pyswarm.status.convergence.causes import root_cause
 from pyswarm.status.convergence.progress import Progress
 from pyswarm.status.diagnosis import Answer, Cluster
 from pyswarm.status.failed_releases import advice_for
@@ -27,30 +30,16 @@ from pyswarm.status.wording import advice
 from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
 
 _SEVERITY: Sequence[Level] = ("healthy", "converging", "warning", "unhealthy")
-_WRAPPERS = (
-    Code.SERVICE_FAILED,
-    Code.NOT_CONVERGED,
-    Code.UPDATE_PAUSED,
-    Code.UPDATE_ROLLED_BACK,
-    Code.ROLLBACK_PAUSED,
-    Code.TASK_FAILED,
-    Code.TASK_STUCK,
-    Code.NO_PROGRESS,
-    Code.NO_CAPACITY,
-    Code.NOT_RESTARTED,
-    Code.RESTART_DELAY,
-    Code.PREVIOUS_TASK_FAILED,
-    Code.PREFLIGHT_FAILED,
-    Code.LAST_RUN_FAILED,
-)
-"""The reasons that only say how the cluster reacted to their cause."""
 _NO_ENTRANCE = Entrance()
+
+Kind = Literal["service", "stack", "volume", "domain", "node", "backup"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Problem:
+    kind: Kind = "service"
     about: str
-    """The full name of the service, volume, domain, node or stack."""
+    """The full name of the object. A volume may have the same name as a service."""
     level: Level
     """`warning` or `unhealthy`."""
     cause: str
@@ -307,22 +296,21 @@ def _last_failed(tasks: Sequence[Task]) -> Task | None:
 
 def _service_cause(reasons: Sequence[Reason], tasks: Sequence[Task]) -> str:
     """Return the first reason that is more than a step of starting, or else why the latest failed task ended."""
-    steps = (*_WRAPPERS, Code.IN_PROGRESS, Code.STOPPING, Code.WAITING_FOR_PREVIOUS_TASK, Code.PREFLIGHT)
-    causes = [reason for reason in reasons if _root(reason).code not in steps]
+    steps = (Code.IN_PROGRESS, Code.STOPPING, Code.WAITING_FOR_PREVIOUS_TASK, Code.PREFLIGHT)
+    causes = [reason for reason in reasons if (root := _root(reason)) and root.code not in steps]
     if not causes and (last := _last_failed(tasks)):
         causes = [end_reason(last)]
     return next(map(cause_text, (*causes, *reasons)), "")
 
 
-def _root(reason: Reason) -> Reason:
-    while reason.code in _WRAPPERS and reason.causes:
-        reason = reason.causes[0]
-    return reason
+def _root(reason: Reason) -> Reason | None:
+    is_run = reason.code == Code.LAST_RUN_FAILED and reason.causes
+    return root_cause(reason.causes[0] if is_run else reason)
 
 
 def cause_text(reason: Reason) -> str:
     """Return the cause behind a reason, without task ids and without the cluster's reaction to it."""
-    root = _root(reason)
+    root = _root(reason) or reason
     if root.code == Code.EXITED:
         return f"exited with code {root.argument('exit_code')}"
     return str(root).removeprefix("task: ")
@@ -331,18 +319,32 @@ def cause_text(reason: Reason) -> str:
 # ---------------------------------------------------------------------------------------------- other objects
 
 
-def problem_of(answer: Answer) -> Problem:
-    """Return the problem of a node, volume, domain or repository whose diagnosis is not well."""
-    level: Level = "warning" if answer.health.level == "warning" else "unhealthy"
-    return Problem(about=answer.about, level=level, cause=answer.said[0], remedy=next(iter(answer.todo), ""))
+def problem_of(answer: Answer, kind: Kind) -> Problem:
+    """Return the problem of a node, volume, domain or repository whose diagnosis is not well. Only a node's can be
+    worse than a warning: whether a stack is down depends on its services alone."""
+    level: Level = "unhealthy" if kind == "node" and answer.health.level != "warning" else "warning"
+    remedy = next(iter(answer.todo), "")
+    return Problem(kind=kind, about=answer.about, level=level, cause=answer.said[0], remedy=remedy)
+
+
+def attachment_problems(
+    volumes: Iterable[Volume], domains: Iterable[Domain], cluster: Cluster
+) -> Iterator[Problem]:
+    """Yield the problems of these volumes and domains."""
+    for volume in volumes:
+        if not (answer := diagnosis.volume(volume, cluster)).well:
+            yield problem_of(answer, "volume")
+    for domain in domains:
+        if not (answer := diagnosis.domain(domain, cluster)).well:
+            yield problem_of(answer, "domain")
 
 
 def _other_problems(stack: str, volumes: Sequence[Volume], cluster: Cluster) -> Iterator[Problem]:
-    """These are warnings: whether a stack is down depends only on its services."""
-    answers = [diagnosis.volume(volume, cluster) for volume in volumes]
-    answers += [diagnosis.domain(domain, cluster) for domain in cluster.domains if domain.stack == stack]
-    answers += [diagnosis.repository(source) for source in cluster.repositories if source.id == stack]
-    return (replace(problem_of(answer), level="warning") for answer in answers if not answer.well)
+    yield from attachment_problems(
+        volumes, (each for each in cluster.domains if each.stack == stack), cluster
+    )
+    answers = (diagnosis.repository(source) for source in cluster.repositories if source.id == stack)
+    yield from (problem_of(answer, "stack") for answer in answers if not answer.well)
 
 
 def _release_problem(revision: StackRevision) -> Problem | None:
@@ -354,7 +356,7 @@ def _release_problem(revision: StackRevision) -> Problem | None:
         cause, remedy = f"revision {revision.number} failed: {revision.reason}", advice_for(revision)
     else:
         return None
-    return Problem(about=revision.stack, level="warning", cause=cause, remedy=remedy)
+    return Problem(kind="stack", about=revision.stack, level="warning", cause=cause, remedy=remedy)
 
 
 def _revision_summary(revision: StackRevision) -> RevisionSummary:

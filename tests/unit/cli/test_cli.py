@@ -447,7 +447,7 @@ def test_a_stack_is_planned_deployed_and_removed(swarm: CliManager, tmp_path: Pa
     assert swarm("stack", "deploy", "-d", "-c", str(file), "shop").stdout == "Stack shop is up to date\n"
     assert swarm("stack", "rm", "shpo").stderr == "Nothing found in stack: shpo (did you mean shop?)\n"
     assert "nothing to do" in swarm("stack", "plan", "-c", str(file), "shop").stdout
-    assert swarm("stack", "ls").stdout == "NAME      SERVICES\nshop      1\n"
+    assert swarm("stack", "ls", "--format", "table").stdout == "NAME      SERVICES\nshop      1\n"
     assert swarm("stack", "services", "shop", "--format", "{{.Name}}").stdout == "shop_web\n"
     assert swarm("stack", "ps", "shop", "--format", "{{.Name}}").stdout == "shop_web.1\n"
     assert "image: nginx" in swarm("stack", "config", "-c", str(file)).stdout

@@ -44,6 +44,10 @@ def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[CliManager]:
 def test_prints_what_docker_prints(swarm: CliManager, name: str) -> None:
     recorded = RECORDED["lists"][name]
     result = swarm(*words(LISTS[name]), code=None)
+    if name in ("stack ls", "stack services"):  # the default table has more columns, after Docker's
+        lines = zip(result.stdout.splitlines(), recorded["out"].splitlines(), strict=True)
+        assert all(ours.startswith(theirs) for ours, theirs in lines)
+        result = swarm(*words(LISTS[name]), "--format", "table")
     assert bool(result.exit_code) == bool(recorded["code"])
     if recorded["code"]:
         # docker names the Go types of its own packages.

@@ -26,7 +26,6 @@ MISTAKES = [
     ("down", "No such command 'down'", "'stack rm'"),
     ("services", "No such command 'services'", "'service ls'"),
     ("docker service ls", "No such command 'docker'", "'service ls'"),
-    ("status", "No such command 'status'", "'why'"),
     ("stack deploy shop", "no Compose file", "specify one"),
     ("stack deploy -c missing.yml shop", "missing.yml", "no such file"),
     ("stack deploy -c tabs.yml shop", "tabs.yml:2:1: tabs", "use spaces"),

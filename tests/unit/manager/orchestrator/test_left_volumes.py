@@ -44,6 +44,7 @@ def test_an_empty_start_is_reported_until_the_user_chooses_the_data(stage, retur
     name = write(stage, first, paths=("/data", "/wal"))
     play(stage, f"down {first.node_id}", f"up {first.node_id}")
     assert "Replica 1 started with an empty volume at /data" in why(stage)
+    assert "All services are healthy" not in why(stage)
     for text in reports(stage, name):
         assert f"`pyswarm volume update --node {first.node_id} {name}`" in text
     chosen = first.node_id if returns else running(stage)[0].node_id

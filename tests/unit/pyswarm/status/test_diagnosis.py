@@ -33,6 +33,7 @@ from pyswarm.specs import (
 )
 from pyswarm.status import diagnosis
 from pyswarm.status.diagnosis import Answer, Cluster
+from pyswarm.status.failures import by_cause, describe_group
 from pyswarm.status.peer_paths import PathMap
 from pyswarm.status.pending_reasons import advice
 from pyswarm.status.up_to_date import Known
@@ -76,9 +77,8 @@ def test_a_crash_loop_shows_the_log_command_and_the_next_attempt() -> None:
     found = explained(task(1, TaskState.READY, not_before=170.0), *failed)
     assert not found.well
     assert found.said[0] == "0 of 1 running, for about a minute."
-    assert "failed 2 times, most recently 20 seconds ago on n1: task: non-zero exit (3)" in " ".join(
-        found.said
-    )
+    assert "It failed 2 times, most recently 20 seconds ago on n1." in found.said
+    assert " ".join(found.said).count("task: non-zero exit (3)") == 1
     assert found.log_of == failed[0].id
     assert found.todo == ("Check its logs with `pyswarm logs web`.",)
 
@@ -165,6 +165,22 @@ def test_a_failed_backup_is_unhealthy() -> None:
     volumes = [good, replace(good, backups=VolumeBackups(trouble="full"))]
     (found,) = diagnosis.everything(replace(cluster([task(1, RUNNING)]), volumes=volumes))
     assert not found.well and "failed: full" in found.said[0]
+
+
+def test_a_volume_is_told_apart_from_a_service_of_the_same_name() -> None:
+    spec = VolumeSpec(name="web", backup=BackupSpec(to="/b", secret="s"))
+    volume = Volume(id="v", spec=spec, backups=VolumeBackups(trouble="full"))
+    answers = diagnosis.everything(replace(cluster(), volumes=[volume]))
+    assert [answer.about for answer in answers] == ["web", "volume web"]
+
+
+def test_past_failures_with_one_cause_are_counted() -> None:
+    causes = ("port in use", "boom", "port in use", "port in use")
+    tasks = [task(1, FAILED, node="n1", timestamp=109.0 - age, err=err) for age, err in enumerate(causes)]
+    assert [describe_group(group, str) for group in by_cause(tasks)] == [
+        "3 times from 1970-01-01T00:01:46Z to 1970-01-01T00:01:49Z on n1: port in use",
+        "1970-01-01T00:01:48Z on n1: boom",
+    ]
 
 
 def test_a_service_shows_when_its_home_node_was_lost_and_the_age_of_the_replica() -> None:

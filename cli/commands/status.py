@@ -1,0 +1,87 @@
+"""`pyswarm status` and `pyswarm stack status`: whether everything is fine, and where it is."""
+
+from __future__ import annotations
+
+import json
+import os
+from dataclasses import asdict
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import connected, current_app
+from cli.backups.rehearsal import warn_if_rehearsal
+from cli.commands.completion import complete_stacks
+from cli.commands.stack import suggestion
+from cli.lazy import GoCommand
+from cli.output.status import cluster_screen, stack_screen
+from cli.project import given_project, project_option, stack_argument
+from cli.summaries import entrance, fetch_summary
+from pyswarm.errors import NoSuchObject
+from pyswarm.remote.status import fetch_cluster
+from pyswarm.status.overview import summarize_cluster
+from pyswarm.status.protection import protection
+from pyswarm.validation.stacks import check_name
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+_LOG_LINES = 5
+_format_option = click.option(
+    "--format", type=click.Choice(("table", "json")), default="table", help="Output format."
+)
+
+
+@click.command(cls=GoCommand)
+@click.argument("name", metavar="[STACK]", required=False, shell_complete=complete_stacks())
+@project_option
+@_format_option
+@connected
+async def status(client: Client, name: str | None, format: str) -> None:
+    """Show each stack's health, revision and URLs, and the cause of any problem.
+
+    Nodes and backups appear if they need attention. With STACK, show that stack's URLs, services and volumes."""
+    if given_project() and name not in (None, given_project()):
+        raise click.UsageError("Name the stack either as an argument or with -p.")
+    if name is None and not given_project():
+        await _show_cluster(client, format)
+    else:
+        await _show_stack(client, name or given_project(), format)
+
+
+@click.command("status", cls=GoCommand)
+@stack_argument()
+@_format_option
+@connected
+async def stack_status(client: Client, name: str, format: str) -> None:
+    """Show a stack's health, revision, URLs, services and volumes, and the cause of any problem."""
+    await _show_stack(client, name, format)
+
+
+async def _show_cluster(client: Client, format: str) -> None:
+    info, now = await client.info(), current_app().now()
+    cluster = await fetch_cluster(client, info, now)
+    backups = protection(info.require_cluster(), info.state_backup, (), cluster.known.services.values(), now)
+    overview = summarize_cluster(cluster, backups, entrance(info))
+    _echo(json.dumps(asdict(overview), indent=2) if format == "json" else cluster_screen(overview, now))
+    await warn_if_rehearsal(client)
+
+
+async def _show_stack(client: Client, name: str, format: str) -> None:
+    from pyswarm.status.convergence.wait import last_lines
+
+    check_name(name)
+    stack = await fetch_summary(client, name)
+    if not stack.services and stack.level == "healthy":
+        raise NoSuchObject("stack", name, await suggestion(client, name))
+    if format == "json":
+        _echo(json.dumps(asdict(stack), indent=2))
+    else:
+        tasks = (problem.log_of for problem in stack.problems if problem.log_of)
+        logs = {task: (await last_lines(client, task))[-_LOG_LINES:] for task in tasks}
+        _echo(stack_screen(stack, current_app().now(), logs))
+    await warn_if_rehearsal(client)
+
+
+def _echo(text: str) -> None:
+    click.echo(text, color=False if os.environ.get("NO_COLOR") else None)

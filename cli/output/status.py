@@ -1,0 +1,182 @@
+"""Renders stack summaries as the screens of `pyswarm status` and as columns of lists."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import zip_longest
+
+import click
+
+from cli.output.wrap import paragraph
+from pyswarm.status.health import Level
+from pyswarm.status.overview import Overview
+from pyswarm.status.stacks import Problem, ServiceSummary, StackSummary
+
+_COLORS: Mapping[Level, str] = {
+    "healthy": "green",
+    "converging": "cyan",
+    "warning": "yellow",
+    "unhealthy": "red",
+}
+_GAP = 3
+_SHOWN_NODES = 3
+
+Row = tuple[Sequence[str], Sequence[str]]
+"""A row's cells, and the lines of its last column."""
+
+
+def state(summary: StackSummary | ServiceSummary) -> str:
+    """Return a state with its replica counts, such as `healthy, 2/2`."""
+    return f"{summary.state}, {summary.running}/{summary.desired}" if summary.desired else summary.state
+
+
+def stack_columns(stacks: Sequence[StackSummary]) -> dict[str, list[str]]:
+    """Return the columns that `stack ls` adds to Docker's."""
+    return {
+        "State": [state(stack) for stack in stacks],
+        "URL": [next((address.url for address in stack.addresses), "") for stack in stacks],
+    }
+
+
+def service_columns(services: Sequence[ServiceSummary | None]) -> dict[str, list[str]]:
+    """Return the columns that `stack services` adds to Docker's. None stands for a service that has just gone."""
+    columns = {
+        "State": [service.state if service else "" for service in services],
+        "Nodes": [_node_list(service.nodes) if service else "" for service in services],
+    }
+    domains = [",".join(_domains(service)) if service else "" for service in services]
+    return {**columns, "Domains": domains} if any(domains) else columns
+
+
+def _domains(service: ServiceSummary) -> Iterator[str]:
+    return (address.url.partition("://")[2] for address in service.addresses if address.kind == "domain")
+
+
+def _node_list(nodes: Sequence[str]) -> str:
+    return ",".join(nodes) if len(nodes) <= _SHOWN_NODES else f"{len(nodes)} nodes"
+
+
+def cluster_screen(overview: Overview, now: float) -> str:
+    stack_rows = [
+        ((stack.name, _colored_state(stack), _deployed(stack, now)), [*map(str, stack.addresses)])
+        for stack in overview.stacks
+    ]
+    service_rows = [
+        ((service.name, _colored_state(service)), [*map(str, service.addresses)])
+        for service in overview.services
+    ]
+    problems = [
+        *overview.problems,
+        *(problem for stack in overview.stacks for problem in _root_problems(stack)),
+        *(service.problem for service in overview.services if service.problem),
+    ]
+    empty = "Nothing is deployed. Run `pyswarm stack deploy` beside a Compose file."
+    return _sections(
+        _table(("STACK", "STATE", "DEPLOYED", "URL"), stack_rows),
+        _table(("SERVICE", "STATE", "URL"), service_rows),
+        [] if stack_rows or service_rows else [empty],
+        *(_problem(problem, ()) for problem in dict.fromkeys(problems)),
+    )
+
+
+def stack_screen(stack: StackSummary, now: float, logs: Mapping[str, Sequence[str]]) -> str:
+    """`logs` has the last log lines of the tasks that the problems name."""
+    services = [
+        ((service.short_name, _colored_state(service), _node_list(service.nodes)), [service.image])
+        for service in stack.services
+    ]
+    short_names = {service.name: service.short_name for service in stack.services}
+    addresses = [((str(address),), [short_names[address.service]]) for address in stack.addresses]
+    volumes = [
+        (
+            (volume.name, volume.node, _ago(volume.backed_up_at, now) or "never"),
+            [_ago(volume.copied_at, now)],
+        )
+        for volume in stack.volumes
+    ]
+    return _sections(
+        [f"{click.style(stack.name, bold=True)}: {_colored_state(stack)}", *_revision(stack, now)],
+        _table(("URL", "SERVICE"), addresses),
+        _table(("SERVICE", "STATE", "NODES", "IMAGE"), services),
+        _table(("VOLUME", "NODE", "BACKED UP", "COPIED"), volumes),
+        *(_problem(problem, logs.get(problem.log_of, ())) for problem in stack.problems),
+    )
+
+
+def _sections(*sections: Iterable[str]) -> str:
+    return "\n\n".join(filter(None, map("\n".join, sections)))
+
+
+def _colored_state(summary: StackSummary | ServiceSummary) -> str:
+    return click.style(state(summary), fg=_COLORS[summary.level])
+
+
+def _ago(moment: float, now: float) -> str:
+    """Return a short age, such as `17m ago`, or "" for the time 0."""
+    if not moment:
+        return ""
+    seconds = max(0, now - moment)
+    for unit, length, start in (("d", 86400, 2 * 86400), ("h", 3600, 3600), ("m", 60, 60)):
+        if seconds >= start:
+            return f"{int(seconds // length)}{unit} ago"
+    return f"{int(seconds)}s ago"
+
+
+def _deployed(stack: StackSummary, now: float) -> str:
+    if (revision := stack.revision) is None:
+        return "compose up" if stack.is_compose_project else ""
+    outcome = " failed" if revision.state == "failed" else ""
+    return f"#{revision.number}{outcome}, {_ago(revision.at, now)}"
+
+
+def _revision(stack: StackSummary, now: float) -> Iterator[str]:
+    if revision := stack.revision:
+        outcome = " failed" if revision.state == "failed" else ""
+        author = f" by {revision.author}" if revision.author else ""
+        commit = f" ({revision.commit})" if revision.commit else ""
+        when = _ago(revision.at, now)
+        yield paragraph(
+            f"Revision {revision.number}{outcome}, {when}{author}: {revision.description}{commit}", rest="  "
+        )
+
+
+def _root_problems(stack: StackSummary) -> Sequence[Problem]:
+    """Leave out the services that only wait for another one, unless nothing else explains the stack's state."""
+    return [problem for problem in stack.problems if not problem.indirect] or stack.problems
+
+
+def _problem(problem: Problem, log: Sequence[str]) -> Iterator[str]:
+    prefix = {"service": "", "stack": "", "backup": "backup of "}.get(problem.kind, f"{problem.kind} ")
+    subject = f"{prefix}{problem.about}:"
+    text = paragraph(f"{subject} {problem.cause}", rest="  ")
+    yield text.replace(subject, click.style(subject, fg=_COLORS[problem.level]), 1)
+    yield from (f"  | {line}" for line in log)
+    if problem.remedy:
+        yield paragraph(problem.remedy, "  > ", "    ")
+
+
+def _table(headers: Sequence[str], rows: Sequence[Row]) -> Iterator[str]:
+    """Yield a table's lines. If the last column does not fit beside the others, it is indented below each row."""
+    if not rows:
+        return
+    last = [line for _, lines in rows for line in lines if line]
+    header: Row = (headers[:-1], headers[-1:] if last else ())
+    widths = [max(map(_width, column)) for column in zip(header[0], *(row[0] for row in rows), strict=True)]
+    spare = shutil.get_terminal_size().columns - sum(widths) - max(map(len, (*last, *header[1], "")))
+    gap = next((gap for gap in (_GAP, _GAP - 1) if gap * len(widths) <= spare), 0)
+    for cells, lines in (header if gap else (header[0], ()), *rows):
+        start = "".join(
+            cell + " " * (width + (gap or _GAP) - _width(cell))
+            for cell, width in zip(cells, widths, strict=True)
+        )
+        if gap:
+            for left, line in zip_longest([start], lines):
+                yield f"{left or ' ' * _width(start)}{line or ''}".rstrip()
+        else:
+            yield start.rstrip()
+            yield from (f"  {line}" for line in lines if line)
+
+
+def _width(text: str) -> int:
+    return len(click.unstyle(text))
