@@ -71,7 +71,7 @@ def cluster_screen(overview: Overview, now: float) -> str:
         *(problem for stack in overview.stacks for problem in _root_problems(stack)),
         *(service.problem for service in overview.services if service.problem),
     ]
-    empty = "Nothing is deployed. Run `pyswarm stack deploy` beside a Compose file."
+    empty = "Nothing is deployed. Run `pyswarm deploy` beside a Compose file."
     return _sections(
         _table(("STACK", "STATE", "DEPLOYED", "URL"), stack_rows),
         _table(("SERVICE", "STATE", "URL"), service_rows),

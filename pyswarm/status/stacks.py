@@ -16,7 +16,7 @@ from pyswarm.specs import STACK_LABEL
 from pyswarm.status import addresses, diagnosis, health, revisions
 from pyswarm.status.addresses import Address, Entrance
 from pyswarm.status.codes import Code
-from pyswarm.status.convergence.causes import root_cause
+from pyswarm.status.convergence.causes import Cause, obstacles, root_cause
 from pyswarm.status.convergence.progress import Progress
 from pyswarm.status.diagnosis import Answer, Cluster
 from pyswarm.status.failed_releases import advice_for
@@ -172,7 +172,7 @@ def _stack_state(
         return "degraded" if any(service.running for service in services) else "down"
     if deploying:
         return "deploying"
-    for state in ("update failed", "rolled back", "restarting"):
+    for state in ("update failed", "rolled back", "restarting", "not ready"):
         if state in states:
             return state
     if deploy_failed:
@@ -203,6 +203,8 @@ def summarize_service(
     problem = _service_problem(answer, level, tasks) if level in ("warning", "unhealthy") else None
     if problem is None and desired and (problem := _crash_loop(spec.name, tasks, cluster.now)):
         level, state = problem.level, "restarting"
+    if problem is None and desired and (problem := _obstacle(spec.name, tasks, cluster.now)):
+        level, state = problem.level, "not ready"
     return ServiceSummary(
         id=service.id,
         name=spec.name,
@@ -285,6 +287,21 @@ def _crash_loop(name: str, tasks: Sequence[Task], now: float) -> Problem | None:
                 cause=f"restarted after {task.backoff} failures in a row: {cause_text(end_reason(last))}",
                 remedy=advice(end_reason(last), name=name),
                 log_of=last.id if last.status.container_id else "",
+            )
+    return None
+
+
+def _obstacle(name: str, tasks: Sequence[Task], now: float) -> Problem | None:
+    """Return what holds back a task that has not failed, such as its health check, as a waiting deploy reports it."""
+    for task in filter(wanted, tasks):
+        for root in filter(None, map(root_cause, obstacles(task, now))):
+            cause = Cause(name, root)
+            return Problem(
+                about=name,
+                level="warning",
+                cause=": ".join(filter(None, (cause.headline.removeprefix(f"{name} "), cause.detail))),
+                remedy=cause.remedy,
+                log_of=task.id if task.status.container_id else "",
             )
     return None
 

@@ -48,6 +48,19 @@ def test_state(tasks, now, expected):
     assert causes == [True] * (stack.level in ("warning", "unhealthy"))
 
 
+def test_a_failing_health_check_is_shown_while_the_task_still_starts():
+    message = (
+        "starting container, health check fails, but the task is left running so that it can finish its start"
+    )
+    starting = task(
+        1, TaskState.STARTING, node="n1", started_at=100.0, health="starting", message=f"{message}: refused"
+    )
+    assert summary([starting], now=101).state == "starting"
+    stack = summary([starting])
+    assert (stack.level, stack.state) == ("warning", "not ready")
+    assert stack.problems[0].cause == "fails its health check: refused"
+
+
 def test_a_failed_update_is_no_outage_while_old_tasks_serve():
     web = member()
     template = replace(web.spec.task, container=replace(web.spec.task.container, image="b"))
