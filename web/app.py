@@ -14,6 +14,7 @@ from pyswarm.clock import Clock
 from pyswarm.errors import PermissionDenied, PyswarmError
 from pyswarm.host import memory_cap
 from pyswarm.status import rehearsal
+from pyswarm.status.addresses import Entrance
 from web import (
     assets,
     csrf,
@@ -84,8 +85,15 @@ ROUTES: tuple[Route, ...] = (
 Next = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
-def application(auth: Authenticator, clock: Clock, hosts: csrf.Hosts = csrf.loopback_only) -> web.Application:
-    """Create the application. `auth` authenticates users, and `hosts` accepts or rejects the Host header."""
+def application(
+    auth: Authenticator,
+    clock: Clock,
+    hosts: csrf.Hosts = csrf.loopback_only,
+    entrance: Entrance | None = None,
+) -> web.Application:
+    """Create the application. `auth` authenticates users, and `hosts` accepts or rejects the Host header.
+
+    Published ports are shown at `entrance`, or else at the address of a node."""
 
     @web.middleware
     async def guarded(request: web.Request, handler: Next) -> web.StreamResponse:
@@ -107,7 +115,7 @@ def application(auth: Authenticator, clock: Clock, hosts: csrf.Hosts = csrf.loop
     # A route that accepts more than the smallest limit passes its own to `read_body`.
     app = web.Application(middlewares=[guarded], client_max_size=MAX_SIGN_IN)
     app.on_response_prepare.append(_add_headers)
-    app.cleanup_ctx.append(state.watching(auth, clock))
+    app.cleanup_ctx.append(state.watching(auth, clock, entrance or Entrance()))
     _add_sessions(app, auth, clock)
     for route in ROUTES:
         app.router.add_route(route.method, route.path, _handler(route, auth, clock))

@@ -60,6 +60,9 @@ def _serialize(revision: StackRevision) -> dict[str, Any]:
         "commit": short_commit(revision),
         "description": description(revision),
         "error": str(revision.reason or ""),
+        "failed_service": revision.reason.argument("service")
+        if revision.reason and revision.applied_at
+        else "",
         "output": revision.output,
         "rolled_back_by": revision.rolled_back_by,
         "rollback_refusal": str(revision.rollback_refusal or ""),

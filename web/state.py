@@ -13,6 +13,7 @@ from pyswarm.api import EventMessage
 from pyswarm.clock import Clock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PermissionDenied, Unavailable
+from pyswarm.status.addresses import Entrance
 from web.auth import Authenticator, SignedInUser
 from web.request import Call, Route
 from web.watch import SIGN_IN_TIMEOUT, Watch
@@ -21,7 +22,8 @@ from web.watch import SIGN_IN_TIMEOUT, Watch
 class Watches:
     """Shares one event stream among all users who may see the same objects."""
 
-    def __init__(self, auth: Authenticator, clock: Clock) -> None:
+    def __init__(self, auth: Authenticator, clock: Clock, entrance: Entrance) -> None:
+        self._entrance = entrance
         self._auth = auth
         self._clock = clock
         self._watches: dict[Hashable, Watch] = {}
@@ -30,7 +32,7 @@ class Watches:
         key, client = self._auth.view(user)
         if key not in self._watches:
             self._watches = {each: watch for each, watch in self._watches.items() if not watch.idle}
-            self._watches[key] = Watch(client, self._clock)
+            self._watches[key] = Watch(client, self._clock, self._entrance)
         return self._watches[key]
 
     async def close(self) -> None:
@@ -49,13 +51,15 @@ def invite(app: web.Application, user: SignedInUser) -> None:
     app[KEY].of(user).begin(SIGN_IN_TIMEOUT)
 
 
-def watching(auth: Authenticator, clock: Clock) -> Callable[[web.Application], AsyncIterator[None]]:
+def watching(
+    auth: Authenticator, clock: Clock, entrance: Entrance
+) -> Callable[[web.Application], AsyncIterator[None]]:
     """Return an aiohttp cleanup context that creates the application's `Watches` (its shared copies of the cluster's
     state) at startup, and closes them at shutdown.
     """
 
     async def cleanup_context(app: web.Application) -> AsyncIterator[None]:
-        app[KEY] = watches = Watches(auth, clock)
+        app[KEY] = watches = Watches(auth, clock, entrance)
         yield
         await watches.close()
 

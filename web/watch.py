@@ -2,7 +2,7 @@
 
 Each message to a browser has only the latest version of the objects that changed since the previous message. A slow
 browser therefore needs no queue and does not delay the others. The problems and advice that are sent with the objects
-come from the same functions as the output of `pyswarm why`.
+come from the same functions as the output of `pyswarm status` and `pyswarm why`.
 """
 
 from __future__ import annotations
@@ -15,20 +15,34 @@ from dataclasses import dataclass, replace
 from sys import intern
 from typing import Any, cast
 
-from pyswarm.api import EventMessage
+from pyswarm.api import Domain, EventMessage
 from pyswarm.client import Client, unbox
 from pyswarm.clock import Clock
 from pyswarm.concurrency import Background, run_concurrently
 from pyswarm.errors import PyswarmError
-from pyswarm.objects import KINDS, Cluster, Finding, Node, Object, Service, Task, Volume, kind_of
+from pyswarm.objects import (
+    KINDS,
+    Cluster,
+    Finding,
+    GitSource,
+    Node,
+    Object,
+    Service,
+    StackRevision,
+    Task,
+    Volume,
+    kind_of,
+)
 from pyswarm.remote.peer_paths import fetch_paths
-from pyswarm.status import diagnosis, health
-from pyswarm.status.codes import Code
+from pyswarm.specs import STACK_LABEL
+from pyswarm.status import diagnosis, health, stacks
+from pyswarm.status.addresses import Entrance
+from pyswarm.status.domains import has_domains
 from pyswarm.status.peer_paths import PathMap
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import with_settings
 from pyswarm.status.wording import MOVE_STEPS
-from web import dismissal, fixes
+from web import dismissal, fixes, summaries
 from web.fixes import Fix
 from web.serialize import brief
 
@@ -43,6 +57,10 @@ TEXT_REFRESH = 10.0
 PATHS_REFRESH = 3.0
 """Seconds between requests for the paths between nodes, whose changes cause no events."""
 _NO_PATHS = PathMap({}, {})
+RELEASES_REFRESH = 2.0
+"""Seconds between requests for revisions, domains and repositories, whose changes cause no events."""
+STACKS_DELAY = 0.25
+"""Seconds for which changes are batched into one summary of a stack, which reads all of the stack's tasks."""
 LINGER = 5.0
 """Seconds to keep following events after the last browser has left, so that a reload is fast."""
 SIGN_IN_TIMEOUT = 60.0
@@ -61,14 +79,31 @@ class Status:
     answer: diagnosis.Answer | None
     """The diagnosis of the object's problem, as in `pyswarm why`; None if the object is healthy."""
     fixes: Sequence[Fix] = ()
-    notice: str = ""
-    """A notice about a healthy service, such as that its last update was rolled back."""
+    summary: stacks.ServiceSummary | None = None
+    notice: Sequence[str] = ()
+    """Sentences about a healthy service that needs attention, such as that its last update was rolled back."""
     minor: bool = False
     """Whether the problem is minor: a service that is still converging, or a node that has only a warning."""
     fingerprint: dismissal.Fingerprint | None = None
     """Identifies the problem if users may dismiss it."""
     paths_down: int = 0
     """The number of a node's paths that are down."""
+
+
+@dataclass(frozen=True, slots=True)
+class Releases:
+    """The input of the stacks' summaries that is not in the event stream."""
+
+    revisions: Sequence[StackRevision] = ()
+    domains: Sequence[Domain] = ()
+    repositories: Sequence[GitSource] = ()
+
+    def of_stack(self, name: str) -> Releases:
+        return Releases(
+            [revision for revision in self.revisions if revision.stack == name],
+            [domain for domain in self.domains if domain.stack == name],
+            [source for source in self.repositories if source.id == name],
+        )
 
 
 class Viewer:
@@ -92,8 +127,9 @@ class Watch:
     It is kept only while a browser is connected.
     """
 
-    def __init__(self, client: Client, clock: Clock) -> None:
+    def __init__(self, client: Client, clock: Clock, entrance: Entrance) -> None:
         self._client = client
+        self._entrance = entrance
         self._clock = clock
         self._objects: dict[str, dict[str, Object]] = {}
         self._tasks: dict[str, dict[str, Task]] = {}
@@ -102,6 +138,10 @@ class Watch:
         self._paths = _NO_PATHS
         """The paths between nodes, while any is down."""
         self._outages: Mapping[str, Sequence[Finding]] = {}
+        self._releases = Releases()
+        self._stacks: dict[str, dict[str, Any]] = {}
+        """The serialized summary of each stack. Browsers get it as an object of the kind "stack"."""
+        self._stale_stacks: set[str] = set()
         self._viewers: set[Viewer] = set()
         self._stale: set[Ref] = set()
         """The objects whose status must be recomputed."""
@@ -155,6 +195,7 @@ class Watch:
             return
         self._following.cancel()
         self._following = None
+        self._releases = Releases()
         self._forget()
 
     async def close(self) -> None:
@@ -170,10 +211,12 @@ class Watch:
         removed: dict[str, list[str]] = {}
         for kind, id in sorted(viewer.refs):
             obj = self._objects.get(kind, {}).get(id)
-            if obj is None:
-                removed.setdefault(kind, []).append(id)
-            else:
+            if obj is not None:
                 put.setdefault(kind, []).append(brief(obj))
+            elif kind == "stack" and id in self._stacks:
+                put.setdefault(kind, []).append(self._stacks[id])
+            else:
+                removed.setdefault(kind, []).append(id)
         status = {
             f"{kind}/{id}": _serialize_status(self._statuses.get((kind, id)))
             for kind, id in sorted(viewer.statuses)
@@ -190,6 +233,7 @@ class Watch:
     def _queue_snapshot(self, viewer: Viewer) -> None:
         viewer.needs_snapshot = True
         viewer.refs = {(kind, id) for kind, found in self._objects.items() for id in found}
+        viewer.refs |= {("stack", name) for name in self._stacks}
         viewer.statuses = set(self._statuses)
         viewer.lost = self._lost or viewer.lost
         viewer.wakeup.set()
@@ -224,7 +268,7 @@ class Watch:
                     fresh.clear()
                     break
                 fresh += _snapshot_objects(event)
-            async with run_concurrently(self._follow_paths()):
+            async with run_concurrently(self._follow_paths(), self._follow_releases()):
                 async for event in events:
                     self._apply(event)
 
@@ -241,9 +285,29 @@ class Watch:
         if self._paths != before:
             self._mark_stale({ref for ref in self._statuses if ref[0] != "volume"})
 
+    async def _follow_releases(self) -> None:
+        while True:
+            with suppress(PyswarmError):  # the event stream reports a lost connection
+                await self._fetch_releases()
+            await asyncio.sleep(RELEASES_REFRESH)
+
+    async def _fetch_releases(self) -> None:
+        services = cast("dict[str, Service]", self._objects.get("service", {})).values()
+        releases = Releases(
+            domains=await self._client.domains() if has_domains(None, services) else (),
+            revisions=await self._client.revisions(),
+            repositories=await self._client.git_sources(),
+        )
+        before, self._releases = self._releases, releases
+        if releases != before:
+            self._mark_stacks_stale(
+                {name for name in self._stacks if releases.of_stack(name) != before.of_stack(name)}
+            )
+
     def _forget(self) -> None:
         self._objects, self._tasks, self._statuses, self._synced = {}, {}, {}, False
         self._paths, self._outages = _NO_PATHS, {}
+        self._stacks = {}
 
     def _load_snapshot(self, found: Sequence[Object]) -> None:
         """Replace the state with a full snapshot."""
@@ -254,6 +318,7 @@ class Watch:
         self._compute_status(
             {(kind, id) for kind in ("node", "service", "volume") for id in self._objects.get(kind, {})}
         )
+        self._refresh_stacks()
         for viewer in self._viewers:
             viewer.lost = ""
             self._queue_snapshot(viewer)
@@ -302,6 +367,8 @@ class Watch:
             self._mark_stale({("service", obj.service_id)})
         elif isinstance(obj, (Service, Volume)):
             self._mark_stale({(kind, obj.id)})
+            if event.action == "remove":
+                self._mark_stacks_stale(self._stacks_of(obj))
         elif isinstance(obj, Node):
             self._mark_stale({(kind, obj.id), *(("service", id) for id in self._objects.get("service", {}))})
 
@@ -337,6 +404,8 @@ class Watch:
                 on[task.node_id].append(task)
         for kind, id in sorted(refs):
             obj = self._objects.get(kind, {}).get(id)
+            if isinstance(obj, (Service, Volume)):
+                self._mark_stacks_stale(self._stacks_of(obj))
             if isinstance(obj, Service):
                 self._set_status((kind, id), self._service_status(obj))
             elif isinstance(obj, Node):
@@ -352,9 +421,61 @@ class Watch:
             viewer.statuses.add(ref)
             viewer.wakeup.set()
 
-    def _volume_status(self, volume: Volume) -> Status:
+    def _stacks_of(self, obj: Service | Volume) -> set[str]:
+        """Return the stacks whose summaries depend on the object. A stack may mount a volume that it does not own."""
+        names = {obj.spec.labels.get(STACK_LABEL, "")}
+        if isinstance(obj, Volume):
+            names |= {
+                name
+                for name, stack in self._stacks.items()
+                if any(volume["name"] == obj.spec.name for volume in stack["volumes"])
+            }
+        return names
+
+    def _mark_stacks_stale(self, names: set[str]) -> None:
+        if not self._stale_stacks:
+            asyncio.get_running_loop().call_later(STACKS_DELAY, self._refresh_stacks)
+        self._stale_stacks |= names
+
+    def _refresh_stacks(self) -> None:
+        """Summarize the stacks that are stale or new, and drop those that are gone."""
+        stale, self._stale_stacks = self._stale_stacks, set()
+        if not self._synced:
+            return
+        cluster = replace(
+            self._cluster(()),
+            volumes=[self._with_settings(volume) for volume in self._cluster(()).volumes],
+            revisions=self._releases.revisions,
+            domains=self._releases.domains,
+            repositories=self._releases.repositories,
+        )
+        before = self._stacks
+        self._stacks = {
+            name: before[name] if name in before and name not in stale else self._summarize(name, cluster)
+            for name in stacks.names(cluster)
+        }
+        changed = {
+            ("stack", name) for name in before | self._stacks if before.get(name) != self._stacks.get(name)
+        }
+        for viewer in self._viewers if changed else ():
+            viewer.refs |= changed
+            viewer.wakeup.set()
+
+    def _summarize(self, stack: str, cluster: diagnosis.Cluster) -> dict[str, Any]:
+        tasks = [
+            task
+            for service in cluster.known.services.values()
+            if service.spec.labels.get(STACK_LABEL) == stack
+            for task in self._tasks.get(service.id, {}).values()
+        ]
+        return summaries.of_stack(stacks.summarize(stack, replace(cluster, tasks=tasks), self._entrance))
+
+    def _with_settings(self, volume: Volume) -> Volume:
         record = next(iter(cast("dict[str, Cluster]", self._objects.get("cluster", {})).values()), None)
-        answer = diagnosis.volume(with_settings(volume, record), self._cluster(()))
+        return with_settings(volume, record)
+
+    def _volume_status(self, volume: Volume) -> Status:
+        answer = diagnosis.volume(self._with_settings(volume), self._cluster(()))
         progress = {"step": MOVE_STEPS.get(volume.move.phase, volume.move.phase)} if volume.move else None
         return Status(
             progress,
@@ -394,24 +515,16 @@ class Watch:
         judged = diagnosis.judged(service, tasks, progress, cluster)
         answer = diagnosis.with_cut_off_tasks(judged, tasks, cluster)
         is_cut_off = answer != judged
-        lagging = [
-            {"name": each.name, "state": each.state, "reason": each.reason, "task": each.task_id}
-            for each in progress.lagging
-        ]
-        shown = {
-            "running": progress.running,
-            "desired": progress.desired,
-            "verdict": progress.verdict,
-            "verb": progress.verb,
-            "why": progress.why,
-            "lagging": lagging,
-            "notes": list(progress.notes),
-        }
+        summary = stacks.summarize_service(service, cluster, self._entrance)
+        lines = summaries.problem_lines(summary, answer)
+        if problem := summary.problem:
+            answer = replace(answer, said=lines, todo=(problem.remedy,) if problem.remedy else ())
         return Status(
-            shown,
+            {"running": progress.running, "desired": progress.desired},
             None if answer.well else answer,
             fixes.for_service(service, answer.health),
-            str((answer.health.notice and answer.health.notice.find(Code.UPDATE_ROLLED_BACK)) or ""),
+            summary,
+            (*lines, *answer.todo) if answer.well and problem else (),
             minor=answer.health.level == "converging" and not is_cut_off,
             fingerprint=None
             if is_cut_off
@@ -433,6 +546,8 @@ def _serialize_status(status: Status | None) -> dict[str, Any] | None:
     found: dict[str, Any] = {}
     if status.progress is not None:
         found["progress"] = {name: value for name, value in status.progress.items() if value}
+    if status.summary is not None:
+        found["summary"] = summaries.of_service(status.summary)
     if status.answer is not None:
         found["trouble"] = {
             "lines": list(status.answer.said),

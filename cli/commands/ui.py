@@ -37,13 +37,14 @@ async def ui(client: Client, port: int, opens: bool) -> None:
     user, domain = info.user, info.cluster.spec.ui_domain if info.cluster else None
     from aiohttp import web
 
+    from cli.summaries import entrance
     from web import state
     from web.app import application, serving
     from web.auth import TokenAuth
 
     listening = _listen(port)
     auth = TokenAuth(client, user.name, user.grants) if user else TokenAuth(client, getpass.getuser())
-    web_app = application(auth, current_app().clock)
+    web_app = application(auth, current_app().clock, entrance=entrance(info))
     runner = await serving(web_app)
     ended = asyncio.Event()
     loop = asyncio.get_running_loop()

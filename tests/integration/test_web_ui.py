@@ -66,7 +66,7 @@ def test_problems_come_first(manager, page):
     )
     expect(page.get_by_role("link", name=re.compile(r"shop_web\.\d: running"))).to_have_count(4)
     if picture := os.environ.get("SCREENSHOT"):
-        page.screenshot(path=picture)
+        page.screenshot(path=picture, full_page=True)
 
 
 def test_every_view_is_accessible(page):

@@ -48,7 +48,7 @@ class State extends EventTarget {
     return [...(this.#tasks.node_id.get(node)?.values() ?? [])];
   }
 
-  /** Returns `{progress, problem, notice}` of a service, node or volume; see web/watch.py. */
+  /** Returns `{summary, progress, problem, notice}` of a service, node or volume; see web/watch.py. */
   status(kind, id) {
     return this.#statuses.get(`${kind}/${id}`) ?? {};
   }

@@ -2,12 +2,14 @@
 
 import { act, fetchJson, socket } from "./api.js";
 import { summary, waves } from "./changes.js";
+import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { composeFile, content, readDropped, wholeDirectories } from "./dropped.js";
 import "./editor.js";
 import { confirm, notifyError } from "./notices.js";
 import { linkTo, withCode } from "./parts.js";
 import { go } from "./router.js";
+import { addressList } from "./summary.js";
 import { View } from "./view.js";
 
 const EXAMPLE = `services:
@@ -35,6 +37,7 @@ function fieldsAfter({ problems, missing_variables: missing, entered_variables: 
 customElements.define(
   "view-deploy",
   class extends View {
+    watches = ["stack"];
     #open = draft.main;
     #checked = { problems: [], warnings: [], missing: [], services: [] };
     #timer = 0;
@@ -361,6 +364,7 @@ customElements.define(
       const { services = [], waiting = 0, done, failed } = this.#progress ?? {};
       return [
         h("h2", {}, failed ? `${draft.stack} did not converge` : done ? `${draft.stack} is running` : this.#finished ? `${draft.stack} is deployed` : `Deploying ${draft.stack}`),
+        done && !failed && addressList(cluster.get("stack", draft.stack)?.addresses),
         warnings.map((each) => h("p", { class: "plan-warning" }, withCode(each))),
         h(
           "ul",

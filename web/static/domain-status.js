@@ -3,7 +3,6 @@
 import { fetchJson } from "./api.js";
 import { cluster } from "./cluster.js";
 import { pruneDismissals } from "./dismissed.js";
-import { h } from "./dom.js";
 import { session } from "./session.js";
 
 const POLL_INTERVAL = 3000; // milliseconds
@@ -37,9 +36,4 @@ export function followDomains() {
     clearInterval(timer);
     cluster.removeEventListener("change", changed);
   };
-}
-
-/** Returns a link to a URL of a domain. A wildcard has no page of its own. */
-export function domainLink(url) {
-  return url.includes("*") ? h("span", {}, url) : h("a", { href: url, target: "_blank", rel: "noreferrer" }, url);
 }

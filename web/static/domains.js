@@ -3,7 +3,7 @@
 import { act } from "./api.js";
 import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
-import { domainLink, domains, followDomains, hasDomains } from "./domain-status.js";
+import { domains, followDomains, hasDomains } from "./domain-status.js";
 import { icon } from "./icons.js";
 import { confirm } from "./notices.js";
 import { badge, empty, plural, withCode } from "./parts.js";
@@ -47,6 +47,11 @@ function problem(domain) {
 function list(found) {
   const head = h("tr", {}, COLUMNS.map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")));
   return h("section", { class: "card", key: "list", "aria-label": "Domains" }, h("table", { class: "list folds" }, h("thead", {}, head), h("tbody", {}, found.map(row))));
+}
+
+/** A wildcard has no page of its own. */
+function domainLink(url) {
+  return url.includes("*") ? h("span", {}, url) : h("a", { href: url, target: "_blank", rel: "noreferrer" }, url);
 }
 
 function row(domain) {

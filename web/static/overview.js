@@ -1,4 +1,4 @@
-// The Overview: current problems, and each node with its tasks.
+// The Overview: current problems, the stacks with their addresses, and each node with its tasks.
 
 import { cluster, nameOf } from "./cluster.js";
 import { dismiss, dismissedAmong, restore } from "./dismissed.js";
@@ -6,17 +6,21 @@ import { cached, h } from "./dom.js";
 import { domainProblems, followDomains } from "./domain-status.js";
 import { follow, usageOfNode } from "./usage.js";
 import { icon } from "./icons.js";
-import { alive, badge, conditionOf, conditionOfNode, linkTo, nodeMeters, plural, shouldRun, stackOf, stacks, stateOf, stateOfNode, updateOf, withCode, withRemedies } from "./parts.js";
+import { alive, badge, conditionOf, conditionOfNode, conditionOfSummary, linkTo, nodeMeters, plural, shouldRun, stackOf, stacks, stateOf, stateOfNode, updateOf, withCode, withRemedies } from "./parts.js";
 import { Poll } from "./poll.js";
 import { go } from "./router.js";
+import { addressList, revisionText } from "./summary.js";
 import { View } from "./view.js";
 
 const MAX_NAMED_TILES = 14; // tiles show names up to this average number of tasks per node
 const MAX_PROBLEMS = 12; // per list, except the list of dismissed problems
+const MAX_STACKS = 8;
+const MAX_ADDRESSES = 3; // per stack
 const CARD = { width: 190, height: 60, gap: 8 }; // the minimum size of a node's card without its tiles, in pixels, when tiles are small
 const TILE = 16; // the pitch of small tiles, in pixels
 const STEP = 10; // the number of off-screen nodes whose tasks are drawn per step
 
+const needsAttention = ({ level }) => level === "warning" || level === "unhealthy";
 const order = (a, b) => (a < b ? -1 : a > b ? 1 : 0);
 
 /** Returns how many nodes fit in the window, each with this many small tiles. */
@@ -29,7 +33,8 @@ function visibleNodeCount(width, tiles) {
 customElements.define(
   "view-overview",
   class extends View {
-    watches = ["node", "service", "task", "status", "connection", "usage", "domain", "dismissal"];
+    watches = ["node", "stack", "service", "task", "status", "connection", "usage", "domain", "dismissal"];
+    ticks = true;
     #showDismissed = false;
     #repositories = new Poll(this, "/api/repositories", () => 5000);
     #marked = "";
@@ -78,10 +83,11 @@ customElements.define(
       return [
         h("h1", { class: "visually-hidden" }, "Overview"),
         this.#problems(),
-        h("div", { class: "row summary" }, h("p", { class: "muted grow" }, this.#summary(nodes, tasks)), this.#stackSelect(stack)),
+        this.#stacks(stack),
+        h("div", { class: "row summary", key: "summary" }, h("p", { class: "muted grow" }, this.#summary(nodes, tasks)), this.#stackSelect(stack)),
         h(
           "div",
-          { class: small ? "node-cards small" : "node-cards" },
+          { class: small ? "node-cards small" : "node-cards", key: "nodes" },
           unassigned.length > 0 &&
             h("section", { class: "card node-card unassigned", key: "unassigned", "aria-label": "Unassigned tasks" }, h("div", { class: "row head" }, h("h2", { class: "grow" }, "Not assigned to a node")), this.#tiles(unassigned, small, "not assigned to a node")),
           nodes.map((node, i) => cached(node.id, [cluster.version(`tasks on ${node.id}`), node, conditionOfNode(node).label, small, stack, cluster.version("usage"), i < drawn], () => this.#nodeCard(node, small, stack, i < drawn))),
@@ -113,7 +119,7 @@ customElements.define(
       const shown = all.filter((each) => !dismissed.includes(each));
       if (dismissed.length === 0) this.#showDismissed = false;
       return [
-        all.every((each) => each.minor) && h("p", { class: "healthy", key: "healthy" }, icon("good"), cluster.all("service").length ? "Everything is healthy." : "The cluster is healthy. Nothing is deployed yet."),
+        all.every((each) => each.minor) && !cluster.all("stack").some(needsAttention) && h("p", { class: "healthy", key: "healthy" }, icon("good"), cluster.all("service").length ? "Everything is healthy." : "The cluster is healthy. Nothing is deployed yet."),
         this.#list("major", "Problems", shown.filter((each) => !each.minor)),
         this.#list("minor", "Warnings and changes in progress", shown.filter((each) => each.minor)),
         dismissed.length > 0 &&
@@ -125,6 +131,28 @@ customElements.define(
           ),
         this.#showDismissed && this.#list("dismissed", "Dismissed", dismissed),
       ];
+    }
+
+    /** Lists the stacks, or only the `chosen` one. Those that need attention come first. */
+    #stacks(chosen) {
+      const all = cluster.all("stack").filter(({ id }) => !chosen || id === chosen);
+      if (all.length === 0) return null;
+      const listed = all.sort((a, b) => needsAttention(b) - needsAttention(a)).slice(0, MAX_STACKS);
+      const row = (stack) =>
+        h(
+          "tr",
+          { key: stack.id },
+          h("td", {}, h("a", { class: "strong break", href: linkTo.stack(stack.id) }, stack.id)),
+          h("td", { "data-label": "State" }, badge(conditionOfSummary(stack))),
+          h("td", { "data-label": "Addresses" }, addressList(stack.addresses, MAX_ADDRESSES)),
+          h("td", { "data-label": "Deployed", class: "muted" }, h("div", {}, revisionText(stack))),
+        );
+      return h(
+        "section",
+        { class: "card applications", key: "stacks", "aria-label": "Stacks" },
+        h("table", { class: "list folds" }, h("thead", {}, h("tr", {}, ["Stack", "State", "Addresses", "Deployed"].map((name) => h("th", { scope: "col" }, name)))), h("tbody", {}, listed.map(row))),
+        all.length > listed.length && h("p", {}, h("a", { href: "/stacks" }, `All ${all.length} stacks`)),
+      );
     }
 
     #toggleDismissed = () => {

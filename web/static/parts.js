@@ -68,18 +68,20 @@ export function shortName(service) {
   return stack && service.spec.name.startsWith(`${stack}_`) ? service.spec.name.slice(stack.length + 1) : service.spec.name;
 }
 
+const TONES = { healthy: "good", converging: "busy", warning: "busy", unhealthy: "bad" };
+/** The states that the count of running replicas says well enough. */
+const COUNTED = new Set(["healthy", "starting", "degraded", "down"]);
+
+/** Returns the `{tone, label}` of a stack's or service's summary. */
+export function conditionOfSummary({ level, state, running, desired }) {
+  const count = `${running} of ${desired} running`;
+  if (desired === 0) return { tone: level === "healthy" && state !== "running" ? "idle" : TONES[level], label: state };
+  return { tone: TONES[level], label: COUNTED.has(state) ? count : `${count}, ${state}` };
+}
+
 export function conditionOfService(service) {
-  const { progress, problem } = cluster.status("service", service.id);
-  if (service.pending_delete) return { tone: "idle", label: "being removed" };
-  if (service.spec.stopped) return { tone: "idle", label: "stopped" };
-  if (!progress) return { tone: "idle", label: "" };
-  const { running = 0, desired = 0, verb = "running" } = progress;
-  const count = `${running} of ${desired} ${verb}`;
-  if (problem && service.spec.cron) return { tone: "bad", label: "failing" };
-  if (progress.verdict === "failed") return { tone: "bad", label: count };
-  if (service.update_status && ["updating", "rollback_started"].includes(service.update_status.state)) return { tone: "busy", label: count };
-  if (problem) return { tone: problem.minor ? "busy" : "bad", label: count };
-  return desired === 0 && running === 0 ? { tone: "idle", label: service.spec.cron ? "scheduled" : "no tasks" } : { tone: "good", label: count };
+  const { summary } = cluster.status("service", service.id);
+  return summary ? conditionOfSummary(summary) : { tone: "idle", label: "" };
 }
 
 const UPDATES = {
@@ -210,16 +212,17 @@ export function withRemedies(description, { advice, fixes, logTask: task }, extr
   ];
 }
 
+/** A card with a problem's `lines`, of which the first is its headline, and its remedies. It is red if `severe`. */
+export function problemBox({ lines: [headline, ...details], ...remedies }, severe, iconName = "warn") {
+  const description = [h("p", { class: "break" }, h("strong", {}, withCode(headline))), details.map((text) => h("p", { class: "break" }, withCode(text)))];
+  return h("div", { class: `problem${severe ? "" : " minor"}`, key: "problem" }, icon(iconName), withRemedies(description, { advice: [], ...remedies }));
+}
+
 /** The problem of a service or node with its remedies, or else a notice about it. */
 export function problemCard(kind, id) {
-  const { problem, notice } = cluster.status(kind, id);
-  if (!problem) return notice ? h("div", { class: "problem minor", key: "notice" }, icon("back"), h("p", { class: "grow break" }, h("strong", {}, "The last update failed and was undone: "), notice)) : null;
-  return h(
-    "div",
-    { class: `problem${problem.minor ? " minor" : ""}`, key: "problem" },
-    icon(problem.minor ? "restart" : "warn"),
-    withRemedies([h("p", {}, h("strong", {}, problem.lines[0])), problem.lines.slice(1).map((text) => h("p", { class: "break" }, withCode(text)))], problem),
-  );
+  const { problem, notice, summary } = cluster.status(kind, id);
+  if (!problem) return notice ? problemBox({ lines: notice.slice(0, 1), advice: notice.slice(1) }, false) : null;
+  return problemBox(problem, !problem.minor && summary?.level !== "warning", problem.minor ? "restart" : "warn");
 }
 
 /** Meters for a node's CPU, memory and disk, from `usageOfNode`. With `labelled` false they are for table cells. */

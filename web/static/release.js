@@ -1,6 +1,7 @@
 // One release of a stack: its warnings, its build and migration logs, and cancelling it.
 
 import { act, fetchJson } from "./api.js";
+import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
 import { plain } from "./logtext.js";
@@ -18,11 +19,19 @@ const nameOf = ({ number, commit }) => (number ? `revision ${number}` : `commit 
 
 export const pollHistory = (view, stack) => new Poll(view, pathOf(stack, "revisions"), ({ revisions }) => (revisions?.[0]?.going ? POLL_WHILE_RUNNING : 3000));
 
-/** Shows the newest release while it is in progress, or if it failed or has warnings. */
+/** Whether the stack's page already shows a problem for this service. */
+function reportsProblem(name) {
+  const { problem, notice } = cluster.status("service", cluster.named("service", name)?.id);
+  return Boolean(problem ? !problem.minor : notice);
+}
+
+/** Shows the newest release while it is in progress, if it has warnings, or if it failed and no service says why. */
 export function releaseCard(poll, stack) {
   const [newest, previous] = poll.value.revisions?.filter(({ number }) => number) ?? [];
   const revision = newest?.state === "succeeded" && previous?.rolled_back_by === newest.number ? previous : newest;
-  if (!revision || !(revision.going || revision.error || revision.warnings.length)) return null;
+  if (!revision) return null;
+  const error = !reportsProblem(revision.failed_service) && revision.error;
+  if (!(revision.going || error || revision.warnings.length)) return null;
   const state = revision.going ? "is in progress" : revision.error ? `failed${revision.rolled_back_by ? " and was rolled back" : ""}` : "has warnings";
   return h(
     "section",
@@ -35,7 +44,7 @@ export function releaseCard(poll, stack) {
       logButton(stack, revision),
       revision.going && cancelButton(stack, revision, () => poll.refresh()),
     ),
-    revision.error && h("p", { class: "bad-text break" }, withCode(revision.error)),
+    error && h("p", { class: "bad-text break" }, withCode(error)),
     revision.warnings.map((warning) => h("p", { class: "break" }, "Warning: ", withCode(warning))),
   );
 }

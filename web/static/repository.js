@@ -44,7 +44,7 @@ export function repositoryCard(repository, changed) {
       ],
     ),
     checkError && h("p", { class: "bad-text break", key: "error" }, "The last check failed: ", withCode(checkError)),
-    !failure && error && h("p", { class: "bad-text break", key: "outcome" }, `Commit ${commit} failed: `, withCode(error)),
+    !failure && !revision && error && h("p", { class: "bad-text break", key: "outcome" }, `Commit ${commit} failed: `, withCode(error)),
     failure && h("div", { key: "failure" }, h("p", { class: "bad-text" }, `Commit ${commit} cannot be deployed. The stack was not changed.`), h("pre", { class: "error-text" }, failure)),
     repository.warnings.map((text) => h("p", { class: "muted break" }, "Warning: ", withCode(text))),
     facts([

@@ -4,14 +4,13 @@ import { promote, remove, restart, rollBack, scale, start, stop, updateImage } f
 import { showCores } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
-import { domainLink } from "./domain-status.js";
 import { follow, usageOf } from "./usage.js";
 import { usageCharts } from "./usage_charts.js";
 import { icon } from "./icons.js";
 import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, formatDuration, imageOf, linkTo, nodeLink, plural, problemCard, shortName, shouldRun, since, size, stackOf, stateOf, updateOf } from "./parts.js";
-import { portLinks } from "./ports.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
+import { addressList } from "./summary.js";
 import { View } from "./view.js";
 
 customElements.define(
@@ -41,14 +40,15 @@ customElements.define(
       if (!service) return [h("h1", {}, name), cluster.synced && empty(`There is no service named ${name}.`, h("p", {}, h("a", { href: "/stacks" }, "All services")))];
       this.#follow(service.id);
       const stack = stackOf(service);
+      const { summary, problem } = cluster.status("service", service.id);
       return [
         h(
           "div",
-          { class: "row title" },
-          h("div", { class: "grow" }, stack && h("p", { class: "small" }, h("a", { href: linkTo.stack(stack) }, stack)), h("div", { class: "row" }, h("h1", {}, shortName(service)), badge(conditionOfService(service)))),
+          { class: "row title with-lead" },
+          h("div", { class: "grow" }, stack && h("p", { class: "small" }, h("a", { href: linkTo.stack(stack) }, stack)), h("div", { class: "row" }, h("h1", {}, shortName(service)), badge(conditionOfService(service))), summary?.addresses.length > 0 && h("div", { class: "lead" }, addressList(summary.addresses))),
           this.#actions(service),
         ),
-        h("div", { class: "stack" }, !(updateOf(service) && cluster.status("service", service.id).problem?.minor) && problemCard("service", service.id), this.#update(service), this.#tasks(service), h("div", { class: "pair" }, this.#usage(service), this.#facts(service)), this.#configuration(service)),
+        h("div", { class: "stack" }, !(updateOf(service) && problem?.minor) && problemCard("service", service.id), this.#update(service), this.#tasks(service), h("div", { class: "pair" }, this.#usage(service), this.#facts(service)), this.#configuration(service)),
       ];
     }
 
@@ -75,6 +75,8 @@ customElements.define(
     #update(service) {
       const update = updateOf(service);
       if (!update) return null;
+      const { problem } = cluster.status("service", service.id);
+      const explained = problem && !problem.minor; // the problem's card has the cause
       const now = service.spec_version ?? 1;
       const slots = new Map();
       for (const task of cluster.tasksOf(service.id).filter((each) => alive(each) && shouldRun(each))) slots.set(task.slot ?? task.node_id, [...(slots.get(task.slot ?? task.node_id) ?? []), task]);
@@ -87,7 +89,7 @@ customElements.define(
         { class: "card", key: "update", "aria-label": update.label },
         h("div", { class: "row" }, h("h2", { class: "grow" }, update.label), h("span", { class: "muted" }, `${update.done} of ${update.total} tasks replaced`), update.tone === "busy" && service.update_status.started_at && elapsed(service.update_status.started_at)),
         h("div", { class: "steps", "aria-hidden": "true" }, ["done", "starting", "left"].flatMap((kind) => steps.filter((step) => step === kind).map((step) => h("span", { class: step })))),
-        update.message && h("p", { class: "muted" }, update.message),
+        update.message && !explained && h("p", { class: "muted" }, update.message),
       );
     }
 
@@ -173,8 +175,6 @@ customElements.define(
         h("h2", {}, "Details"),
         facts([
           ["Image", [h("span", {}, written), digest && h("p", { class: "small muted mono break" }, digest)]],
-          ["Domains", (service.spec.domains ?? []).map((each) => h("p", { class: "break" }, domainLink(`${each.tls === "off" ? "http" : "https"}://${each.host}${each.path ?? ""}`)))],
-          ["Ports", portLinks(service)],
           ["Mode", { replicated: "", global: "Global: one task on every eligible node", "replicated-job": `Job with ${plural(mode.total_completions ?? 1, "completion")}`, "global-job": "Global job: once on every eligible node" }[mode.kind ?? "replicated"]],
           ["Schedule", cron && `${cron.schedule}${cron.time_zone ? ` (${cron.time_zone})` : ""}`],
           ["Autoscaling", service.spec.autoscale && `between ${service.spec.autoscale.min ?? 1} and ${service.spec.autoscale.max ?? 10}`],

@@ -8,22 +8,24 @@ import { h } from "./dom.js";
 import { follow, usageOf } from "./usage.js";
 import { graph } from "./graph.js";
 import { icon } from "./icons.js";
-import { badge, conditionOfService, empty, imageOf, linkTo, plural, problemCard, shortName, size, stacks } from "./parts.js";
+import { badge, conditionOfService, conditionOfSummary, empty, imageOf, linkTo, plural, problemBox, problemCard, shortName, since, size, stacks } from "./parts.js";
 import { pollHistory, releaseCard } from "./release.js";
 import { pollRepositories, repositoryBadge, repositoryCard } from "./repository.js";
 import { connectRepository } from "./repository-form.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
-import { portLinks } from "./ports.js";
+import { addressList, revisionText } from "./summary.js";
 import { pollVariables, variablesCard } from "./variables.js";
 import { View } from "./view.js";
 
 const ONE_OFF = "pyswarm.one-off-of";
+const MAX_ADDRESSES = 3; // in a service's row
 
 customElements.define(
   "view-stacks",
   class extends View {
-    watches = ["service", "task", "node", "status", "usage"];
+    watches = ["stack", "service", "task", "node", "status", "usage"];
+    ticks = true;
     #repositories = pollRepositories(this);
     #builds = pollBuilds(this);
     #channels = pollChannels(this);
@@ -49,11 +51,13 @@ customElements.define(
       for (const poll of Object.values(this.#stackPolls)) poll.refresh();
     }
 
-    /** Returns the stacks with their repositories. A stack whose first commit is not deployed yet has no services. */
+    /** Returns the stacks with their summaries and repositories. A stack has no services before its first deploy is applied. */
     #stacks() {
       const running = stacks();
-      const waiting = this.#repositories.value.filter(({ stack }) => !running.some(({ name }) => name === stack)).map(({ stack }) => ({ name: stack, services: [] }));
-      return [...waiting, ...running].map((each) => ({ ...each, repository: this.#repositories.value.find(({ stack }) => stack === each.name) }));
+      const names = new Set([...this.#repositories.value.map(({ stack }) => stack), ...cluster.all("stack").map(({ id }) => id)]);
+      for (const { name } of running) names.delete(name);
+      const waiting = [...names].map((name) => ({ name, services: [] }));
+      return [...waiting, ...running].map((each) => ({ ...each, summary: cluster.get("stack", each.name), repository: this.#repositories.value.find(({ stack }) => stack === each.name) }));
     }
 
     render() {
@@ -83,8 +87,7 @@ customElements.define(
       ];
     }
 
-    #card({ name, services, repository }) {
-      const unhealthy = services.filter((service) => conditionOfService(service).tone === "bad").length;
+    #card({ name, services, summary, repository }) {
       return h(
         "section",
         { class: "card", key: name, "aria-label": name || "Services without a stack" },
@@ -93,30 +96,36 @@ customElements.define(
           { class: "row" },
           h("h2", { class: "grow" }, name ? h("a", { href: linkTo.stack(name) }, name) : "Without a stack"),
           repository && h("span", { class: "row", key: "git" }, h("span", { class: "muted" }, "git"), repositoryBadge(repository), repository.failed && badge({ tone: "bad", label: `${repository.commit} ${repository.outcome}` })),
-          unhealthy > 0 ? badge({ tone: "bad", label: `${unhealthy} of ${services.length} unhealthy` }) : h("span", { class: "muted" }, plural(services.length, "service")),
+          summary?.revision && h("p", { class: "muted", key: "revision" }, revisionText(summary)),
+          summary ? badge(conditionOfSummary(summary)) : h("span", { class: "muted" }, plural(services.length, "service")),
         ),
         this.#table(services),
       );
     }
 
-    #detail({ name, services, repository }) {
+    #detail({ name, services, summary, repository }) {
       const unhealthy = services.filter((service) => cluster.status("service", service.id).problem || cluster.status("service", service.id).notice);
       return [
         h(
           "div",
-          { class: "row title" },
-          h("h1", { class: "grow" }, name || "Without a stack"),
-          name && h("a", { class: "button", href: `/?stack=${encodeURIComponent(name)}` }, icon("overview"), "Show on nodes"),
-          h("a", { class: "button", href: `/logs?of=${encodeURIComponent(name)}` }, icon("logs"), "Logs"),
-          name && h("a", { class: "button", href: linkTo.history(name) }, icon("back"), "History"),
-          may("operator") && name && h("a", { class: "button", href: `/deploy?stack=${encodeURIComponent(name)}` }, icon("deploy"), "Edit"),
-          name && !repository && this.#repositories.loaded && this.#connectButton(name),
-          may("operator") && name && h("button", { class: "button", onclick: () => removeStack(name, services.length).then((done) => done && go("/stacks")) }, icon("remove"), "Remove"),
+          { class: "row title with-lead" },
+          h("div", { class: "grow" }, h("div", { class: "row" }, h("h1", {}, name || "Without a stack"), summary && badge(conditionOfSummary(summary))), summary && lead(summary)),
+          h(
+            "div",
+            { class: "row" },
+            name && h("a", { class: "button", href: `/?stack=${encodeURIComponent(name)}` }, icon("overview"), "Show on nodes"),
+            h("a", { class: "button", href: `/logs?of=${encodeURIComponent(name)}` }, icon("logs"), "Logs"),
+            name && h("a", { class: "button", href: linkTo.history(name) }, icon("back"), "History"),
+            may("operator") && name && h("a", { class: "button", href: `/deploy?stack=${encodeURIComponent(name)}` }, icon("deploy"), "Edit"),
+            name && !repository && this.#repositories.loaded && this.#connectButton(name),
+            may("operator") && name && h("button", { class: "button", onclick: () => removeStack(name, services.length).then((done) => done && go("/stacks")) }, icon("remove"), "Remove"),
+          ),
         ),
         h(
           "div",
           { class: "stack" },
           unhealthy.map((service) => h("div", { key: service.id }, h("h2", { class: "problem-heading" }, h("a", { href: linkTo.service(service) }, shortName(service))), problemCard("service", service.id))),
+          summary?.problems.map(({ about, level, cause, remedy }) => h("div", { key: `${about} ${cause}` }, h("h2", { class: "problem-heading break" }, about), problemBox({ lines: [cause], advice: remedy ? [remedy] : [] }, level === "unhealthy"))),
           name && releaseCard(this.#stackPolls.history, name),
           this.#builds.value.filter((build) => build.stack === name).map(buildCard),
           services.some((each) => each.spec.depends_on?.length) && h("section", { class: "card", key: "graph" }, h("h2", {}, "Dependencies"), graph(services)),
@@ -133,7 +142,7 @@ customElements.define(
       return h(
         "table",
         { class: "list folds services" },
-        h("thead", {}, h("tr", {}, ["Service", "State", "Image", "Ports", "Usage"].map((name) => h("th", { scope: "col" }, name)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
+        h("thead", {}, h("tr", {}, ["Service", "State", "Image", "Addresses", "Usage"].map((name) => h("th", { scope: "col" }, name)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
         h("tbody", {}, services.map((service) => this.#row(service))),
       );
     }
@@ -148,7 +157,7 @@ customElements.define(
         h("td", {}, h("div", {}, h("a", { class: "strong break", href: linkTo.service(service) }, shortName(service)), leftover && h("p", { class: "small bad-text" }, "Leftover: not in the Compose file"))),
         h("td", { "data-label": "State" }, badge(conditionOfService(service))),
         h("td", { "data-label": "Image", class: "break muted" }, imageOf(service).written),
-        h("td", { "data-label": "Ports" }, portLinks(service)),
+        h("td", { "data-label": "Addresses" }, addressList(cluster.status("service", service.id).summary?.addresses, MAX_ADDRESSES)),
         h("td", { "data-label": "Usage", class: "muted nowrap" }, used && `${used.cpu.toFixed(1)} CPU, ${size(used.memory)}`),
         h(
           "td",
@@ -166,6 +175,20 @@ customElements.define(
     }
   },
 );
+
+/** The top of a stack's page: where the application is, what is deployed, and where its data is. */
+function lead(summary) {
+  const { addresses, revision, volumes } = summary;
+  const volumeText = ({ name, node, backed_up_at: backedUpAt }) => [h("a", { href: linkTo.volume({ spec: { name } }) }, name), node && ` on ${node}`, backedUpAt > 0 && [", backed up ", since(backedUpAt), " ago"]];
+  if (!addresses.length && !revision && !volumes.length) return null;
+  return h(
+    "section",
+    { class: "lead", key: "lead", "aria-label": "Application" },
+    addressList(addresses),
+    revision && h("p", { class: "muted break", key: "revision" }, revisionText(summary), revision.author && ` by ${revision.author}`, revision.commit && [" · ", h("code", {}, revision.commit)], revision.description && ` · ${revision.description}`),
+    volumes.length > 0 && h("p", { class: "muted break", key: "volumes" }, volumes.length === 1 ? "Volume " : "Volumes ", volumes.map((volume, i) => [i > 0 && " · ", volumeText(volume)])),
+  );
+}
 
 function tool(label, iconName, service, onclick) {
   return h("button", { class: "round", "aria-label": `${label} ${service.spec.name}`, title: label, onclick }, icon(iconName));

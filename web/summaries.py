@@ -1,0 +1,54 @@
+"""Convert the summaries of `pyswarm status` to JSON for the browser, which shows them without judging them again."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import Any
+
+from pyswarm.status.diagnosis import Answer
+from pyswarm.status.stacks import ServiceSummary, StackSummary
+
+# `Any`: JSON.
+
+
+def of_stack(stack: StackSummary) -> dict[str, Any]:
+    """Serialize a stack. Its services, its releases and its repository report their own problems."""
+    of_services = {service.problem for service in stack.services}
+    return {
+        "id": stack.name,
+        "level": stack.level,
+        "state": stack.state,
+        "running": stack.running,
+        "desired": stack.desired,
+        "revision": stack.revision and asdict(stack.revision),
+        "addresses": [asdict(address) for address in stack.addresses],
+        "volumes": [asdict(volume) for volume in stack.volumes],
+        "problems": [
+            asdict(problem)
+            for problem in stack.problems
+            if problem not in of_services and problem.about != stack.name
+        ],
+    }
+
+
+def of_service(service: ServiceSummary) -> dict[str, Any]:
+    return {
+        "level": service.level,
+        "state": service.state,
+        "running": service.running,
+        "desired": service.desired,
+        "addresses": [asdict(address) for address in service.addresses],
+    }
+
+
+def problem_lines(service: ServiceSummary, answer: Answer) -> tuple[str, ...]:
+    """Return the effect of a service's problem, then its cause, then what happens to its data, each said once."""
+    if service.problem is None:
+        return answer.said
+    cause = service.problem.cause.rstrip(".")
+    cause = f"{cause[:1].upper()}{cause[1:]}."
+    if answer.well:
+        return (cause,)
+    still_serves = service.state == "update failed"
+    effect = "The update failed, and the earlier version still runs." if still_serves else answer.said[0]
+    return tuple(dict.fromkeys((effect, cause, *answer.of_data)))
