@@ -32,6 +32,7 @@ from pyswarm.status.tasks import (
     live,
     ran_for,
     running,
+    running_since,
     slot_key,
     updating,
     wanted,
@@ -42,6 +43,8 @@ STOP_TIMEOUT = 60.0
 """Seconds that a replacement task waits for the old task to stop, unless the old task's stop grace period is longer."""
 KILL_MARGIN = 10.0
 DEFAULT_MONITOR = 5.0
+MAX_PROBATION = 2.0
+"""The longest time, in seconds, that an update's first task has to run before the last old replica is given up."""
 _NEVER = float("inf")
 ROLLED_OUT = ("replacing", "filling")
 """The `rollout` values of tasks created by an update: replacing a running task, or filling an empty slot."""
@@ -232,6 +235,7 @@ def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
 
     - The newest running task of the service's current spec, and any newer tasks that are still starting.
     - Possibly one running task of an older spec, if no task of the current spec is running yet.
+    - The old running task while its replacement is on probation (see `_kept_for_probation`).
     - The oldest running task during an update's canary phase, in which the old and new versions run side by side.
     """
     tasks = slot.live
@@ -250,6 +254,7 @@ def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
         keep = [stable, *clean]
     elif best is not None:
         keep = [t for t in clean if age_order(t) >= age_order(best)]
+        keep += _kept_for_probation(context, slot, best)
     elif newest_running and any(_lacks_replica_data(context, slot, t) for t in released):
         # The old task first wrote to an anonymous volume during a start-first update. The update replaces it again, in
         # stop-first order, with a task that inherits the volume.
@@ -264,6 +269,21 @@ def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
     for task in tasks:
         if task not in keep:
             context.set_desired_state(slot, task, TaskState.SHUTDOWN)
+
+
+def _kept_for_probation(context: ServiceContext, slot: Slot, new: Task) -> list[Task]:
+    """Return the old task that a start-first update keeps running until `new` has passed its probation, if any.
+
+    It does so if `new` retries a failed task, or if the first batch has all replicas, so that none is held back."""
+    status, parallelism = context.service.update_status, rollout_config(context.service).parallelism
+    if status is None or not context.starts_first:
+        return []
+    one_batch = new.rollout == "replacing" and not 0 < parallelism < status.total
+    end = probation_end(context.service, new)
+    if end <= context.now or not (one_batch or new.rollout == "failed"):
+        return []
+    context.wake_at(("slot", slot.key), end)
+    return [task for task in slot.live if running(task) and not context.clean(task)][-1:]
 
 
 def _lacks_replica_data(context: ServiceContext, slot: Slot, task: Task) -> bool:
@@ -463,6 +483,21 @@ def monitor_period(service: Service) -> float:
     config = rollout_config(service)
     monitor = DEFAULT_MONITOR if config.monitor is None else config.monitor
     return max(monitor, config.delay + 1.0) if config.delay >= monitor else monitor
+
+
+def probation_end(service: Service, task: Task) -> float:
+    """Return the time at which an update's running task has shown that it does not exit at once.
+
+    The probation counts from the container's start, so a health check or a slow start shortens the wait. It takes at
+    most half of the `monitor` period, so a kept old task is stopping before the update completes. Rollbacks, and
+    updates that continue after failures, have none."""
+    status = service.update_status
+    if status is None or status.state.startswith("rollback"):
+        return 0.0
+    if rollout_config(service).failure_action == "continue":
+        return 0.0
+    starting = max(0.0, task.status.running_since - task.status.started_at) if task.status.started_at else 0.0
+    return running_since(task) - starting + min(MAX_PROBATION, monitor_period(service) / 2)
 
 
 def rollout_config(service: Service) -> UpdateConfig:

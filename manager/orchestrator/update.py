@@ -11,6 +11,9 @@ are marked with `rollout="failed"`. When the share of failed slots exceeds `max_
 taken: pause, continue, or an automatic rollback. The update is complete when every slot has its new task and the
 `monitor` periods are over.
 
+The last old replica is held back while the first new tasks are on *probation* (see `slots.probation_end`), so that a
+release that exits at once fails before it has replaced every replica.
+
 A stop-first update stops the old task only when the new one is prepared: its image is on the node and its mounts,
 secrets and networks are in place. A slow or failing pull therefore causes no downtime. A new task that needs the old
 task's resources cannot be prepared in advance, so the old task's node checks that it could start (see `preflight`).
@@ -43,6 +46,7 @@ from manager.orchestrator.slots import (
     create_successor,
     failed_rollout,
     monitor_period,
+    probation_end,
     release,
     rollout_config,
 )
@@ -141,7 +145,7 @@ def advance(context: ServiceContext, slots: Sequence[Slot], paused_slots: Sequen
         return
     if context.canary is not None:
         todo = _canary_slots(context, context.canary, slots, todo)
-    obstacle = _start_next(context, todo, len(waiting))
+    obstacle = _start_next(context, slots, todo, len(waiting))
     if obstacle and not waiting and _past_deadline(context, slots, status):
         _act_on_failure(context, status, _no_progress(context, obstacle))
     elif context.canary is not None:
@@ -458,13 +462,17 @@ def _no_progress(context: ServiceContext, cause: Reason) -> Reason:
     return reason(Code.NO_PROGRESS, cause, seconds=f"{_deadline(context):g}")
 
 
-def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -> Reason | None:
+def _start_next(
+    context: ServiceContext, slots: Sequence[Slot], todo: Sequence[Slot], in_flight: int
+) -> Reason | None:
     """Replace the tasks of the next slots (replicas), up to the update's parallelism. If no task could be replaced,
     return the reason."""
     parallelism = rollout_config(context.service).parallelism
     if not todo:
         return None
     free_slots = len(todo) if parallelism == 0 else max(0, parallelism - in_flight)
+    if free_slots >= len(todo) and any(slot.runs for slot in todo) and _on_probation(context, slots):
+        free_slots = len(todo) - 1
     _record_exclusive_volume(context)
     start_first, capacity, obstacle = context.starts_first, CapacityCheck(context), None
     started = 0
@@ -479,6 +487,17 @@ def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -
         started += 1
     _record_obstacle(context, obstacle)
     return None if started else obstacle
+
+
+def _on_probation(context: ServiceContext, slots: Sequence[Slot]) -> bool:
+    """Return whether new tasks are running, but none has passed its probation. A canary phase keeps the old tasks, and
+    so needs no probation."""
+    tasks = (t for slot in slots for t in slot.live if t.rollout in ROLLED_OUT and running(t))
+    end = min((probation_end(context.service, t) for t in tasks if context.clean(t)), default=0.0)
+    if end <= context.now or context.canary is not None:
+        return False
+    context.wake_at(context.service_key, end)
+    return True
 
 
 def _unschedulable_last(slots: Sequence[Slot], capacity: CapacityCheck) -> Iterator[Slot]:

@@ -222,6 +222,8 @@ def check_step(
             _check_starts_after_predecessor(old, new, by_service.get(new.service_id, []), after, now)
         if isinstance(new, Service) and isinstance(old, Service):
             _check_update_failure_ratio(old, new, by_service.get(new.id, []))
+        if isinstance(new, Task) and old is None and new.rollout == "replacing":
+            _check_probation(new, by_service.get(new.service_id, []), before, after, now)
 
 
 def _check_removed_service(service: Service, tasks: list[Task], world: World) -> None:
@@ -755,6 +757,29 @@ def _check_starts_after_predecessor(
         if sibling.job_iteration != new.job_iteration or node is None or node.status.state == NodeState.DOWN:
             continue
         raise Violated(f"{show(new)} starts before the end of {show(sibling)}")
+
+
+def _check_probation(new: Task, siblings: list[Task], before: World, after: World, now: float) -> None:
+    """An update does not begin to replace the last old replica while all the others have only just started."""
+    service = after.services.get(new.service_id)
+    if service is None or service.update_status is None or service.update_status.state != "updating":
+        return
+    config = _or_defaults(service.spec.update)
+    begun = any(
+        slot_of(t) == slot_of(new) and t.spec_version == new.spec_version for t in before.tasks.values()
+    )
+    if config.failure_action == "continue" or service.in_canary or begun:
+        return
+    probation = min(2.0, (5.0 if config.monitor is None else config.monitor) / 2)
+    others = [t for t in siblings if live(t) and running(t) and slot_of(t) != slot_of(new)]
+    unproven = [
+        t
+        for t in others
+        if t.rollout == "replacing"
+        and t.spec_version == service.spec_version
+        and now < t.meta.created_at + probation
+    ]
+    require(not others or unproven != others, "{} replaces the last old replica during the probation", new)
 
 
 def _check_update_failure_ratio(old: Service, new: Service, tasks: list[Task]) -> None:
