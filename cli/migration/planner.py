@@ -123,7 +123,8 @@ def _with_checks(stack: Stack, group: Group, inventory: Inventory, target: Targe
         ]
         attached = (container.get("NetworkSettings") or {}).get("Networks") or {}
         notes += [
-            f"{title} stays in Docker, and will no longer reach {stack.name} through the network {network['Name']}"
+            f"{title} stays in Docker, so it and {stack.name} will no longer reach each other through the network "
+            f"{network['Name']}. If one is a reverse proxy for the other, that site goes down"
             for network in stack.networks
             if network["Name"] in attached and not is_on_lan(network)
         ]

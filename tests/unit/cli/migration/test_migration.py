@@ -309,6 +309,22 @@ def _writer(docker: Inventory) -> None:
     )
 
 
+def test_a_container_that_stays_behind_is_said_to_lose_its_proxy(docker: Inventory) -> None:
+    attached = {"Networks": {"blog_default": {}}}
+    docker.machines[0].containers.append(
+        {
+            "Id": "x",
+            "Names": ["/site"],
+            "State": "running",
+            "Labels": {},
+            "Mounts": [],
+            "NetworkSettings": attached,
+        }
+    )
+    (note,) = (note for note in planned(docker, "blog").notes if note.startswith("container site"))
+    assert "no longer reach each other" in note and "that site goes down" in note
+
+
 def _failing(docker: Inventory) -> None:
     service(docker, "shop_api")["Spec"]["Mode"]["Replicated"]["Replicas"] = 3
 
