@@ -23,6 +23,7 @@ from cli.app import (
     warn,
     works_locally,
 )
+from cli.backups.restoring import announce_backup, volume_to_restore
 from cli.backups.selection import at_option, selected_backup
 from cli.backups.volumes import backed_up
 from cli.commands.completion import complete
@@ -429,10 +430,13 @@ async def restore(
     if "" in (from_volume, snapshot):
         raise Invalid("--from-volume and --snapshot cannot be empty")
     backup = selected_backup(snapshot, at, from_volume or "")
-    found = await client.restore(await client.get(Volume, ref), backup, node, only=only)
-    for other in await client.volumes():
+    found = await client.restore(await volume_to_restore(client, ref), backup, node, only=only)
+    volumes = await client.volumes()
+    for other in volumes:
         if other.id != found.id and other.move is not None and other.move.group == found.id:
             warn(f"volume {other.spec.name} is also restored, to the same point in time")
+    if not detach:
+        await announce_backup(client, found, volumes)
     await _wait_for_arrival(client, found, detach=detach)
     series = (await client.get(Volume, found.id)).backups.series
     if is_copy(series) and series != found.backups.series:

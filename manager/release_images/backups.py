@@ -173,7 +173,7 @@ class ImageBackups:
                     answer = await self._ask(node.id, request, UPLOAD_TIMEOUT)
             if not isinstance(answer, PyswarmError):
                 return ImageBackup(reference=image, snapshot=answer["snapshot"][:8], at=self._clock.now())
-            causes.append(f"node {node.description.hostname}: {answer}")
+            causes.append(f"node {node.description.hostname}: {_VANISHED if is_missing(answer) else answer}")
         return self._failure(needs, image, causes[0])
 
     def _failure(self, needs: _Needs, image: str, detail: str) -> ImageBackup:

@@ -130,12 +130,16 @@ async def _spawn(
 
 
 def _failure(errors: bytes | bytearray, code: int | None) -> Invalid:
-    """Return the error for restic's exit code, which is None if restic has stalled."""
-    lines = errors.decode(errors="replace").strip().splitlines()
+    """Return the error for restic's exit code, which is None if restic has stalled. Of restic's warnings about retried
+    requests, it has only the last one's cause."""
+    retried = [cause.decode(errors="replace") for cause in _RETRY.findall(errors)[-1:]]
+    other = b"".join(line for line in errors.splitlines(keepends=True) if not _RETRY.search(line))
+    lines = other.decode(errors="replace").strip().splitlines()[-3:]
     if code is None:
-        cause = lines[-1] if lines else "check that the backup server answers"
+        cause = (retried or lines or ["check that the backup server answers"])[-1]
         return Invalid(f"restic made no progress for {STALL_TIMEOUT:.0f} s: {cause}")
-    return Invalid("restic: " + ("; ".join(lines[-3:]) or f"exited with code {code}"))
+    causes = [cause for cause in retried if not any(cause in line for line in lines)] + lines
+    return Invalid("restic: " + ("; ".join(causes) or f"exited with code {code}"))
 
 
 async def _communicate(process: asyncio.subprocess.Process, errors: bytearray, retry: bool) -> bytes:

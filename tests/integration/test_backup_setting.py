@@ -5,10 +5,12 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import re
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -19,7 +21,7 @@ from pyswarm.api import AnswerMessage, NodeReply
 from pyswarm.api import node_commands as ask
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.host.restic import Repository, is_missing, run_once
+from pyswarm.host.restic import Repository, is_missing, run_once, run_restic
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus, Secret, Volume
 from pyswarm.specs import STACK_LABEL, VolumeSpec
 from tests.unit.cli_manager import NODE, CliManager
@@ -144,6 +146,7 @@ def test_a_redeployed_volume_points_to_the_backups_of_the_removed_one(tmp_path: 
         assert "is new" not in swarm("backup", "--now").stderr
         old = swarm.objects(lambda view: view.get(Volume, rows.id)).backups.snapshot[:8]
         swarm._call(lambda tx: tx.delete(tx.view.get(Volume, rows.id)))
+        assert "create it again" in swarm("volume", "restore", "shop_eu_rows", code=1).stderr
 
         file = tmp_path / "compose.yml"
         file.write_text("services: {db: {image: db, volumes: ['rows:/rows']}}\nvolumes: {rows: }")
@@ -157,6 +160,10 @@ def test_a_redeployed_volume_points_to_the_backups_of_the_removed_one(tmp_path: 
         remedy = f"`pyswarm volume restore --snapshot {old} shop_eu_rows`"
         assert remedy in swarm("backup", "--now").stderr
         assert remedy not in swarm("backup", "--now").stderr
+
+        monkeypatch.setattr("cli.commands.volume.arrived", AsyncMock())  # this agent does not restore
+        said = swarm("volume", "restore", "--snapshot", old, "shop_eu_rows").stderr
+        assert re.search(rf"Restoring backup {old} of shop_eu_rows, from 20.* \(.* ago\)", said)
 
 
 def test_a_refused_setting_changes_nothing(tmp_path: Path, monkeypatch) -> None:
@@ -193,6 +200,24 @@ async def test_a_check_ends_at_the_first_retry(tmp_path: Path, monkeypatch) -> N
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     with pytest.raises(Invalid, match=r"^restic: Stat: The request signature does not match$"):
         await run_once(Repository(to="/b", secret="RESTIC_PASSWORD=1"), "cat", "config")
+
+
+@pytest.mark.parametrize(
+    ("fatal", "message"),
+    [
+        ("Fatal: cannot save: disk full", "restic: Fatal: cannot save: disk full"),
+        ("Fatal: cannot save", "restic: disk full; Fatal: cannot save"),
+    ],
+)
+async def test_a_retried_failure_is_reported_once(
+    tmp_path: Path, monkeypatch, fatal: str, message: str
+) -> None:
+    warnings = "Save(<data/5f>) returned error, retrying after 1.08s: disk full\n" * 3
+    (tmp_path / "restic").write_text(f"#!/bin/sh\necho '{warnings}{fatal}' >&2\nexit 1\n")
+    (tmp_path / "restic").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    with pytest.raises(Invalid, match=f"^{message}$"):
+        await run_restic(Repository(to="/b", secret="RESTIC_PASSWORD=1"), tmp_path, tmp_path, "backup")
 
 
 @pytest.mark.parametrize(

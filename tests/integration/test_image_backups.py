@@ -154,6 +154,15 @@ async def test_images_are_uploaded_once_and_restored_under_their_names(lab, imag
         assert f"app:1@{await empty.transfer.lookups.resolve('app:1')}" == new
 
 
+async def test_a_repository_that_vanishes_before_an_upload_is_named(lab, images, tmp_path, monkeypatch):
+    web = service("web", await build(lab, images, "app:1", "1"))
+    monkeypatch.setattr(image_snapshots, "listed", AsyncMock(return_value=[]))
+    async with backing_up(lab, images, tmp_path / "offsite", web) as (leader, worker):
+        await worker.back_up()
+        (failed,) = failed_images(leader.controller.state.view.cluster)
+    assert "`pyswarm backup --new-repository`" in failed.reason.text
+
+
 async def test_an_image_is_kept_while_a_state_backup_needs_it(lab, images, tmp_path, monkeypatch):
     monkeypatch.setattr(backups, "DELAY", 0.0)
     first, second = [await build(lab, images, "app:1", version) for version in "12"]
