@@ -17,6 +17,8 @@ from pyswarm.images.dockerignore import DOCKERFILES
 from pyswarm.objects import GitSettings
 
 _URLS = ("https://", "http://", "docker-image://")
+_LFS_POINTER, _MAX_POINTER_SIZE = b"version https://git-lfs.github.com/spec/v1\n", 1024
+_MAX_ATTRIBUTES_SIZE = 1 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,10 +72,33 @@ class Checkout:
         return main + override
 
     def warnings(self) -> tuple[str, ...]:
-        """Return a warning if the commit has git submodules. They are not fetched, so their directories are empty."""
-        if not self.has(str(self.root / ".gitmodules")):
-            return ()
-        return ("the repository has submodules, which are not fetched: their directories are empty",)
+        """Return warnings about the commit's content that is not fetched: submodules and files in Git LFS."""
+        warnings: list[str] = []
+        if self.has(str(self.root / ".gitmodules")):
+            warnings.append(
+                "the repository has submodules, which are not fetched: their directories are empty"
+            )
+        if pointers := self._lfs_pointers():
+            more = f" and {len(pointers) - 3} more" if len(pointers) > 3 else ""
+            warnings.append(
+                "files in Git LFS are not fetched, so builds and mounts get a pointer in place of "
+                f"{', '.join(pointers[:3])}{more}. If a service needs such a file, commit it without LFS"
+            )
+        return tuple(warnings)
+
+    def _lfs_pointers(self) -> list[str]:
+        """Return the paths, from `root`, of the files that are Git LFS pointers."""
+
+        def start(path: Path, size: int) -> bytes:
+            return b"" if path.is_symlink() else DISK.read(str(path), size)
+
+        files = [Path(folder, name) for folder, _, names in os.walk(self.root) for name in names]
+        attributes = (path for path in files if path.name == ".gitattributes")
+        if not any(b"filter=lfs" in start(path, _MAX_ATTRIBUTES_SIZE) for path in attributes):
+            return []
+        small = (path for path in files if path.lstat().st_size < _MAX_POINTER_SIZE)
+        pointers = (path for path in small if start(path, len(_LFS_POINTER)).startswith(_LFS_POINTER))
+        return sorted(os.fsencode(path.relative_to(self.root)).decode(errors="replace") for path in pointers)
 
     def check(self, specs: StackSpecs, *, privileged: bool) -> None:
         """Raise Invalid for builds that reach outside the repository, and for volumes whose device is in it."""

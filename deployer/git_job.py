@@ -131,7 +131,7 @@ class _Messages:
             self.notes.append(_with_relative_paths(f"note: {event.text}", self._job))
 
 
-def _options(job: GitJob, attempt: str, notes: tuple[str, ...] = ()) -> Options:
+def _options(job: GitJob, attempt: str, messages: _Messages | None = None) -> Options:
     source = job.source
     release = Release(
         trigger="git",
@@ -141,7 +141,8 @@ def _options(job: GitJob, attempt: str, notes: tuple[str, ...] = ()) -> Options:
         atomic=True,
         timeout=source.settings.timeout,
         git_attempt=attempt,
-        git_notes=notes,
+        git_notes=tuple(messages.notes) if messages else (),
+        git_warnings=tuple(messages.warnings) if messages else (),
         git_given=tuple(sorted(job.plan.connection.inputs.names())) if job.plan else (),
     )
     return Options(
@@ -156,7 +157,7 @@ async def _deploy(client: Client, job: GitJob, checkout: Checkout) -> GitJobResu
     deployment = await Deployment.prepare(client, stack, _options(job, attempt), messages.collect)
     await deployment.check()
     await deployment.build()
-    deployment.options = _options(job, attempt, tuple(messages.notes))
+    deployment.options = _options(job, attempt, messages)
     await deployment.submit()
     return GitJobResult(outcome="deployed", warnings=tuple(messages.warnings))
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import os
+import ssl
 import subprocess
 import threading
 from collections.abc import Iterator, Mapping
@@ -42,7 +43,9 @@ class Repository:
 
 
 @contextmanager
-def serving(directory: Path, host: str = "127.0.0.1") -> Iterator[Repository]:
+def serving(
+    directory: Path, host: str = "127.0.0.1", tls: ssl.SSLContext | None = None
+) -> Iterator[Repository]:
     repository = Repository(directory)
 
     class Handler(BaseHTTPRequestHandler):
@@ -57,7 +60,10 @@ def serving(directory: Path, host: str = "127.0.0.1") -> Iterator[Repository]:
                 output = self.backend(body)
                 answer = output[8:] if output.startswith(b"Status: ") else b"200 OK\r\n" + output
             repository.requests += 1
-            self.wfile.write(b"HTTP/1.0 " + answer)
+            head, _, content = answer.partition(b"\r\n\r\n")
+            if tls:  # GnuTLS takes a connection that just closes for a truncated response
+                head += b"\r\nContent-Length: %d" % len(content)
+            self.wfile.write(b"HTTP/1.0 " + head + b"\r\n\r\n" + content)
 
         do_POST = do_GET
 
@@ -81,7 +87,9 @@ def serving(directory: Path, host: str = "127.0.0.1") -> Iterator[Repository]:
             """A cancelled fetch closes its connection."""
 
     with Server((host, 0), Handler) as server:
-        repository.url = f"http://{host}:{server.server_port}/{directory.name}"
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
+        repository.url = f"{'https' if tls else 'http'}://{host}:{server.server_port}/{directory.name}"
         thread = threading.Thread(target=server.serve_forever, args=(0.05,))
         thread.start()
         try:

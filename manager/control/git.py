@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import binascii
 import hmac
 import secrets
 from contextlib import suppress
@@ -233,7 +234,14 @@ def _check_size(inputs: GitInputs) -> None:
 
 
 def _signed(request: GitWebhookRequest, key: bytes) -> bool:
-    signature = "sha256=" + hmac.new(key, request.body, "sha256").hexdigest()
-    return hmac.compare_digest(request.signature.encode(), signature.encode()) or hmac.compare_digest(
-        request.token.encode(), key
+    """Return whether the request has the key, or a signature of its body. Gitea and Forgejo sign only the `payload`
+    field of a form."""
+    contents = [request.body]
+    if request.body.startswith(b"payload="):
+        # Anyone can send this body, and `unquote_to_bytes` would block the leader on one that is full of escapes.
+        field = request.body.removeprefix(b"payload=")
+        contents.append(binascii.a2b_qp(field.replace(b"+", b" ").replace(b"%", b"=")))
+    signatures = (f"sha256={hmac.new(key, content, 'sha256').hexdigest()}" for content in contents)
+    return hmac.compare_digest(request.token.encode(), key) or any(
+        hmac.compare_digest(request.signature.encode(), signature.encode()) for signature in signatures
     )

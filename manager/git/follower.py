@@ -47,9 +47,9 @@ RETRY_DELAY, QUICK_RETRIES, SLOW_RETRY = 2.0, 3, 60.0
 """A failed check is retried `QUICK_RETRIES` times, with a delay that grows by `RETRY_DELAY` seconds each time. Then its
 error is stored for users to see, and it is retried at the poll interval, or every `SLOW_RETRY` seconds if polling is
 off."""
-MAX_ERROR, MAX_WARNINGS, MAX_BROKEN = 3000, 20, 10
-"""Limits on what a stack's `GitSource` record stores: the length of an error message, the number of warnings, and the
-number of commits that could not be deployed."""
+MAX_ERROR, MAX_BROKEN = 3000, 10
+"""Limits on what a stack's `GitSource` record stores: the length of an error message, and the number of commits
+that could not be deployed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,7 +154,9 @@ class GitFollower:
         secret = await self._controller.read(
             lambda view: sources.credentials(view, self._factory, source, self._clock.now())
         )
-        with remote.opened(source.settings, secret, source.host_keys, self._workspace.private) as repository:
+        with remote.opened(
+            source.settings, secret, source.host_keys, self._workspace.private, source.id
+        ) as repository:
             yield repository
 
     async def plan(self, source: GitSource, request: PlanGitRequest) -> PlanReport:
@@ -369,7 +371,7 @@ def _with_result(
     posted.
     """
     if result.outcome == "deployed":
-        return replace(source, warnings=tuple(each[:500] for each in result.warnings[:MAX_WARNINGS]))
+        return replace(source, warnings=sources.stored_warnings(result.warnings))
     if source.attempt != attempt:
         return source
     failure = result.error if len(result.error) <= MAX_ERROR else f"{result.error[:MAX_ERROR]}..."

@@ -9,10 +9,13 @@ import shlex
 import shutil
 import tempfile
 from collections.abc import Generator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote, unquote, urlsplit
+
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives.serialization import load_ssh_private_key
 
 from manager import child_process
 from pyswarm.errors import Invalid, PyswarmError
@@ -33,6 +36,15 @@ _INHERITED = (
     "NO_PROXY",
 )
 _KEY = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----", re.DOTALL)
+_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
+_FINGERPRINT = re.compile(r"SHA256:[A-Za-z0-9+/]{43}")
+_UNTRUSTED = re.compile(r"certificate verification failed|SSL certificate problem", re.IGNORECASE)
+"""Matches curl's error for a certificate that it does not trust, with GnuTLS and with OpenSSL."""
+_NEEDS_LOGIN = re.compile(
+    r"could not read (Username|Password)|Authentication failed|not found|error: 40[134]", re.IGNORECASE
+)
+"""Matches the errors for a private repository. Some servers deny that it exists."""
+_MAX_CAUSE = 500
 
 
 class GitFailed(PyswarmError):
@@ -49,9 +61,11 @@ class Head:
 
 
 @contextmanager
-def opened(settings: GitSettings, credentials: bytes, host_keys: str, private: Path) -> Generator[Remote]:
+def opened(
+    settings: GitSettings, credentials: bytes, host_keys: str, private: Path, stack: str = "STACK"
+) -> Generator[Remote]:
     """Yield the repository, with its credentials in temporary files below `private`. Raises Invalid if the credentials
-    do not suit the URL, such as a token for an SSH URL."""
+    do not suit the URL, such as a token for an SSH URL. `stack` is named in the advice of errors."""
     if shutil.which("git") is None:
         raise GitFailed("git is not installed on the leader: run `pyswarm setup` on every manager")
     private.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -63,7 +77,8 @@ def opened(settings: GitSettings, credentials: bytes, host_keys: str, private: P
             if uses_ssh(settings.url)
             else _http(settings, text, Path(home))
         )
-        yield Remote(settings, Path(home), login)
+        pinned = bool(_KEY.sub("", text).strip())
+        yield Remote(settings, Path(home), login, _host_key_advice(settings, stack, pinned=pinned))
 
 
 def _ssh(settings: GitSettings, text: str, host_keys: str, home: Path) -> Mapping[str, str]:
@@ -75,6 +90,11 @@ def _ssh(settings: GitSettings, text: str, host_keys: str, home: Path) -> Mappin
     key = _KEY.search(text)
     if key is None:
         raise Invalid(f"secret {settings.secret} has no SSH private key, which {settings.url} needs")
+    if _has_passphrase(key.group()):
+        raise Invalid(
+            f"the SSH key in secret {settings.secret} has a passphrase, which the managers cannot enter: remove it "
+            "from a copy of the key with `ssh-keygen -p -N '' -f FILE`, and create the secret again"
+        )
     given = _KEY.sub("", text).strip()
     (home / "key").touch(mode=0o600)
     (home / "key").write_text(f"{key.group()}\n")
@@ -93,7 +113,42 @@ def _ssh(settings: GitSettings, text: str, host_keys: str, home: Path) -> Mappin
     return {"core.sshCommand": shlex.join(command)}
 
 
+def _has_passphrase(key: str) -> bool:
+    if re.search(r"BEGIN ENCRYPTED|Proc-Type: 4,ENCRYPTED", key):
+        return True
+    with suppress(ValueError, UnsupportedAlgorithm):  # ssh reads more formats, and reports a damaged key
+        try:
+            load_ssh_private_key(key.encode(), password=None, unsafe_skip_rsa_key_validation=True)
+        except TypeError:
+            return True
+    return False
+
+
+def _host_key_advice(settings: GitSettings, stack: str, *, pinned: bool) -> str:
+    """Return how to accept a new host key. A `pinned` key is in the secret; any other was remembered."""
+    if pinned:
+        return (
+            f"put its `known_hosts` line after the private key in FILE, and run `pyswarm secret rm {settings.secret}` "
+            f"and `pyswarm secret create {settings.secret} FILE`"
+        )
+    return (
+        f"run `pyswarm stack git disconnect {stack}`, which leaves the services running, and connect again with "
+        "`pyswarm stack deploy --git` and all its options"
+    )
+
+
 def _http(settings: GitSettings, text: str, home: Path) -> Mapping[str, str]:
+    """Return the git configuration for reaching a repository over HTTP. `text` holds a token, the PEM certificates of
+    the authorities to trust, or both."""
+    certificates = _CERTIFICATE.findall(text)
+    if not certificates:
+        return _token_login(settings, text, home)
+    (home / "ca.pem").write_text("\n".join((*certificates, "")))
+    token = _CERTIFICATE.sub("", text).strip()
+    return {"http.sslCAInfo": f"{home}/ca.pem", **(_token_login(settings, token, home) if token else {})}
+
+
+def _token_login(settings: GitSettings, text: str, home: Path) -> Mapping[str, str]:
     """Return git's settings for HTTP authentication. They use git's credential store, which gives the token only to the
     URL's own server, so a redirect cannot leak it."""
     if not settings.secret:
@@ -119,6 +174,7 @@ class Remote:
     home: Path
     login: Mapping[str, str]
     """The git options that provide the credentials."""
+    host_key_advice: str
 
     @property
     def host_keys(self) -> str:
@@ -191,6 +247,8 @@ class Remote:
             "GIT_TERMINAL_PROMPT": "0",
             "GIT_ALLOW_PROTOCOL": ":".join(PROTOCOLS),
         }
+        if "http.sslCAInfo" in self.login:
+            environment.pop("GIT_SSL_CAINFO", None)  # it would override the setting
         settings = {**self.login, "fetch.unpackLimit": "1", "gc.auto": "0", "maintenance.auto": "false"}
         options = (word for name, value in settings.items() for word in ("-c", f"{name}={value}"))
         command = ("prlimit", f"--fsize={MAX_BYTES}", "git", *options, *arguments)
@@ -201,14 +259,31 @@ class Remote:
         except TimeoutError:
             raise GitFailed(f"{self.settings.url} did not answer within {timeout:g} s") from None
         if done.code:
-            stderr = " ".join("".join(c if c.isprintable() else " " for c in done.errors).split())[-500:]
-            hint = (
-                "" if self.settings.secret else ". If it is private, pass its credentials with --git-secret"
-            )
-            raise GitFailed(
-                f"cannot read {self.settings.url}: {stderr.removeprefix('fatal: ').rstrip('.')}{hint}"
-            )
+            raise GitFailed(f"cannot read {self.settings.url}: {self._explain(done.errors)}")
         return done.output.decode(errors="replace")
+
+    def _explain(self, errors: str) -> str:
+        """Return the cause of a failure in git's standard error, with a remedy if one is known."""
+        text = " ".join("".join(c if c.isprintable() else " " for c in errors).split())
+        if "Host key verification failed" in text:
+            shown = f" {found.group()}" if (found := _FINGERPRINT.search(text)) else ""
+            return (
+                f"the server's SSH host key{shown} is not the known one. Either the key has changed, or another "
+                f"machine is answering. If the server's administrator confirms the key, {self.host_key_advice}"
+            )
+        if len(text) > _MAX_CAUSE:  # the cause is last, after any banner
+            text = "... " + text[-_MAX_CAUSE:].split(" ", 1)[-1]
+        cause, secret = text.removeprefix("fatal: ").rstrip("."), self.settings.secret
+        if _UNTRUSTED.search(text):
+            place = (
+                f"add its PEM certificate to secret {secret}"
+                if secret
+                else "pass its PEM certificate with --git-secret"
+            )
+            return f"{cause}. To trust a private CA or a self-signed server, {place}"
+        if _NEEDS_LOGIN.search(text) and not secret:
+            return f"{cause}. If it is private, pass its credentials with --git-secret"
+        return cause
 
 
 def _total_size(listing: str) -> int:

@@ -75,6 +75,8 @@ class Release(Message):
     (`GitSource.attempt`)."""
     git_notes: tuple[str, ...] = ()
     """The lines for `GitSource.notes`."""
+    git_warnings: tuple[str, ...] = ()
+    """The lines for `GitSource.warnings` that are known before the deploy is submitted."""
     build_log: str = ""
     commit_author: str = ""
     min_wait: float = 0.0

@@ -438,7 +438,7 @@ class StackSources(_message.Message):
     def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., secret_variables: _Optional[_Mapping[str, str]] = ..., stored_variables: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Release(_message.Message):
-    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes", "build_log", "commit_author", "min_wait", "start", "build_node", "git_given")
+    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes", "git_warnings", "build_log", "commit_author", "min_wait", "start", "build_node", "git_given")
     TRIGGER_FIELD_NUMBER: _ClassVar[int]
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -447,6 +447,7 @@ class Release(_message.Message):
     TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     GIT_ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     GIT_NOTES_FIELD_NUMBER: _ClassVar[int]
+    GIT_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     BUILD_LOG_FIELD_NUMBER: _ClassVar[int]
     COMMIT_AUTHOR_FIELD_NUMBER: _ClassVar[int]
     MIN_WAIT_FIELD_NUMBER: _ClassVar[int]
@@ -461,13 +462,14 @@ class Release(_message.Message):
     timeout: float
     git_attempt: str
     git_notes: _containers.RepeatedScalarFieldContainer[str]
+    git_warnings: _containers.RepeatedScalarFieldContainer[str]
     build_log: str
     commit_author: str
     min_wait: float
     start: _objects_pb2.DeployStart
     build_node: str
     git_given: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ..., build_log: _Optional[str] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ..., build_node: _Optional[str] = ..., git_given: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ..., git_warnings: _Optional[_Iterable[str]] = ..., build_log: _Optional[str] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ..., build_node: _Optional[str] = ..., git_given: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RevisionContent(_message.Message):
     __slots__ = ("services", "networks", "volumes", "secrets", "configs", "sources")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ssl
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -10,9 +11,10 @@ from pathlib import Path
 import pytest
 
 from manager.git import remote
+from pyswarm.errors import Invalid
 from pyswarm.objects import GitSettings
 from tests.e2e.backup_servers import HOST, _free_ports, _running
-from tests.git_server import Repository
+from tests.git_server import Repository, serving
 
 
 @pytest.fixture
@@ -56,13 +58,56 @@ async def test_a_deploy_key_and_the_servers_first_host_key(tmp_path: Path, ssh_u
 
     other = f"{known.split()[0]} {(tmp_path / 'other.pub').read_text()}"
     for secret, remembered, problem in (
-        (key, other, "Host key verification failed"),
-        (key + b"\n" + other.encode(), known, "Host key verification failed"),
+        (key, other, r"host key SHA256:\S+ is not the known one.*`pyswarm stack git disconnect shop`"),
+        (key + b"\n" + other.encode(), known, "is not the known one.*`pyswarm secret create key FILE`"),
         ((tmp_path / "other").read_bytes(), known, "Permission denied"),
     ):
-        with remote.opened(settings, secret, remembered, private) as repository:
+        with remote.opened(settings, secret, remembered, private, "shop") as repository:
             with pytest.raises(remote.GitFailed, match=problem):
                 await repository.head()
+
+
+@pytest.mark.parametrize("kind", ["-t ed25519", "-t ecdsa -m PEM", "-t ecdsa -m PKCS8"])
+def test_a_deploy_key_with_a_passphrase_is_refused(tmp_path: Path, kind: str) -> None:
+    key, settings = tmp_path / "key", GitSettings(url=f"ssh://{HOST}/shop", secret="key")
+    subprocess.run(["ssh-keygen", "-q", *kind.split(), "-N", "sesame", "-f", key], check=True)
+    with (
+        pytest.raises(Invalid, match="has a passphrase"),
+        remote.opened(settings, key.read_bytes(), "", tmp_path),
+    ):
+        pass
+    subprocess.run(["ssh-keygen", "-q", "-p", "-P", "sesame", "-N", "", "-f", key], check=True)
+    with remote.opened(settings, key.read_bytes(), "", tmp_path) as repository:
+        assert "core.sshCommand" in repository.login
+
+
+@pytest.fixture
+def self_signed(tmp_path: Path) -> tuple[ssl.SSLContext, bytes]:
+    """A server's TLS context and its certificate."""
+    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=git -keyout key -out ca"
+    subprocess.run([*request.split(), "-addext", "subjectAltName=IP:127.0.0.1"], cwd=tmp_path, check=True)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(tmp_path / "ca", tmp_path / "key")
+    return tls, (tmp_path / "ca").read_bytes()
+
+
+async def test_the_secret_can_hold_a_private_ca(tmp_path: Path, self_signed) -> None:
+    tls, ca = self_signed
+    with serving(tmp_path / "shop", tls=tls) as server:
+        commit = server.push("First")
+
+        async def head(secret: bytes) -> str:
+            settings = GitSettings(url=server.url, secret="login" if secret else "")
+            with remote.opened(settings, secret, "", tmp_path / "private") as repository:
+                return (await repository.head()).commit
+
+        with pytest.raises(remote.GitFailed, match=r"pass its PEM certificate with --git-secret$"):
+            await head(b"")
+        assert await head(ca) == commit
+        server.login = "ann:token"
+        with pytest.raises(remote.GitFailed, match=r"add its PEM certificate to secret login$"):
+            await head(b"ann:token")
+        assert await head(b"ann:token\n" + ca) == commit
 
 
 async def test_a_server_of_static_files(tmp_path: Path, repository: Repository) -> None:

@@ -309,6 +309,14 @@ def test_a_build_names_its_stack_and_submodules_are_pointed_out(swarm, repositor
     assert [each["stack"] for verb, each in swarm.played.asked if verb == "image.build"] == ["shop"]
 
 
+def test_lfs_pointers_are_pointed_out(swarm, repository):
+    pointer = f"version https://git-lfs.github.com/spec/v1\noid sha256:{'0' * 64}\nsize 5\n"
+    (repository.directory / "dangling.png").symlink_to("nowhere")
+    files = {"site/.gitattributes": "*.png filter=lfs\n", "site/logo.png": pointer, "site/plain.png": "image"}
+    repository.push("Logo", {**compose(1), **files})
+    assert "get a pointer in place of site/logo.png. If" in connect(swarm, repository).stderr
+
+
 def test_a_commit_past_the_size_limit_is_refused(swarm, repository, monkeypatch):
     monkeypatch.setattr(remote, "MAX_FILES", 2)
     repository.push("Large", {**compose(1), "a": "", "b": ""})
@@ -337,7 +345,13 @@ async def test_only_a_signed_webhook_starts_a_check(manager, monkeypatch):
                 == await status({"X-Gitlab-Token": "key"})
                 == 202
             )
-    assert checked == ["shop", "shop"]
+            payload = '{"message": "a=b + 100% café_"}\n'
+            gitea = {
+                "X-Hub-Signature-256": "sha256=" + hmac.new(b"key", payload.encode(), "sha256").hexdigest()
+            }
+            assert await status(gitea, {"payload": "{}"}) == 403
+            assert await status(gitea, {"payload": payload}) == 202
+    assert checked == ["shop", "shop", "shop"]
 
 
 @pytest.mark.parametrize(
