@@ -28,6 +28,7 @@ from pyswarm.objects import (
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import domains, health, left_data
 from pyswarm.status.codes import Code
+from pyswarm.status.convergence.causes import obstacles
 from pyswarm.status.convergence.progress import Progress
 from pyswarm.status.data_loss import removal_warnings, unused_inherited_volume
 from pyswarm.status.failed_releases import advice_for, rollback_command
@@ -171,10 +172,10 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     )
     waits_for_volume = any(each.find(Code.WAITING_FOR_VOLUME_NODE) for each in state.reasons)
     image_lost = last is not None and _lacks_built_image(last, found)
+    held_back = (each for task in tasks for each in obstacles(task, cluster.now))
+    reasons = (*state.reasons, _canary(found), task_error(last.status) if last else None)
     todo = (
-        _REBUILD
-        if image_lost
-        else advice(*state.reasons, _canary(found), task_error(last.status) if last else None, name=name),
+        _REBUILD if image_lost else advice(*reasons, name=name) or advice(*held_back, name=name),
         _dependency_advice(state),
         *(_restore_advice(each, cluster) for each in volumes),
         "" if waits_for_volume or image_lost else _rollback_advice(found),

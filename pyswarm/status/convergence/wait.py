@@ -278,7 +278,7 @@ async def _not_converged(
         log = await _last_lines(client, each)
         full.append("\n".join((text, *lagging_lines([each]))) + log)
         if (cause := reported_as(each.name, each.failure, each.causes)) and cause.detail:
-            text = text.replace(cause.reason.text, cause.headline)
+            text = text.replace(cause.reason.text, cause.headline.removeprefix(f"{each.name} "))
         log = "" if any(cause.log for cause in each.causes) else log
         brief.append("\n".join((text, *lagging_lines([each], brief=True))) + log)
     message = "\n".join((*full, *advice)) or f"services {headline}: no status was received"

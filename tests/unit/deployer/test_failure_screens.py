@@ -149,6 +149,25 @@ def test_only_a_final_answer_to_every_replica_ends_the_wait(
     assert assess(web, tasks, 0.0, Known({node.id: node for node in NODES})).verdict == verdict
 
 
+@pytest.mark.parametrize("name", ["missing_image", "crash", "health_check", "port_in_use"])
+def test_every_command_names_the_remedy_of_the_deploy(swarm, project, monkeypatch, name):
+    fail_first_attempts(monkeypatch, FAILURES[name])
+    write(project, {"web": service(deploy={**TWO, "replicas": 1})})
+    swarm("stack", "deploy", "-d", "shop")
+    swarm.wait_for(
+        lambda view: any(t.backoff or t.status.state == TaskState.STARTING for t in view.tasks()) or None
+    )
+    deployed = " ".join((SCREENS / f"{name}.txt").read_text().split())
+    for output in (swarm("why", "shop_web", code=1).output, swarm("status").output):
+        assert re.search(r"(?ms)^shop_web: .*?  > ([^\n]*)", output)[1] in deployed
+
+
+def test_a_service_whose_image_is_missing_fails_at_once(swarm, monkeypatch):
+    fail_first_attempts(monkeypatch, FAILURES["missing_image"])
+    stderr = swarm("service", "create", "--name", "web", "app", code=1).stderr
+    assert stderr.count(UNKNOWN) == 1 and stderr.endswith("Error: service web: cannot get its image\n")
+
+
 def test_a_stacks_service_is_rolled_back_with_its_stack(swarm, project):
     write(project, {"web": service(1)})
     swarm("stack", "deploy", "shop")
