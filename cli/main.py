@@ -26,11 +26,11 @@ _ENTRIES = {
     "deploy": Entry(
         "cli.commands.stack_deploy:deploy", "Deploy a Compose project as a stack, or update it", _EVERYDAY
     ),
-    "logs": Entry("cli.commands.logs:logs", "Fetch the logs of a stack, service or task", _EVERYDAY),
-    "exec": Entry("cli.commands.execute:exec_command", "Execute a command in a running task", _EVERYDAY),
     "status": Entry(
         "cli.commands.status:status", "Show the health and URLs of all stacks, or of one", _EVERYDAY
     ),
+    "logs": Entry("cli.commands.logs:logs", "Fetch the logs of a stack, service or task", _EVERYDAY),
+    "exec": Entry("cli.commands.execute:exec_command", "Execute a command in a running task", _EVERYDAY),
     "why": Entry(
         "cli.commands.why:why", "Explain what is wrong with a service, task, node or stack", _EVERYDAY
     ),

@@ -140,6 +140,18 @@ class StackArgument(OmissibleArgument):
         return services if _GIVEN in ctx.meta else [*services, *complete_stacks()(ctx, self, incomplete)]
 
 
+class DeletedStackArgument(OmissibleArgument):
+    """The STACK of a command that deletes. It has no default, but the error names the project's stack."""
+
+    def omitted_value(self, ctx: click.Context, parsed: Mapping[str, Any]) -> str | None:
+        given = parsed.get(self.name or "")
+        if not (isinstance(given, str | tuple) and given != ()) and (project := current_project(ctx)):
+            raise click.UsageError(
+                f"Missing argument 'STACK'. To delete, name it: {ctx.command_path} {project}", ctx
+            )
+        return None
+
+
 def complete_stack_services(
     ctx: click.Context, param: click.Parameter, incomplete: str
 ) -> list[CompletionItem]:

@@ -24,7 +24,7 @@ from cli.commands.completion import complete_stacks
 from cli.lazy import Entry, LazyGroup
 from cli.output.table import Layout, formatted, row, with_more_columns
 from cli.parsing.parameters import DURATION
-from cli.project import stack_argument
+from cli.project import DeletedStackArgument, stack_argument
 from pyswarm.compatibility import Feature
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
@@ -151,7 +151,14 @@ async def ps(
 
 
 @stack.command("rm")
-@click.argument("names", nargs=-1, required=True, metavar="STACK...", shell_complete=complete_stacks())
+@click.argument(
+    "names",
+    cls=DeletedStackArgument,
+    nargs=-1,
+    required=True,
+    metavar="STACK...",
+    shell_complete=complete_stacks(),
+)
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for stack removal.")
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
 @frees_space

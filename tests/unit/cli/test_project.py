@@ -18,7 +18,8 @@ from tests.unit import docker_engine
 from tests.unit.cli_manager import CliManager
 
 FILES = {
-    "shop": "services: {web: {image: shop}, cache: {image: shop}, db: {image: shop, volumes: [data:/data]}}\n"
+    "shop": "services: {web: {image: shop, ports: [8080:80]}, cache: {image: shop},"
+    " db: {image: shop, volumes: [data:/data]}}\n"
     "volumes: {data: {}}",
     "blog": "services: {web: {image: blog}, feed: {image: blog}}",
 }
@@ -39,6 +40,7 @@ def manager(tmp_path_factory):
         patch.setenv("PYSWARM_CONFIG", str(root / "pyswarm"))
         for name in ("PYSWARM_CONTEXT", "PYSWARM_HOST", "COMPOSE_FILE", "COMPOSE_PROJECT_NAME"):
             patch.delenv(name, raising=False)
+        manager("network", "create", "--ingress", "ingress")
         for name, text in FILES.items():
             (root / name / "src").mkdir(parents=True)
             (root / name / "compose.yml").write_text(text)
@@ -106,6 +108,11 @@ def test_short_names_in_other_forms(shop):
         assert shop.played.execs.pop().task == shop.web
 
 
+def test_compose_shows_the_ports_of_the_routing_mesh(shop):
+    assert shop("compose", "port", "web", "80").stdout == "0.0.0.0:8080\n"
+    assert shop("compose", "ps", "--format", "{{.Ports}}", "web").stdout == "0.0.0.0:8080->80/tcp\n"
+
+
 def test_a_domain_is_not_taken_for_a_task(shop):
     assert "shop_web.example" not in shop("why", "web.example.com", code=1).stderr
 
@@ -143,7 +150,7 @@ def test_the_project_is_named_as_a_deploy_names_it(outside, tmp_path, monkeypatc
         ("service rm web", 1, "(did you mean shop_web?)"),
         ("volume rm data", 1, "(did you mean shop_data?)"),
         ("volume restore data", 1, "(did you mean shop_data?)"),
-        ("stack rm", 2, "Missing argument"),
+        ("stack rm", 2, "name it: pyswarm stack rm shop"),
         ("stack env unset --all", 2, "Missing argument"),
         ("stack git disconnect", 2, "Missing argument"),
         ("-p shop service rm web", 2, "'pyswarm service rm' does not take -p"),
@@ -162,6 +169,7 @@ def test_refusals(shop, command, code, message):
 
 def test_outside_a_project_names_are_needed_in_full(outside):
     assert "Missing argument 'STACK'" in outside("stack", "ps", code=2).stderr
+    assert "Missing argument 'STACK...'" in outside("stack", "rm", code=2).stderr
     assert "specify services" in outside("logs", code=2).stderr
     assert "web (did you mean blog_web or shop_web?)" in outside("service", "ps", "web", code=1).stderr
     assert outside("service", "inspect", "cache", *NAME).stdout == "cache\n"
