@@ -190,6 +190,10 @@ proto: .venv/installed-dev ## Regenerate proto/ and the compiled messages from t
 docs: .venv/installed-dev ## Regenerate the reference pages from the code
 	$(BIN)/python scripts/generate_docs.py
 
+# Redraw the README's terminal picture from a real deploy (needs tmux; as root)
+readme-picture: deps-dev .venv/installed-dev
+	$(BIN)/python scripts/readme_picture.py $(ARGS)
+
 sim: .venv/installed-dev ## Simulate clusters and releases under random commands and faults (SEEDS=100000 for a long run)
 	$(BIN)/python -m tests.sim --seeds $(or $(SEEDS),2000)
 	$(BIN)/python -m tests.sim.stacks --seeds $(or $(SEEDS),2000)
