@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from cli.app import warn
+from pyswarm.anonymous_volumes import ANONYMOUS
 from pyswarm.errors import Conflict
 from pyswarm.objects import Task
 from pyswarm.specs import STACK_LABEL
@@ -70,6 +71,18 @@ async def wait_until_gone(
         await client.wait_for_change(("label", f"{STACK_LABEL}={stack}"))
     for node in left.down:
         warn(f"{node} is down: its tasks of {stack} will be stopped when it returns")
+
+
+async def show_kept_volumes(client: Client, stack: str) -> None:
+    """Name the volumes that outlast a removed stack."""
+    volumes = await client.volumes([("label", f"{STACK_LABEL}={stack}")])
+    named = sorted(volume.spec.name for volume in volumes if ANONYMOUS not in volume.spec.labels)
+    for name in named:
+        warn(f"Kept volume {name}")
+    if anonymous := len(volumes) - len(named):
+        warn(f"Kept {anonymous} anonymous volume{'s' * (anonymous != 1)}")
+    if volumes:
+        warn("The next deploy uses the data again. `pyswarm volume rm` deletes it.")
 
 
 def _stop_timeout(tasks: Sequence[Task]) -> float:

@@ -23,10 +23,12 @@ def entrance(info: InfoResponse) -> Entrance:
 
 
 async def fetch_summary(client: Client, stack: str) -> stacks.StackSummary:
+    """Return a stack's summary. Its requests run concurrently, so a `read_only` command cannot call this."""
+    import asyncio
+
     info = await client.info()
-    return stacks.summarize(
-        stack, await fetch_cluster(client, info, current_app().now(), stack), entrance(info)
-    )
+    cluster = await fetch_cluster(client, info, current_app().now(), stack, asyncio.gather)
+    return stacks.summarize(stack, cluster, entrance(info))
 
 
 async def fetch_summaries(client: Client, names: Sequence[str]) -> list[stacks.StackSummary]:

@@ -27,6 +27,8 @@ class BindDecided:
 
     path: str
     text: str
+    routine: bool = False
+    """Whether the stack already runs, and the bind neither sends new files nor lacks the deployed ones."""
 
 
 @dataclass(frozen=True, slots=True)

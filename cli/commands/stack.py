@@ -165,7 +165,7 @@ async def ps(
 @connected
 async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: float | None) -> None:
     """Remove one or more stacks, and wait until their tasks have stopped."""
-    from cli.removal import wait_until_gone
+    from cli.removal import show_kept_volumes, wait_until_gone
 
     for name in names:
         check_name(name)
@@ -180,6 +180,7 @@ async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: 
         for action in response.actions:
             click.echo(action_line(replace(action, action="remove")))
         removed.append(name)
+        await show_kept_volumes(client, name)
         with suppress(Feature.STORED_VARIABLES.refusal):
             if await client.variables(name):
                 warn(f"note: its variables are kept: remove them with `pyswarm stack env unset --all {name}`")

@@ -15,11 +15,11 @@ from cli.app import current_app, warn
 from cli.commands.completion import complete_stacks
 from cli.compose.files import Sources, environment_options, rendered, show_warnings
 from cli.lazy import GoCommand, option_set
-from cli.output.deploy import deploy_display
+from cli.output.deploy import changes_anything, deploy_display
 from cli.output.domains import show_addresses
 from cli.parsing.parameters import DURATION
 from cli.releases import project
-from pyswarm.api import PlanReport, Release
+from pyswarm.api import DeployResponse, PlanReport, Release
 
 if TYPE_CHECKING:
     from deployer.deployment import Deployment, Options
@@ -235,16 +235,42 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
         ):
             stack = await project.with_stored_variables(client, loaded)
             await project.refuse_foreign_file(client, sources, stack)
-        async with deploy_display(quiet=options["quiet"]) as show:
-            if options["dry_run"]:
+        quiet, docker_form = options["quiet"], bool(name and sources.files)
+        if options["dry_run"]:
+            async with deploy_display(quiet=quiet) as show:
                 await _dry_run(await deployment.Deployment.prepare(client, stack, settings, show))
-                return
-            revision = (await deployment.deploy(client, stack, settings, show)).stack_revision
-        if not settings.wait and revision is not None and revision.state == "pre_deploy":
-            click.echo(f"Revision {revision.number} of {stack.name} starts with its pre_deploy commands")
-        await show_addresses(client, stack.specs.services, wait=settings.wait)
+            return
+        async with deploy_display(quiet=quiet, hold_routine=True, verify_lines=docker_form) as show:
+            response = await deployment.deploy(client, stack, settings, show)
+        if settings.wait and not quiet:
+            await _show_deployed(client, stack, response, docker_form)
+        else:
+            await _show_accepted(client, stack, response, settings.wait)
 
     current_app().run(work)
+
+
+async def _show_deployed(client: Client, stack: Stack, response: DeployResponse, docker_form: bool) -> None:
+    changed, revision = changes_anything(response.actions), response.stack_revision
+    subject = f"Stack {stack.name}" if docker_form else stack.name
+    headline = f"{subject} is {'deployed' if changed else 'up to date'}"
+    headline += f" (revision {revision.number})" if revision is not None else ""
+    if not any(spec.domains or spec.endpoint.ports for spec in stack.specs.services):
+        click.echo(headline)
+        return
+    from cli.output.outcome import show_outcome
+
+    await show_outcome(client, stack.name, headline, brief=not changed, docker_form=docker_form)
+
+
+async def _show_accepted(client: Client, stack: Stack, response: DeployResponse, waited: bool) -> None:
+    """Print the closing lines for `--detach` and `--quiet`."""
+    revision = response.stack_revision
+    if not waited and revision is not None and revision.state == "pre_deploy":
+        click.echo(f"Revision {revision.number} of {stack.name} starts with its pre_deploy commands")
+    elif not changes_anything(response.actions):
+        click.echo(f"Stack {stack.name} is up to date")
+    await show_addresses(client, stack.specs.services, wait=waited)
 
 
 def _release(stack: Stack, options: Mapping[str, Any]) -> Release:

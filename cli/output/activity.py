@@ -78,9 +78,16 @@ def begin(title: str, clock: Clock) -> Activity:
 
 
 def show_line(state: Activity, line: str) -> None:
-    if state.feed(line) and not is_interactive():
-        prefix = f"{state.title}: " if len(_running) > 1 else ""
-        print(f"  {prefix}{state.step}", file=sys.stderr, flush=True)
+    if step := piped_step(state, line):
+        print(step, file=sys.stderr, flush=True)
+
+
+def piped_step(state: Activity, line: str) -> str:
+    """Update the progress from one line of output, and return the line to print for it in a pipe; "" for none."""
+    if not state.feed(line) or is_interactive():
+        return ""
+    prefix = f"{state.title}: " if len(_running) > 1 else ""
+    return f"  {prefix}{state.step}"
 
 
 def end(state: Activity) -> None:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import sys
 from collections import Counter
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING
 
 import click
 
@@ -13,13 +14,31 @@ from cli.app import current_app, warn
 from cli.output import activity, progress
 from deployer import events
 from pyswarm.concurrency import run_concurrently
+from pyswarm.status.convergence.wait import closing_lines, notes
 from pyswarm.validation.stacks import action_line
+
+if TYPE_CHECKING:
+    from pyswarm.api import DeployAction
+    from pyswarm.status.convergence.progress import Progress
+
+_SLOW_BUILD = 10.0
+"""Seconds after which a build's steps are no longer held back."""
+
+
+def changes_anything(actions: Sequence[DeployAction]) -> bool:
+    return any(action.action != "unchanged" for action in actions)
 
 
 @asynccontextmanager
-async def deploy_display(*, quiet: bool = False) -> AsyncGenerator[events.Listener]:
-    """Yield a listener that prints a deploy's events. `quiet` leaves out the progress of the rollout."""
-    display = _Display(quiet)
+async def deploy_display(
+    *, quiet: bool = False, hold_routine: bool = False, verify_lines: bool = True
+) -> AsyncGenerator[events.Listener]:
+    """Yield a listener that prints a deploy's events.
+
+    `quiet` leaves out the progress of the rollout. `hold_routine` holds back the lines that every deploy of a project
+    repeats, and drops them if the deploy changes nothing. `verify_lines` ends the rollout with Docker's closing lines.
+    """
+    display = _Display(quiet, hold_routine, verify_lines)
     try:
         with progress.causes_once(quiet):
             async with run_concurrently(activity.redraw(current_app().clock)):
@@ -29,8 +48,12 @@ async def deploy_display(*, quiet: bool = False) -> AsyncGenerator[events.Listen
 
 
 class _Display:
-    def __init__(self, quiet: bool) -> None:
+    def __init__(self, quiet: bool, hold_routine: bool, verify_lines: bool) -> None:
         self._quiet = quiet
+        self._verify_lines = verify_lines
+        self._held: list[str] | None = [] if hold_routine else None
+        """The routine lines so far; None once they are printed as they come."""
+        self._changed = True
         self._clock = current_app().clock
         self._verbose = current_app().log_level in ("debug", "info")
         self._builds: dict[str, activity.Activity] = {}
@@ -39,28 +62,30 @@ class _Display:
     def show(self, event: events.Event) -> None:
         match event:
             case events.Notice(text, level):
+                if level == "warning":
+                    self._release()  # a warning may refer to the lines before it
                 warn(f"{level}: {text}")
-            case events.BindDecided(path, text):
-                self._progress(f"{path}: {text}")
+            case events.BindDecided(path, text, routine):
+                if not routine:
+                    self._release()
+                if not self._quiet:
+                    self._routine(f"{path}: {text}")
             case events.BuildStarted() | events.BuildOutput() | events.BuildFinished():
                 self._show_build(event)
             case events.Accepted(stack, actions):
-                from compose.plan import summary
-
-                self._progress(summary(stack, Counter(action.action for action in actions)))
+                self._show_accepted(stack, actions)
             case events.PreDeployStarted(service):
                 self._progress(f"Running the pre_deploy command of {service}")
             case events.PreDeployOutput(line):
                 self._progress(f"  {line}")
-            case events.Applied(stack, actions):
-                click.echo(
-                    "\n".join(filter(None, map(action_line, actions))) or f"Stack {stack} is up to date"
-                )
+            case events.Applied(_, actions):
+                for line in filter(None, map(action_line, actions)):
+                    click.echo(line)
             case events.Converging(services, monitor):
-                self._view().show(services, monitor)
+                if self._changed or self._services or any(s.verdict != "stable" for s in services):
+                    self._view().show(services, monitor)
             case events.Converged(services):
-                self._view().finish(services)
-                self.close()
+                self._show_converged(services)
             case events.Interrupted(text):
                 self.close()
                 warn(f"\nInterrupted. {text}")
@@ -72,27 +97,62 @@ class _Display:
         """End the parts of the display that are redrawn in place."""
         while self._builds:
             activity.end(self._builds.popitem()[1])
+        self._release()
         if self._services is not None:
             self._services.close()
             self._services = None
 
+    def _show_accepted(self, stack: str, actions: Sequence[DeployAction]) -> None:
+        from compose.plan import summary
+
+        self._changed = changes_anything(actions)
+        if self._changed:
+            self._release()
+            self._progress(summary(stack, Counter(action.action for action in actions)))
+        self._held = None
+
+    def _show_converged(self, services: Sequence[Progress]) -> None:
+        if self._services is not None:
+            self._services.show(services, 0.0)
+        self.close()
+        for line in (closing_lines if self._verify_lines else notes)(services):
+            self._progress(line)
+
     def _show_build(self, event: events.BuildStarted | events.BuildOutput | events.BuildFinished) -> None:
         match event:
             case events.BuildStarted(image):
+                if self._verbose:
+                    self._release()
                 if self._verbose or not activity.is_interactive():
-                    warn(f"Building {image}")
+                    self._routine(f"Building {image}")
                 if not self._verbose:
                     self._builds[image] = activity.begin(f"Building {image}", self._clock)
             case events.BuildOutput(image, line):
                 if self._verbose:
                     warn(f"{image}: {line}")
-                else:
-                    activity.show_line(self._builds[image], line)
+                    return
+                build = self._builds[image]
+                if step := activity.piped_step(build, line):
+                    self._routine(step)
+                if not activity.is_interactive() and self._clock.monotonic() - build.started > _SLOW_BUILD:
+                    self._release()
             case events.BuildFinished(image):
                 if (build := self._builds.pop(image, None)) is not None:
                     activity.end(build)
                     if activity.is_interactive():
-                        warn(f"Built {image} in {self._clock.monotonic() - build.started:.1f} s")
+                        self._routine(f"Built {image} in {self._clock.monotonic() - build.started:.1f} s")
+
+    def _routine(self, text: str) -> None:
+        if self._held is None:
+            warn(text)
+        else:
+            self._held.append(text)
+
+    def _release(self) -> None:
+        """Print the routine lines so far, and stop holding them back."""
+        held, self._held = self._held, None
+        for text in held or ():
+            warn(text)
 
     def _progress(self, text: str) -> None:
         if not self._quiet:

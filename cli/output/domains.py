@@ -54,19 +54,31 @@ async def show_addresses(
     if not names:
         return
     found = await wait_until_settled(client, lambda each: each.service in names, WAIT if wait else 0.0)
+    explain_all(found, waited=wait)
     for domain in found:
-        if described.needs_attention(domain) or (wait and domain.state == "pending"):
+        write(sentence(domain.service, domain.url, is_served(domain)))
+
+
+def explain_all(domains: Sequence[Domain], *, waited: bool, hints: bool = True) -> None:
+    """Print the domains' problems and, with `hints`, the choices that the cluster has made for them."""
+    for domain in domains:
+        if described.needs_attention(domain) or (waited and domain.state == "pending"):
             explain(domain)
-        if wait and domain.chosen_port:
-            warn(
-                f"{domain.address} uses the container's port {domain.chosen_port}. Set `port` to change that."
-            )
-    if any(each.tls == "cluster" for each in found):
+        if hints and waited and domain.chosen_port:
+            port = domain.chosen_port
+            warn(paragraph(f"{domain.address} uses the container's port {port}. Set `port` to change that."))
+    if hints and any(domain.tls == "cluster" for domain in domains):
         warn(
-            "Domains that are not public get their certificate from the cluster's own CA. "
-            "To trust it, print its root certificate with `pyswarm domain ca`."
+            paragraph(
+                "Domains that are not public get their certificate from the cluster's own CA. "
+                "To trust it, print its root certificate with `pyswarm domain ca`."
+            )
         )
-    for domain in found:
-        write(
-            f"{domain.service} {'is' if domain.state in ('ready', 'warning') else 'will be'} at {domain.url}"
-        )
+
+
+def is_served(domain: Domain) -> bool:
+    return domain.state in ("ready", "warning")
+
+
+def sentence(service: str, address: str, served: bool) -> str:
+    return f"{service} {'is' if served else 'will be'} at {address}"

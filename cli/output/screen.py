@@ -51,7 +51,7 @@ def fit_to_width(lines: Sequence[str], columns: int) -> list[str]:
     headers, *rows = (line.split("\t") for line in lines)
     # A tab in a value adds cells to its row, which join the last column.
     rows = [[*row[: len(headers) - 1], " ".join(row[len(headers) - 1 :])] for row in rows]
-    table = {header: [row[i].replace("\n", " ") for row in rows] for i, header in enumerate(headers)}
+    table = {header.strip(): [row[i].replace("\n", " ") for row in rows] for i, header in enumerate(headers)}
     if rows:
         table = {header: cells for header, cells in table.items() if any(map(str.strip, cells))}
     causes: list[list[str]] = []

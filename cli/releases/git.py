@@ -18,6 +18,7 @@ from cli.commands.completion import complete_stacks
 from cli.lazy import LazyGroup
 from cli.output.activity import activity
 from cli.output.deploy import deploy_display
+from cli.output.outcome import show_outcome
 from cli.output.table import Layout, formatted, is_fitted, row
 from cli.project import stack_argument
 from cli.releases.project import show_target
@@ -156,7 +157,7 @@ async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) ->
     if options["detach"]:
         return
     quiet, timeout = options["quiet"], options.get("timeout") or None
-    async with deploy_display(quiet=quiet) as show:
+    async with deploy_display(quiet=quiet, verify_lines=False) as show:
         with if_interrupted(show, continues(name)):
             source = await _wait_for_build(client, name, quiet, timeout)
         if not source.revision or source.paused != options.get("paused", False):
@@ -167,7 +168,11 @@ async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) ->
         await Rollout(client, show, timeout).follow(revision)
     for text in ((await _source(client, name)) or source).warnings:
         warn(f"warning: {text}")
-    click.echo(f"Commit {source.commit[:7]} is live as revision {source.revision} of {name}")
+    headline = f"Commit {source.commit[:7]} is live as revision {source.revision} of {name}"
+    if quiet:
+        click.echo(headline)
+    else:
+        await show_outcome(client, name, headline)
 
 
 async def _wait_for_build(client: Client, name: str, quiet: bool, timeout: float | None) -> GitSource:

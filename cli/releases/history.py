@@ -162,6 +162,7 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
     Services, configs and secrets are restored in one transaction. Volumes and their data are not touched.
     """
     from cli.output.deploy import deploy_display
+    from cli.output.outcome import show_outcome
     from compose.revisions import restored
     from deployer.rollout import Rollout
 
@@ -185,8 +186,12 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
     for line in filter(None, map(action_line, response.actions)):
         click.echo(line)
     if not options["detach"]:
-        async with deploy_display(quiet=options["quiet"]) as show:
-            await Rollout(client, show, options["timeout"]).follow(_revision_of(response))
+        revision = _revision_of(response)
+        async with deploy_display(quiet=options["quiet"], verify_lines=False) as show:
+            await Rollout(client, show, options["timeout"]).follow(revision)
+        if not options["quiet"]:
+            headline = f"{name} is rolled back (revision {revision.number})"
+            await show_outcome(client, name, headline, brief=True)
 
 
 def _revision_of(response: DeployResponse) -> StackRevision:

@@ -72,7 +72,9 @@ async def convert(
     for bind in facts.binds:
         decision, bundle = decisions[bind.path], packed.get(layout.root(bind))
         sent = _size(bundle) if bundle is not None else "not here, so the deployed files are kept"
-        on_event(BindDecided(bind.path, wording.describe(bind, decision, facts, sent)))
+        is_new = bundle is not None and bundle.id != deployed.bundle(bind.path, layout.root(bind))
+        routine = bool(running) and not is_new and layout.root(bind) not in kept
+        on_event(BindDecided(bind.path, wording.describe(bind, decision, facts, sent), routine))
         warnings = (
             wording.left_out(bind, decision, facts),
             wording.not_shared(bind, layout.separated_from(bind), decision, facts),

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from pyswarm.errors import PyswarmError
-from pyswarm.objects import GitSource, StackRevision
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.diagnosis import Cluster
@@ -16,30 +15,58 @@ from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import with_settings
 
 if TYPE_CHECKING:
-    from pyswarm.api import InfoResponse
+    from pyswarm.api import Domain, InfoResponse
     from pyswarm.client import Client
 
+T = TypeVar("T")
+Gather = Callable[..., Awaitable[Sequence[Any]]]
+"""Runs requests and returns their results, which are `Any` because each has its own type."""
 
-async def fetch_cluster(client: Client, info: InfoResponse, now: float, stack: str = "") -> Cluster:
-    """Return a snapshot of the cluster. With `stack`, it has only that stack's services, tasks and revisions."""
+
+async def _in_turn(*requests: Coroutine[Any, Any, Any]) -> Sequence[Any]:
+    try:
+        return [await request for request in requests]
+    finally:
+        for request in requests:
+            request.close()
+
+
+async def fetch_cluster(
+    client: Client, info: InfoResponse, now: float, stack: str = "", gather: Gather = _in_turn
+) -> Cluster:
+    """Return a snapshot of the cluster. With `stack`, it has only that stack's services, tasks and revisions.
+
+    By default the requests run in turn, which needs no event loop. With `asyncio.gather`, they take two round trips."""
     label = [("label", f"{STACK_LABEL}={stack}")] if stack else []
-    known = Known(
-        nodes={node.id: node for node in await client.nodes()},
-        services={service.id: service for service in await client.services(label)},
+    nodes, services, tasks, volumes, revisions, repositories = await gather(
+        client.nodes(),
+        client.services(label),
+        client.tasks(label),
+        client.volumes(),
+        _optional(lambda: client.revisions(stack)),
+        _optional(client.git_sources),
     )
-    domains = await client.domains() if has_domains(info.cluster, known.services.values()) else ()
-    repositories: Sequence[GitSource] = ()
-    revisions: Sequence[StackRevision] = ()
-    with suppress(PyswarmError):  # optional details, and the managers may lack Feature.REVISIONS
-        revisions = (await client.revisions(stack))[-1:] if stack else await client.revisions()
-        repositories = await client.git_sources()
+
+    async def fetch_domains() -> Sequence[Domain]:
+        return await client.domains() if has_domains(info.cluster, services) else ()
+
+    domains, paths = await gather(fetch_domains(), fetch_paths(client, nodes))
     return Cluster(
-        known=known,
-        tasks=await client.tasks(label),
+        known=Known(
+            nodes={node.id: node for node in nodes}, services={service.id: service for service in services}
+        ),
+        tasks=tasks,
         now=now,
-        volumes=[with_settings(volume, info.cluster) for volume in await client.volumes()],
+        volumes=[with_settings(volume, info.cluster) for volume in volumes],
         domains=domains,
         repositories=repositories,
-        revisions=revisions,
-        paths=await fetch_paths(client, list(known.nodes.values())),
+        revisions=revisions[-1:] if stack else revisions,
+        paths=paths,
     )
+
+
+async def _optional(fetch: Callable[[], Awaitable[Sequence[T]]]) -> Sequence[T]:
+    """Return details that a snapshot can do without: the managers may lack Feature.REVISIONS."""
+    with suppress(PyswarmError):
+        return await fetch()
+    return ()

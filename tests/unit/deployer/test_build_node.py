@@ -51,7 +51,7 @@ def swarm(tmp_path, project, monkeypatch):
 
     def on(node, *arguments):
         manager.connected = node.id
-        return manager("stack", *arguments, "shop").stderr
+        return manager("stack", *arguments, "shop").output
 
     monkeypatch.setattr(Client, "info", own_info)
     monkeypatch.setattr(ScriptedStreams, "command", build)
@@ -65,12 +65,12 @@ def swarm(tmp_path, project, monkeypatch):
 
 def test_another_manager_changes_nothing(swarm):
     swarm.on(M2, "plan", "--build", "--detailed-exitcode")
-    stderr = swarm.on(M2, "deploy")
-    assert "nothing to do" in stderr and "building on m1" in stderr
+    output = swarm.on(M2, "deploy")
+    assert "is up to date" in output and "building on m1" in output and "Building" not in output
     assert len(swarm.started) == 1
     swarm.sources = "second"
     assert "1 to update" in swarm.on(M2, "deploy")
-    assert "nothing to do" in swarm.on(M1, "deploy")
+    assert "is up to date" in swarm.on(M1, "deploy")
 
 
 @pytest.mark.parametrize(
@@ -86,7 +86,7 @@ def test_builds_move_once_when_their_node_is_gone_and_back_with_a_rollback(swarm
     assert "can restart unchanged services" in swarm.on(M2, "deploy")
     assert swarm.builder == M2.id
     swarm.note(M1, **{name: getattr(M1, name) for name in change})
-    assert "nothing to do" in swarm.on(M1, "deploy")
+    assert "is up to date" in swarm.on(M1, "deploy")
     swarm.on(M2, "rollback")
     swarm.on(M2, "deploy")
     assert swarm.builder == M1.id and history(swarm)[-1].images == history(swarm)[0].images
@@ -108,8 +108,8 @@ def test_the_node_outlasts_the_revision_that_built(swarm):
 
 def test_an_unchanged_deploy_records_the_node_for_a_revision_without_one(swarm):
     swarm.note(history(swarm)[0], build_node="")
-    assert "nothing to do" in swarm.on(M1, "deploy")
-    assert "nothing to do" in swarm.on(M2, "deploy")
+    assert "is up to date" in swarm.on(M1, "deploy")
+    assert "is up to date" in swarm.on(M2, "deploy")
 
 
 def test_a_build_with_an_ssh_key_stays_on_the_connected_manager(swarm, project):

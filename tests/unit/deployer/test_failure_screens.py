@@ -1,16 +1,9 @@
-"""What a failing deploy shows. The screens in tests/golden/screens are rewritten if PYSWARM_UPDATE_SCREENS is set."""
+"""What a failing deploy shows."""
 
 from __future__ import annotations
 
-import os
-import pty
 import re
-import select
-import subprocess
-import sys
-from contextlib import suppress
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
@@ -23,11 +16,11 @@ from pyswarm.status.convergence.progress import assess
 from pyswarm.status.reasons import reason, with_error
 from pyswarm.status.up_to_date import Known
 from tests.unit import stack_releases
+from tests.unit.deployer.screens import SCREENS, assert_golden, deploy_on_terminal
 from tests.unit.stack_releases import NODES, service, write
 
 project, swarm = stack_releases.project, stack_releases.swarm
 
-SCREENS = Path(__file__).parents[2] / "golden" / "screens"
 UNKNOWN = "cannot pull image app:latest: reading manifest latest in registry.example/app: manifest unknown"
 DENIED = "cannot pull image app:latest: requested access to the resource is denied"
 UNREACHABLE = "cannot pull image app:latest: dial tcp 127.0.0.1:1: connect: connection refused"
@@ -69,34 +62,6 @@ def fail_first_attempts(monkeypatch, failure):
     monkeypatch.setattr(stack_releases, "_next_status", next_status)
 
 
-def screen(output: str) -> str:
-    """Return what a terminal shows after this output, which redraws only whole lines."""
-    lines = [""]
-    for up, text in re.findall(r"\x1b\[(\d+)A|\x1b\[[?\d;]*[a-zA-Z]|([^\x1b]+)", output.replace("\r", "")):
-        if up:
-            lines[-1 - int(up) :] = [""]
-        else:
-            lines[-1:] = (lines[-1] + text).split("\n")
-    return "\n".join(lines)
-
-
-def deploy_on_terminal(swarm) -> str:
-    """Return the screen when the deploy ends or, if it says that it waits, the part above the bars."""
-    ours, theirs = pty.openpty()
-    command = [sys.executable, "-m", "cli.main", "--run-dir", str(swarm.run_dir), "stack", "deploy", "shop"]
-    env = {**os.environ, "TERM": "xterm", "COLUMNS": "80", "LINES": "24"}
-    output = b""
-    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=theirs, stderr=theirs, env=env) as deploy:
-        os.close(theirs)
-        with suppress(OSError):  # the command has ended
-            while not re.search(rb"(?s)Ctrl-C.*\] ", output) and select.select([ours], [], [], 60)[0]:
-                output += os.read(ours, 1 << 16)
-        deploy.kill()
-    os.close(ours)
-    shown = screen(output.decode())
-    return shown.partition("shop_web  [")[0] if "Ctrl-C" in shown else shown
-
-
 @pytest.mark.parametrize("name", FAILURES)
 def test_the_screen_of_a_failure(swarm, project, monkeypatch, name):
     fail_first_attempts(monkeypatch, FAILURES[name])
@@ -106,11 +71,7 @@ def test_the_screen_of_a_failure(swarm, project, monkeypatch, name):
         ]
     variables = ["KEY=${SHOP_KEY:?set it in .env}"] if name == "missing_variable" else []
     write(project, {"web": service(deploy=TWO, environment=variables)})
-    shown, golden = deploy_on_terminal(swarm).replace(f"{project}/", ""), SCREENS / f"{name}.txt"
-    if os.environ.get("PYSWARM_UPDATE_SCREENS"):
-        golden.write_text(shown)
-    assert shown == golden.read_text()
-    assert max(map(len, shown.splitlines())) <= 80
+    assert_golden(name, deploy_on_terminal(swarm).replace(f"{project}/", ""))
 
 
 @pytest.mark.parametrize("flags", [(), ("-q",)])

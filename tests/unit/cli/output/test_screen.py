@@ -18,7 +18,7 @@ from tests.unit.stack_releases import service, write
 project, swarm = stack_releases.project, stack_releases.swarm
 
 NODES = [
-    "ID\tHOSTNAME\tSTATUS\tAVAILABILITY\tMANAGER STATUS",
+    "ID  \tHOSTNAME\tSTATUS\tAVAILABILITY\tMANAGER STATUS",
     "2zn1cddex0pybys866qip25js *\tm1\tDown\tActive\tLeader",
 ]
 CAUSE = "port 8080/tcp of this node is in use by nginx (pid 812), so the container cannot be given its ports"

@@ -1,0 +1,64 @@
+"""Prints the closing lines of a successful deploy: its revision and the stack's addresses."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import warn
+from cli.output import domains, screen
+from cli.output.wrap import paragraph
+from cli.summaries import fetch_summary
+from pyswarm.concurrency import both
+from pyswarm.errors import PyswarmError
+
+if TYPE_CHECKING:
+    from pyswarm.api import Domain
+    from pyswarm.client import Client
+    from pyswarm.status.addresses import Address
+
+
+async def show_outcome(
+    client: Client, stack: str, headline: str, *, brief: bool = False, docker_form: bool = False
+) -> None:
+    """Wait a limited time for the stack's domains, then print `headline` and every address.
+
+    `brief` leaves out hints, and puts the addresses on the headline. Otherwise a pipe and Docker's form get a sentence
+    for each address."""
+    addresses, stack_domains = await both(_addresses(client, stack), _settled_domains(client, stack))
+    domains.explain_all(stack_domains, waited=True, hints=not brief)
+    unready = {domain.url for domain in stack_domains if not domains.is_served(domain)}
+    shown = [replace(a, note="not ready yet") if a.url in unready else a for a in addresses]
+    columns = screen.width()
+    if shown and brief and not docker_form:
+        text = f"{headline}: {' '.join(map(str, shown))}"
+        lines = [paragraph(text, rest="  ") if columns else text]
+    elif columns and not docker_form:
+        lines = [headline, *_aligned(stack, shown)]
+    else:
+        lines = [headline, *(domains.sentence(a.service, str(a), a.url not in unready) for a in addresses)]
+    click.echo("\n".join(lines))
+
+
+def _aligned(stack: str, addresses: Sequence[Address]) -> list[str]:
+    names = [address.service.removeprefix(f"{stack}_") for address in addresses]
+    width = max(map(len, names), default=0)
+    return [f"  {name:<{width}}  {address}" for name, address in zip(names, addresses, strict=True)]
+
+
+async def _addresses(client: Client, stack: str) -> Sequence[Address]:
+    try:
+        return (await fetch_summary(client, stack)).addresses
+    except PyswarmError as error:  # the deploy has succeeded all the same
+        warn(f"warning: cannot list the stack's addresses: {error}")
+        return ()
+
+
+async def _settled_domains(client: Client, stack: str) -> Sequence[Domain]:
+    with suppress(PyswarmError):  # the managers may predate domains
+        return await domains.wait_until_settled(client, lambda domain: domain.stack == stack, domains.WAIT)
+    return ()
