@@ -239,6 +239,7 @@ def _signed(request: GitWebhookRequest, key: bytes) -> bool:
     contents = [request.body]
     if request.body.startswith(b"payload="):
         # Anyone can send this body, and `unquote_to_bytes` would block the leader on one that is full of escapes.
+        # Quoted-printable has the same escapes with `=` for `%`, and its decoder is written in C.
         field = request.body.removeprefix(b"payload=")
         contents.append(binascii.a2b_qp(field.replace(b"+", b" ").replace(b"%", b"=")))
     signatures = (f"sha256={hmac.new(key, content, 'sha256').hexdigest()}" for content in contents)

@@ -38,7 +38,7 @@ from pyswarm.specs import (
 )
 from pyswarm.status.codes import Code
 from tests.sim import invariants
-from tests.sim.invariants import Violated, World, check_stop_first_fallback, meets_constraints
+from tests.sim.invariants import Violated, World, check_step, check_stop_first_fallback, meets_constraints
 
 N1 = Node(
     id="n1",
@@ -139,6 +139,25 @@ def test_reporting_a_fallback_does_not_justify_it(case: str) -> None:
     service, others = UNJUSTIFIED[case]
     with pytest.raises(Violated, match="had room"):
         stop_old_task(service, *others)
+
+
+def test_the_last_old_replica_is_replaced_only_after_the_probation() -> None:
+    service = web(mode=TWO)
+    first = Task(
+        id="first",
+        service_id=service.id,
+        slot=1,
+        node_id="n1",
+        spec_version=service.spec_version,
+        rollout="replacing",
+        desired_state=TaskState.RUNNING,
+        status=TaskStatus(state=TaskState.RUNNING),
+    )
+    last = replace(first, id="last", slot=2, node_id="", desired_state=TaskState.READY, status=TaskStatus())
+    before, after = World.of((N1, service, first)), World.of((N1, service, first, last))
+    check_step(before, after, {last.id: (None, last)}, first.meta.created_at + 2, ())
+    with pytest.raises(Violated, match="during the probation"):
+        check_step(before, after, {last.id: (None, last)}, first.meta.created_at + 1, ())
 
 
 @pytest.mark.parametrize(
