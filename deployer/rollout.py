@@ -7,20 +7,20 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from deployer import events
 from deployer.pre_deploy import follow_commands
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.clock import SystemClock
-from pyswarm.concurrency import run_concurrently, within
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import StackRevision
 from pyswarm.remote import releases
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.convergence.causes import Cause, recorded_cause, reported_as, summary
-from pyswarm.status.convergence.progress import Progress
+from pyswarm.status.convergence.progress import Progress, assess
 from pyswarm.status.convergence.wait import (
     NotConverged,
     Wait,
@@ -30,12 +30,10 @@ from pyswarm.status.convergence.wait import (
 )
 from pyswarm.status.failed_releases import advice_for, rollback_hint
 from pyswarm.status.revisions import in_progress
+from pyswarm.status.up_to_date import Known
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
-
-CATCH_UP = 2.0
-"""Seconds for which the reported progress may trail the leader's outcome."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,13 +108,28 @@ class Rollout:
 
         async with run_concurrently(report()):
             ended = await releases.outcome(self.client, revision.stack, revision.number)
-            if ended.state == "succeeded":
-                await within(CATCH_UP, progress.stable.wait())
-                progress.finish(progress.latest)
-            elif cause := recorded_cause(ended):
-                await within(CATCH_UP, progress.shown.wait())
-                progress.add(cause)
+        succeeded = ended.state == "succeeded"
+        if not progress.latest or (succeeded and any(each.verdict != "stable" for each in progress.latest)):
+            with suppress(PyswarmError):  # the watch trails the leader, whose outcome stands in any case
+                progress.show(await self._current_progress(ended), 0.0)
+        if succeeded:
+            progress.finish(progress.latest)
+        elif cause := recorded_cause(ended):
+            progress.add(cause)
         return ended
+
+    async def _current_progress(self, revision: StackRevision) -> list[Progress]:
+        nodes, services, tasks = await asyncio.gather(
+            self.client.nodes(),
+            self.client.services(),
+            self.client.tasks([("label", f"{STACK_LABEL}={revision.stack}")]),
+        )
+        known = Known({node.id: node for node in nodes}, {service.id: service for service in services})
+        return [
+            assess(service, tasks, SystemClock().now(), known, rolling_back=True)
+            for service in services
+            if service.spec.name in revision.services
+        ]
 
     async def _failure(self, revision: StackRevision, services: Sequence[Progress]) -> NotConverged:
         """Return the error of a revision that did not succeed, once its automatic rollback has ended."""
@@ -171,8 +184,6 @@ class _ProgressEvents:
 
     on_event: events.Listener
     latest: Sequence[Progress] = ()
-    stable: asyncio.Event = field(default_factory=asyncio.Event)
-    shown: asyncio.Event = field(default_factory=asyncio.Event)
 
     def add(self, cause: Cause) -> None:
         """Show a cause that the leader saw before the progress did."""
@@ -187,11 +198,6 @@ class _ProgressEvents:
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
         self.latest = found
-        self.shown.set()
-        if all(service.verdict == "stable" for service in found):
-            self.stable.set()
-        else:
-            self.stable.clear()
         self.on_event(events.Converging(found, waiting))
 
     def finish(self, found: Sequence[Progress]) -> None:
