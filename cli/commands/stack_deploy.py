@@ -260,7 +260,7 @@ async def _show_deployed(client: Client, stack: Stack, response: DeployResponse,
         return
     from cli.output.outcome import show_outcome
 
-    await show_outcome(client, stack.name, headline, brief=not changed, docker_form=docker_form)
+    await show_outcome(client, stack.name, headline, wait=True, brief=not changed, docker_form=docker_form)
 
 
 async def _show_accepted(client: Client, stack: Stack, response: DeployResponse, waited: bool) -> None:

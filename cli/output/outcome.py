@@ -23,14 +23,20 @@ if TYPE_CHECKING:
 
 
 async def show_outcome(
-    client: Client, stack: str, headline: str, *, brief: bool = False, docker_form: bool = False
+    client: Client,
+    stack: str,
+    headline: str,
+    *,
+    wait: bool = False,
+    brief: bool = False,
+    docker_form: bool = False,
 ) -> None:
-    """Wait a limited time for the stack's domains, then print `headline` and every address.
+    """Print `headline` and every address. With `wait`, first wait a limited time until no domain is pending.
 
     `brief` leaves out hints, and puts the addresses on the headline. Otherwise a pipe and Docker's form get a sentence
     for each address."""
-    addresses, stack_domains = await both(_addresses(client, stack), _settled_domains(client, stack))
-    domains.explain_all(stack_domains, waited=True, hints=not brief)
+    addresses, stack_domains = await both(_addresses(client, stack), _domains(client, stack, wait))
+    domains.explain_all(stack_domains, waited=wait, hints=not brief)
     unready = {domain.url for domain in stack_domains if not domains.is_served(domain)}
     shown = [replace(a, note="not ready yet") if a.url in unready else a for a in addresses]
     columns = screen.width()
@@ -58,7 +64,8 @@ async def _addresses(client: Client, stack: str) -> Sequence[Address]:
         return ()
 
 
-async def _settled_domains(client: Client, stack: str) -> Sequence[Domain]:
+async def _domains(client: Client, stack: str, wait: bool) -> Sequence[Domain]:
+    seconds = domains.WAIT if wait else 0.0
     with suppress(PyswarmError):  # the managers may predate domains
-        return await domains.wait_until_settled(client, lambda domain: domain.stack == stack, domains.WAIT)
+        return await domains.wait_until_settled(client, lambda domain: domain.stack == stack, seconds)
     return ()

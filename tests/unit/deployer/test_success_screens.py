@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
+from pyswarm.api import Domain
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Cluster
 from tests.unit import stack_releases
@@ -73,3 +76,25 @@ def test_a_deploy_succeeds_if_its_addresses_cannot_be_listed(swarm, monkeypatch)
 def test_rm_names_the_volumes_that_it_keeps(swarm):
     swarm("stack", "deploy")
     assert "Kept volume shop_data\n" in swarm("stack", "rm", "shop").stderr
+
+
+def test_the_outcome_is_shown_although_the_watch_never_reports(swarm, monkeypatch):
+    monkeypatch.setattr("deployer.rollout.report_progress", lambda *_: asyncio.Event().wait())
+    assert swarm("stack", "deploy", "-c", "compose.yml", "shop").stderr.endswith(
+        "verify: Service shop_db converged\nverify: Service shop_web converged\n"
+    )
+
+
+def test_a_rollback_does_not_wait_for_a_pending_domain(swarm, project, monkeypatch):
+    for content in ("one", "two"):
+        (project / "site.conf").write_text(content)
+        swarm("stack", "deploy")
+    polls = []
+
+    async def pending(_):
+        assert not polls, "the command waits for the domain"
+        polls.append(Domain(host="shop.example.com", stack="shop", service="shop_web", state="pending"))
+        return polls
+
+    monkeypatch.setattr("pyswarm.client.Client.domains", pending)
+    assert "is rolled back" in swarm("stack", "rollback", "shop").stdout and polls
