@@ -18,6 +18,7 @@ from pyswarm.api.node_commands import Answer, InspectImage, NodeRequest, Resolve
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.objects import Node, Service, TaskState
 from pyswarm.specs import Platform, ServiceSpec, with_container
+from pyswarm.status.unresolved_images import unresolved_warning
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.constraints import normal_architecture
 
@@ -68,11 +69,7 @@ class Images:
         failures = {key: error for key in sorted(wanted) if isinstance(error := answers[key], PyswarmError)}
         kept_pins = pinned_before if keep or resolve == "changed" else {}
         await self._refuse_missing([spec for spec in specs if not kept_pins.get(spec.name)], failures)
-        warnings = [
-            f"image {image} could not be resolved to a digest: services that already use it keep their "
-            f"digest, and for other services each node will use its local image or pull the tag ({answer})"
-            for (image, _), answer in failures.items()
-        ]
+        warnings = [unresolved_warning(image, answer) for (image, _), answer in failures.items()]
         warnings += filter(None, (answer.get("warning") for answer in found.values()))
         results: list[ServiceSpec] = []
         for spec in specs:

@@ -12,9 +12,11 @@ import click
 
 from cli.app import current_app, warn
 from cli.output import activity, progress
+from cli.output.wrap import paragraph
 from deployer import events
 from pyswarm.concurrency import run_concurrently
 from pyswarm.status.convergence.wait import closing_lines, notes
+from pyswarm.status.unresolved_images import unresolved_image
 from pyswarm.validation.stacks import action_line
 
 if TYPE_CHECKING:
@@ -53,6 +55,8 @@ class _Display:
         self._verify_lines = verify_lines
         self._held: list[str] | None = [] if hold_routine else None
         """The routine lines so far; None once they are printed as they come."""
+        self._unresolved: dict[str, str] = {}
+        """The warnings about unresolved images, by image. They wait for the rollout, whose causes may replace them."""
         self._changed = True
         self._clock = current_app().clock
         self._verbose = current_app().log_level in ("debug", "info")
@@ -61,6 +65,8 @@ class _Display:
 
     def show(self, event: events.Event) -> None:
         match event:
+            case events.Notice(text) if not self._verify_lines and (image := unresolved_image(text)):
+                self._unresolved[image] = f"warning: {text}"
             case events.Notice(text, level):
                 if level == "warning":
                     self._release()  # a warning may refer to the lines before it
@@ -82,6 +88,7 @@ class _Display:
                 for line in filter(None, map(action_line, actions)):
                     click.echo(line)
             case events.Converging(services, monitor):
+                self._drop_explained_warnings(services)
                 if self._changed or self._services or any(s.verdict != "stable" for s in services):
                     self._view().show(services, monitor)
             case events.Converged(services):
@@ -101,6 +108,17 @@ class _Display:
         if self._services is not None:
             self._services.close()
             self._services = None
+        for text in self._unresolved.values():
+            warn(paragraph(text, rest="  ") if activity.is_interactive() else text)
+        self._unresolved.clear()
+
+    def _drop_explained_warnings(self, services: Sequence[Progress]) -> None:
+        details = [cause.detail for service in services for cause in service.causes]
+        self._unresolved = {
+            image: text
+            for image, text in self._unresolved.items()
+            if not any(f"image {image}" in detail for detail in details)
+        }
 
     def _show_accepted(self, stack: str, actions: Sequence[DeployAction]) -> None:
         from compose.plan import summary
