@@ -59,7 +59,7 @@ def why(names: tuple[str, ...]) -> int:
         for answer in answers:
             await _show(client, answer)
         for name in names:
-            await _show_failures(client, name, cluster)
+            await _show_failures(client, name, cluster, answers)
         if not names:
             for warning in plain_text_warnings(info.cluster, cluster.known.nodes.values()):
                 click.echo(paragraph(f"Warning: {warning}", rest="  "))
@@ -125,7 +125,7 @@ async def _show(client: Client, answer: Answer) -> None:
         click.echo(paragraph(text, "  > ", "    "))
 
 
-async def _show_failures(client: Client, name: str, cluster: Cluster) -> None:
+async def _show_failures(client: Client, name: str, cluster: Cluster, shown: Sequence[Answer]) -> None:
     """List the past failures of a service, or of each service of a stack, by cause: the latest few and the first."""
     services = [
         service.spec.name
@@ -139,17 +139,18 @@ async def _show_failures(client: Client, name: str, cluster: Cluster) -> None:
         scope = "Failures" if len(tasks) < MAX_FAILURES else f"The latest {len(tasks)} failures"
         click.echo(f"{scope} of {service} in the last 30 days:")
         groups = by_cause(tasks)
+        said = " ".join(text for answer in shown if answer.about == service for text in answer.said)
         for group in groups[:SHOWN_FAILURES]:
-            _show_group(group, cluster)
+            _show_group(group, cluster, said)
         if skipped := sum(map(len, groups[SHOWN_FAILURES:-1])):
             click.echo(f"  At least {skipped} more: pyswarm events --since 720h -f service={service}")
         if len(groups) > SHOWN_FAILURES:
-            _show_group(groups[-1], cluster)
+            _show_group(groups[-1], cluster, said)
 
 
-def _show_group(tasks: Sequence[Task], cluster: Cluster) -> None:
+def _show_group(tasks: Sequence[Task], cluster: Cluster, said: str) -> None:
     """Show failures with one cause, and how to get the logs of the latest and the first."""
-    click.echo(paragraph(describe_group(tasks, cluster.host), "  ", "    "))
+    click.echo(paragraph(describe_group(tasks, cluster.host, said), "  ", "    "))
     ids = [task.id for task in tasks if task.status.state == TaskState.FAILED]
     if len(ids) > 1:
         click.echo(f"    > pyswarm logs {ids[0]}   # the latest\n    > pyswarm logs {ids[-1]}   # the first")

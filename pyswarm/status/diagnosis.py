@@ -21,7 +21,9 @@ from pyswarm.objects import (
     Service,
     StackRevision,
     Task,
+    TaskState,
     Volume,
+    alive,
     terminal,
     volume_name,
 )
@@ -36,8 +38,9 @@ from pyswarm.status.health import Health
 from pyswarm.status.peer_paths import PathMap
 from pyswarm.status.pending_reasons import end_reason
 from pyswarm.status.reasons import task_error
+from pyswarm.status.restarts import STABLE
 from pyswarm.status.skipped_workers import notes_on_sockets
-from pyswarm.status.tasks import PAUSED_UPDATE, WENT_WRONG, lost
+from pyswarm.status.tasks import PAUSED_UPDATE, WENT_WRONG, is_job, lost, running, running_since, wanted
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import (
     SLOW_FREEZE,
@@ -71,6 +74,8 @@ class Answer:
     of_data: tuple[str, ...] = ()
     """The sentences of the diagnosis (the field `said`) that describe a volume failover."""
     health: Health = _HEALTHY
+    restarting: bool = False
+    """Whether a service that is `well` runs only since its latest of several crashes."""
 
     @property
     def summary(self) -> str:
@@ -119,7 +124,34 @@ def _sentence(text: object) -> str:
 def service(found: Service, cluster: Cluster) -> Answer:
     tasks = [task for task in cluster.tasks if task.service_id == found.id]
     answer = judged(found, tasks, health.progress_of(found, tasks, cluster.now, cluster.known), cluster)
-    return with_cut_off_tasks(answer, tasks, cluster)
+    return _with_crash_loop(with_cut_off_tasks(answer, tasks, cluster), found, tasks, cluster.now)
+
+
+def recent_crashes(tasks: Sequence[Task], now: float) -> int:
+    """Return the crashes in a row before a task that has not yet run for long enough to end the loop; 0 for no loop."""
+    for task in filter(wanted, tasks):
+        proven = running(task) and (task.status.health == "healthy" or now - running_since(task) >= STABLE)
+        if task.backoff >= 2 and alive(task.status.state) and not proven:
+            return task.backoff
+    return 0
+
+
+def last_failed(tasks: Sequence[Task]) -> Task | None:
+    failed = (t for t in tasks if t.status.state in WENT_WRONG and t.desired_state < TaskState.REMOVE)
+    return max(failed, key=lambda task: task.status.timestamp, default=None)
+
+
+def _with_crash_loop(answer: Answer, found: Service, tasks: Sequence[Task], now: float) -> Answer:
+    crashes, last = recent_crashes(tasks, now), last_failed(tasks)
+    if not answer.well or is_job(found) or not crashes or last is None:
+        return answer
+    return replace(
+        answer,
+        restarting=True,
+        said=(f"Restarting: it runs now, after {crashes} failures in a row.", *answer.said[1:]),
+        todo=tuple(filter(None, (advice(end_reason(last), name=answer.about),))),
+        log_of=last.id if last.status.container_id else "",
+    )
 
 
 def with_cut_off_tasks(answer: Answer, tasks: Sequence[Task], cluster: Cluster) -> Answer:
@@ -421,7 +453,7 @@ def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
     Those of unhealthy objects come first, then those of healthy objects with a notice for the user. If there are
     neither, `all_healthy` takes their place.
     """
-    notices = [each for each in answers if each.well and each.health.notice is not None]
+    notices = [each for each in answers if each.well and (each.restarting or each.health.notice is not None)]
     return [*(each for each in answers if not each.well), *notices] or [all_healthy]
 
 

@@ -45,14 +45,18 @@ def describe(task: Task, host: str) -> str:
     return f"{_time(task)} on {host}: {_cause(task)}"
 
 
-def describe_group(tasks: Sequence[Task], host: Callable[[str], str]) -> str:
-    """Describe failures with one cause, given newest first. `host` returns the name for a node's id."""
+def describe_group(tasks: Sequence[Task], host: Callable[[str], str], said: str = "") -> str:
+    """Describe failures with one cause, given newest first. `host` returns the name for a node's id. A cause that
+    `said` already has is not repeated."""
     latest = tasks[0]
+    cause, error = _cause(latest), latest.status.err.rstrip(".")
+    if error and error in said:
+        cause = cause.replace(error, "the cause above")
     if len(tasks) == 1:
-        return describe(latest, host(latest.node_id))
+        return f"{_time(latest)} on {host(latest.node_id)}: {cause}"
     hosts = list(dict.fromkeys(host(task.node_id) for task in tasks))
     where = ", ".join(hosts) if len(hosts) <= 3 else f"{len(hosts)} nodes"
-    return f"{len(tasks)} times from {_time(tasks[-1])} to {_time(latest)} on {where}: {_cause(latest)}"
+    return f"{len(tasks)} times from {_time(tasks[-1])} to {_time(latest)} on {where}: {cause}"
 
 
 def _time(task: Task) -> str:

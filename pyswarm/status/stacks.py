@@ -11,7 +11,7 @@ from typing import Literal
 
 from pyswarm.api import Domain
 from pyswarm.docker import human
-from pyswarm.objects import Reason, Service, StackRevision, Task, TaskState, Volume, alive
+from pyswarm.objects import Reason, Service, StackRevision, Task, Volume
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import addresses, diagnosis, health, revisions
 from pyswarm.status.addresses import Address, Entrance
@@ -23,8 +23,7 @@ from pyswarm.status.failed_releases import advice_for
 from pyswarm.status.health import Level
 from pyswarm.status.pending_reasons import end_reason
 from pyswarm.status.replica_counts import count_tasks
-from pyswarm.status.restarts import STABLE
-from pyswarm.status.tasks import WENT_WRONG, is_job, lost, running, running_since, updating, wanted
+from pyswarm.status.tasks import is_job, lost, running, updating, wanted
 from pyswarm.status.volume_state import copied_at
 from pyswarm.status.wording import advice
 from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
@@ -274,21 +273,16 @@ def _service_problem(answer: Answer, level: Level, tasks: Sequence[Task]) -> Pro
 
 
 def _crash_loop(name: str, tasks: Sequence[Task], now: float) -> Problem | None:
-    """Return a problem if a task follows several crashes, and has not yet run for long enough to end the loop."""
-    for task in filter(wanted, tasks):
-        if task.backoff < 2 or not alive(task.status.state):
-            continue
-        if running(task) and (task.status.health == "healthy" or now - running_since(task) >= STABLE):
-            continue
-        if last := _last_failed(tasks):
-            return Problem(
-                about=name,
-                level="warning",
-                cause=f"restarted after {task.backoff} failures in a row: {cause_text(end_reason(last))}",
-                remedy=advice(end_reason(last), name=name),
-                log_of=last.id if last.status.container_id else "",
-            )
-    return None
+    crashes, last = diagnosis.recent_crashes(tasks, now), diagnosis.last_failed(tasks)
+    if not crashes or last is None:
+        return None
+    return Problem(
+        about=name,
+        level="warning",
+        cause=f"restarted after {crashes} failures in a row: {cause_text(end_reason(last))}",
+        remedy=advice(end_reason(last), name=name),
+        log_of=last.id if last.status.container_id else "",
+    )
 
 
 def _obstacle(name: str, tasks: Sequence[Task], now: float) -> Problem | None:
@@ -306,16 +300,11 @@ def _obstacle(name: str, tasks: Sequence[Task], now: float) -> Problem | None:
     return None
 
 
-def _last_failed(tasks: Sequence[Task]) -> Task | None:
-    failed = (t for t in tasks if t.status.state in WENT_WRONG and t.desired_state < TaskState.REMOVE)
-    return max(failed, key=lambda task: task.status.timestamp, default=None)
-
-
 def _service_cause(reasons: Sequence[Reason], tasks: Sequence[Task]) -> str:
     """Return the first reason that is more than a step of starting, or else why the latest failed task ended."""
     steps = (Code.IN_PROGRESS, Code.STOPPING, Code.WAITING_FOR_PREVIOUS_TASK, Code.PREFLIGHT)
     causes = [reason for reason in reasons if (root := _root(reason)) and root.code not in steps]
-    if not causes and (last := _last_failed(tasks)):
+    if not causes and (last := diagnosis.last_failed(tasks)):
         causes = [end_reason(last)]
     return next(map(cause_text, (*causes, *reasons)), "")
 

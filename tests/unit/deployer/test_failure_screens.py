@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from dataclasses import replace
 
@@ -136,3 +137,43 @@ def test_a_stacks_service_is_rolled_back_with_its_stack(swarm, project):
     for command in (("stack", "deploy", "shop"), ("why", "shop_web")):
         output = " ".join(swarm(*command, code=1).output.split())
         assert "pyswarm stack rollback shop" in output and "service rollback" not in output
+
+
+def test_the_cause_is_shown_although_the_watch_never_reports(swarm, project, monkeypatch):
+    monkeypatch.setattr("deployer.rollout.report_progress", lambda *_: asyncio.Event().wait())
+    fail_first_attempts(monkeypatch, FAILURES["missing_image"])
+    write(project, {"web": service(deploy=TWO)})
+    stderr = swarm("stack", "deploy", "shop", code=1).stderr
+    assert f"shop_web cannot get its image\n  | {UNKNOWN}\n" in stderr
+    assert stderr.endswith("failed: shop_web cannot get its image\n")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "pull_fails", "warnings"),
+    [((), True, 0), ((), False, 1), (("-d",), False, 1), (("-c", "compose.yml"), True, 1)],
+)
+def test_a_failed_pull_replaces_the_warning_about_its_digest(
+    swarm, project, monkeypatch, arguments, pull_fails, warnings
+):
+    async def unknown(*_):
+        return Invalid("manifest unknown")
+
+    monkeypatch.setattr("manager.image_lookup.Images._resolve", unknown)
+    if pull_fails:
+        fail_first_attempts(monkeypatch, FAILURES["missing_image"])
+    write(project, {"web": service(image="app:latest")})
+    stderr = swarm("stack", "deploy", *arguments, "shop", code=int(pull_fails)).stderr
+    assert stderr.count("warning: image app:latest could not be resolved") == warnings
+    assert stderr.count(UNKNOWN) == pull_fails
+
+
+def test_why_does_not_repeat_the_cause_in_the_history(swarm, project, monkeypatch):
+    async def past_failures(client, service):
+        return [task for task in await client.tasks() if task.status.err]
+
+    monkeypatch.setattr("cli.commands.why.past_failures", past_failures)
+    fail_first_attempts(monkeypatch, FAILURES["missing_image"])
+    write(project, {"web": service(deploy=TWO)})
+    swarm("stack", "deploy", "shop", code=1)
+    current, history = " ".join(swarm("why", "shop", code=1).output.split()).split("Failures of shop_web")
+    assert UNKNOWN in current and UNKNOWN not in history and history.endswith("the cause above")

@@ -250,3 +250,11 @@ def test_a_service_on_a_node_that_is_cut_off_is_not_healthy(host: str, encrypted
     running = task(1, RUNNING, node=host, running_since=100.0)
     answer = diagnosis.service(ONE, replace(cluster([running]), paths=paths))
     assert (answer.well, answer.todo) == (well, () if well else ("Run `pyswarm why n1`.",))
+
+
+def test_a_service_that_runs_between_crashes_is_listed_as_restarting() -> None:
+    failed = task(1, FAILED, TaskState.SHUTDOWN, age=50, node="n1", timestamp=150.0, err="boom")
+    crashing = cluster([replace(task(1, RUNNING, node="n1", running_since=155.0), backoff=3), failed])
+    (found,) = diagnosis.everything(crashing)
+    assert found.said[0] == "Restarting: it runs now, after 3 failures in a row." and "boom" in found.said[1]
+    assert diagnosis.everything(replace(crashing, now=300.0))[0].about == "cluster"
