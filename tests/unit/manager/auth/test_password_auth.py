@@ -16,7 +16,7 @@ from pyswarm.api import SaveUserRequest
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.objects import Cluster, Grant, Service
-from pyswarm.specs import STACK_LABEL, ContainerSpec, ServiceSpec, TaskSpec
+from pyswarm.specs import STACK_LABEL, ContainerSpec, Mount, Route, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.validation.roles import grants
 from tests.unit.cli_manager import CliManager
 from web.app import application
@@ -197,3 +197,28 @@ async def test_a_connection_that_sends_no_request_is_closed():
         assert await reader.read() == b""
         writer.close()
         assert len(server.runner.server.connections) == 1, "who has asked stays"
+
+
+async def test_a_user_of_one_stack_gets_no_summary_of_another(tmp_path):
+    async def state_of(user, stacks):
+        """Return the text of the stream, once it has the address and the volume of each of these stacks."""
+        text, summaries = "", {}
+        async with ask.state((await sign_in(ask, user))[1]) as socket, asyncio.timeout(60):
+            while not all(
+                f"{s}.test" in summaries.get(s, "") and f"{s}_data" in summaries[s] for s in stacks
+            ):
+                message = await socket.receive_json()
+                text += str(message)
+                summaries |= {each["id"]: str(each) for each in message.get("put", {}).get("stack", ())}
+        return text
+
+    async with page(tmp_path) as ask:
+        for stack in ("blog", "shop"):
+            labels, mount = {STACK_LABEL: stack}, Mount(source=f"{stack}_data", target="/data")
+            await ask.client.create(VolumeSpec(name=mount.source, labels=labels))
+            task = TaskSpec(container=ContainerSpec(image="web", mounts=(mount,)))
+            routes = (Route(host=f"{stack}.test", port=80),)
+            spec = ServiceSpec(name=f"{stack}_site", labels=labels, task=task, domains=routes)
+            await ask.client.create(spec, resolve_image="never")
+        assert "blog.test" in await state_of("eve", ("shop", "blog"))
+        assert "blog" not in await state_of("ann", ("shop",))
