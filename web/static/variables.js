@@ -45,7 +45,7 @@ function saving({ stack, fromGit }, path) {
       if (fromGit) await fetchJson("POST", `${stackPath}/repository/deploy`, {});
       else await fetchJson("POST", "/api/compose/deploy", { stack, main: deployed.main, files: deployed.files, origin: deployed.origin, resolve: false });
     } catch (error) {
-      throw new Error(`Saved, but ${stack} was not deployed: ${error.message}`);
+      throw new Error(`Saved, but ${stack} was not deployed: ${error instanceof Error ? error.message : error}`);
     }
     notify(`Saved. Deploying ${stack}.`);
     if (!fromGit) go(linkTo.history(stack));
