@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import fcntl
 import io
 import os
 import select
@@ -20,7 +21,7 @@ from typing import IO, TYPE_CHECKING
 
 import click
 
-from cli.app import App, current_app, works_locally
+from cli.app import App, current_app, warn, works_locally
 from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.output.pipes import write_all
@@ -54,7 +55,9 @@ if TYPE_CHECKING:
 @click.option("-i", "--interactive", is_flag=True, help="Keep STDIN open even if not attached.")
 @click.option("--privileged", is_flag=True, help="Give extended privileges to the command.")
 @click.option("-t", "--tty", is_flag=True, help="Allocate a pseudo-TTY.")
-@click.option("-T", "--no-tty", is_flag=True, help="Do not assume -it on a terminal.")
+@click.option(
+    "-T", "--no-tty", is_flag=True, help="Do not assume -it on a terminal; pass redirected input on."
+)
 @click.option("-u", "--user", default="", help="Username or UID (format: <name|uid>[:<group|gid>]).")
 @click.option("-w", "--workdir", default="", help="Working directory inside the container.")
 @name_argument("name", TASK, metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
@@ -85,6 +88,8 @@ def exec_command(
         raise click.UsageError("give either -t or -T")
     if not (detach or interactive or tty or no_tty) and _owns_terminal():
         interactive = tty = True
+    redirected = not os.isatty(0)
+    interactive = interactive or (no_tty and redirected)  # as in `docker compose exec -T`
     if tty and not detach and not sys.stdin.isatty():
         raise Invalid("the input device is not a TTY: omit -t")
     app: App = current_app()
@@ -104,7 +109,18 @@ def exec_command(
         )
         return await attach(client, start, keys, detach=detach)
 
-    ctx.exit(app.run(work))
+    code = app.run(work)
+    if redirected and not (interactive or detach) and _has_unread_input():
+        warn("warning: the command did not get your input: add -i to pass it on")
+    ctx.exit(code)
+
+
+def _has_unread_input() -> bool:
+    """Return whether data is waiting on standard input, without consuming it."""
+    try:
+        return any(fcntl.ioctl(0, termios.FIONREAD, bytes(4)))
+    except OSError:  # closed, or a device such as /dev/null
+        return False
 
 
 def _owns_terminal() -> bool:

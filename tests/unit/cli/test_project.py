@@ -239,3 +239,15 @@ def test_help_begins_with_the_everyday_commands(capsys):
         names = [row.split()[0] for row in rows]
         assert heading == "Everyday Commands:" and "deploy" in names and len(names) <= 8
     assert "unlock-key" in full and "unlock-key" not in brief
+
+
+@pytest.mark.parametrize(
+    ("options", "data", "passed", "warned"),
+    [(["-T"], "x", True, False), (["-i"], "x", True, False), ([], "x", False, True), ([], "", False, False)],
+)
+def test_exec_does_not_drop_input_silently(shop, tmp_path, options, data, passed, warned):
+    (dump := tmp_path / "dump.sql").write_text(data)
+    command = [sys.executable, "-m", "cli.main", "--run-dir", shop.run_dir, "exec", *options, "web", "psql"]
+    with dump.open() as stdin:
+        done = subprocess.run(command, stdin=stdin, capture_output=True, text=True, check=True, timeout=120)
+    assert (shop.played.execs.pop().stdin, "add -i" in done.stderr) == (passed, warned)
