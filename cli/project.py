@@ -35,6 +35,8 @@ VOLUME: tuple[Meaning, ...] = ("volume",)
 _OPTION = "project_name"
 _GIVEN, _FOUND = "pyswarm.project.given", "pyswarm.project.found"
 """Keys in click's `Context.meta`: the value of `-p`, and the name that the working directory gave."""
+_UNNAMED = "pyswarm.project.unnamed"
+"""Key in click's `Context.meta`: why the working directory's project has no name."""
 _TASK_SUFFIX = r"(\.([0-9]+|[0-9a-z]{25})(\.[0-9a-z]+)?)?"
 """What a task's name adds to its service's: the slot or the node's id, then the task's id. A domain does not match."""
 
@@ -68,25 +70,31 @@ def current_project(ctx: click.Context | None = None) -> str:
     """Return the name of the project's stack, which need not be deployed, or "" outside a project."""
     meta = (ctx or click.get_current_context()).meta
     if _GIVEN not in meta and _FOUND not in meta:
-        meta[_FOUND] = _directory_project()
+        try:
+            meta[_FOUND] = _directory_project()
+        except (Invalid, OSError) as error:
+            meta[_FOUND], meta[_UNNAMED] = "", str(error)
     return meta.get(_GIVEN) or meta[_FOUND]
 
 
 def _directory_project() -> str:
-    """Return the name that a deploy in the working directory would choose. Only the name has to be valid."""
+    """Return the name that a deploy in the working directory would choose, or "" outside a project.
+
+    Only the name has to be valid: raises Invalid if it is not."""
     from compose.start import begin
     from pyswarm.validation.stacks import check_name
 
-    with suppress(Invalid, OSError):
-        name = os.environ.get("COMPOSE_PROJECT_NAME")
-        if not name:
+    name = os.environ.get("COMPOSE_PROJECT_NAME")
+    if not name:
+        try:
             begin((), None, (), os.environ)  # outside a project, this fails before the loader is imported
-            from compose.load import load_name
+        except Invalid:
+            return ""
+        from compose.load import load_name
 
-            name = load_name((), environ=os.environ, guess=True)[0]
-        check_name(name)
-        return name
-    return ""
+        name = load_name((), environ=os.environ, guess=True)[0]
+    check_name(name)
+    return name
 
 
 # ------------------------------------------------------------------------------------------- stacks
@@ -111,6 +119,8 @@ class StackArgument(OmissibleArgument):
             return None
         if project := current_project(ctx):
             return project
+        if cause := ctx.meta.get(_UNNAMED):
+            raise click.UsageError(f"Missing argument 'STACK', and this project gives none: {cause}", ctx)
         raise click.UsageError(
             "Missing argument 'STACK'. Name the stack, or run this in its project's directory.", ctx
         )

@@ -251,3 +251,18 @@ def test_exec_does_not_drop_input_silently(shop, tmp_path, options, data, passed
     with dump.open() as stdin:
         done = subprocess.run(command, stdin=stdin, capture_output=True, text=True, check=True, timeout=120)
     assert (shop.played.execs.pop().stdin, "add -i" in done.stderr) == (passed, warned)
+
+
+@pytest.mark.parametrize(
+    ("directory", "env", "cause"),
+    [
+        ("博客", "", "cannot derive a project name"),
+        ("app", "COMPOSE_PROJECT_NAME=KAST", '"KAST" must consist'),
+    ],
+)
+def test_a_project_without_a_valid_name_says_so(outside, tmp_path, monkeypatch, directory, env, cause):
+    (root := tmp_path / directory).mkdir()
+    (root / "compose.yml").write_text(FILES["blog"])
+    (root / ".env").write_text(env)
+    monkeypatch.chdir(root)
+    assert cause in outside("stack", "status", code=2).stderr
