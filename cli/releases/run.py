@@ -37,7 +37,25 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 
-@click.command(cls=GoCommand)
+_SEPARATE = "if it belongs to the container's command, put -- before that command"
+
+
+class _RunCommand(GoCommand):
+    """Points out options that were probably meant for the container's command, as in `db psql -h db`."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        own = args[: args.index("--")] if "--" in args else args
+        if "-h" in own[self._first_argument(own) + 2 :]:  # help would exit with 0 without running anything
+            raise click.UsageError(f"-h is ambiguous here: {_SEPARATE}", ctx)
+        words = tuple(args)
+        rest = super().parse_args(ctx, args)
+        command: tuple[str, ...] = ctx.params.get("command") or ()
+        if command and "--" not in words and words[-len(command) :] != command and not ctx.resilient_parsing:
+            warn(f"warning: an option after {command[0]} was taken as pyswarm's: {_SEPARATE}")
+        return rest
+
+
+@click.command(cls=_RunCommand)
 @click.option("--entrypoint", help="Override the entrypoint of the image.")
 @click.option("-e", "--env", multiple=True, help="Set environment variables.")
 @click.option("-T", "--no-tty", is_flag=True, help="Do not allocate a terminal.")

@@ -278,3 +278,13 @@ def test_a_scheduled_job_is_run_now(swarm, project, command, code):
     swarm.played.logs.append(LogMessage(task_id="t", data=b"done\n"))
     assert swarm("stack", "run", "shop", "job", code=code).stdout == "done\n"
     assert starts(swarm) == [("shop_job", 1)] and len(history(swarm)) == 1
+
+
+def test_a_one_off_does_not_take_its_commands_options_silently(swarm, project):
+    write(project, {"db": service(1)})
+    swarm("stack", "deploy", "shop")
+    for stack in (["shop"], ["-p", "shop"]):
+        assert "put -- before" in swarm("stack", "run", *stack, "db", "df", "-h", code=2).stderr
+    assert "put -- before" in swarm("stack", "run", "shop", "db", "mysql", "-u", "root").stderr
+    assert "put -- before" not in swarm("stack", "run", "shop", "db", "-u", "root", "--", "ls", "-h").stderr
+    assert "Usage:" in swarm("stack", "run", "db", "-h").stdout
