@@ -211,6 +211,9 @@ def _planned_content(
             notes.add(f"service {name} gets its version from revision {origin.number}, in which it worked")
         if name in running:
             count = scope.restored_count(name, running[name].mode.replicas, plan.undone)
+            keeps_count = count == running[name].mode.replicas != spec.mode.replicas
+            if keeps_count and spec.mode.kind == "replicated" and not (plan.automatic or spec.autoscale):
+                notes.add(_kept_count_warning(spec, count))
             spec = replace(
                 contents.with_replicas(spec, count), stopped=spec.stopped and running[name].stopped
             )
@@ -228,6 +231,13 @@ def _planned_content(
         sources=stored[plan.target.number].sources,
     )
     return planned, sorted(notes)
+
+
+def _kept_count_warning(recorded: ServiceSpec, count: int) -> str:
+    return (
+        f"service {recorded.name} stays scaled to {count}, because a rollback does not undo scaling. To undo it, "
+        f"run `pyswarm service scale {recorded.name}={recorded.mode.replicas}`"
+    )
 
 
 def _taken_routes(view: View, stack: str, spec: ServiceSpec) -> dict[str, str]:

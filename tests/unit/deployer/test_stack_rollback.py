@@ -288,3 +288,12 @@ def test_a_one_off_does_not_take_its_commands_options_silently(swarm, project):
     assert "put -- before" in swarm("stack", "run", "shop", "db", "mysql", "-u", "root").stderr
     assert "put -- before" not in swarm("stack", "run", "shop", "db", "-u", "root", "--", "ls", "-h").stderr
     assert "Usage:" in swarm("stack", "run", "db", "-h").stdout
+
+
+def test_a_rollback_says_that_it_does_not_undo_scaling(swarm, project):
+    write(project, {"web": service(1), "db": service(1)})
+    swarm("stack", "deploy", "shop")
+    swarm("service", "scale", "shop_web=2")
+    stderr = swarm("stack", "rollback", "shop", "1").stderr
+    assert "`pyswarm service scale shop_web=1`" in stderr and "shop_db=" not in stderr
+    assert specs(swarm)["shop_web"].mode.replicas == 2
