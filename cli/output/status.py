@@ -90,7 +90,7 @@ def stack_screen(stack: StackSummary, now: float, logs: Mapping[str, Sequence[st
     addresses = [((str(address),), [short_names[address.service]]) for address in stack.addresses]
     volumes = [
         (
-            (volume.name, volume.node, _ago(volume.backed_up_at, now) or "never"),
+            (volume.display_name, volume.node, _ago(volume.backed_up_at, now) or "never"),
             [_ago(volume.copied_at, now)],
         )
         for volume in stack.volumes

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
+from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL, PATH_LABEL
 from pyswarm.api import Domain
 from pyswarm.docker import human
 from pyswarm.objects import Reason, Service, StackRevision, Task, Volume
@@ -73,6 +74,8 @@ class ServiceSummary:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeSummary:
     name: str
+    display_name: str
+    """The name; for an anonymous volume, its replica and path, such as `db.1:/data`."""
     level: Level
     node: str
     """The host name of the node that has the data; "" if no single node has it."""
@@ -104,7 +107,7 @@ class StackSummary:
     revision: RevisionSummary | None
     """The newest revision, which may have failed. None for a Compose project."""
     addresses: tuple[Address, ...]
-    """Domains first, then other links."""
+    """Domains first, then other links. Services that are stopped or scaled to 0 are left out."""
     problems: tuple[Problem, ...]
     """The worst first."""
     services: tuple[ServiceSummary, ...]
@@ -141,7 +144,8 @@ def summarize(name: str, cluster: Cluster, entrance: Entrance = _NO_ENTRANCE) ->
     level = worst(
         [*(each.level for each in (*services, *problems)), "converging" if deploying else "healthy"]
     )
-    all_addresses = dict.fromkeys(address for service in services for address in service.addresses)
+    wanted_services = (service for service in services if service.state not in ("scaled to 0", "stopped"))
+    all_addresses = dict.fromkeys(address for service in wanted_services for address in service.addresses)
     return StackSummary(
         name=name,
         level=level,
@@ -385,9 +389,19 @@ def _volumes(stack: str, services: Sequence[Service], cluster: Cluster) -> list[
     return sorted(volumes, key=lambda volume: human.natural(volume.spec.name))
 
 
+def _volume_display_name(volume: Volume) -> str:
+    labels = volume.spec.labels
+    if not (service := labels.get(OWNER_SERVICE_LABEL)):
+        return volume.spec.name
+    replica = labels.get(OWNER_REPLICA_LABEL, "")
+    slot = f".{replica}" if replica.isdecimal() else ""  # a global service's replica is a node's id
+    return f"{service.removeprefix(labels.get(STACK_LABEL, '') + '_')}{slot}:{labels.get(PATH_LABEL, '')}"
+
+
 def _volume_summary(volume: Volume, cluster: Cluster) -> VolumeSummary:
     return VolumeSummary(
         name=volume.spec.name,
+        display_name=_volume_display_name(volume),
         level=health.of_volume(volume, cluster.now).level,
         node=cluster.host(volume.node_id) if volume.node_id else "",
         backed_up_at=volume.backups.at,

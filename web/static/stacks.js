@@ -179,7 +179,7 @@ customElements.define(
 /** The top of a stack's page: where the application is, what is deployed, and where its data is. */
 function lead(summary) {
   const { addresses, revision, volumes } = summary;
-  const volumeText = ({ name, node, backed_up_at: backedUpAt }) => [h("a", { href: linkTo.volume({ spec: { name } }) }, name), node && ` on ${node}`, backedUpAt > 0 && [", backed up ", since(backedUpAt), " ago"]];
+  const volumeText = ({ name, display_name: displayName, node, backed_up_at: backedUpAt }) => [h("a", { href: linkTo.volume({ spec: { name } }) }, displayName), node && ` on ${node}`, backedUpAt > 0 && [", backed up ", since(backedUpAt), " ago"]];
   if (!addresses.length && !revision && !volumes.length) return null;
   return h(
     "section",

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from pyswarm.anonymous_volumes import inherited_spec
 from pyswarm.objects import NodeState, NodeStatus, TaskState, UpdateStatus, Volume, VolumeBackups
 from pyswarm.specs import STACK_LABEL, BackupSpec, EndpointSpec, PortConfig, ServiceMode, VolumeSpec
 from pyswarm.status.addresses import Entrance
@@ -106,3 +107,16 @@ def test_only_a_known_web_port_gets_a_scheme(published, target, more, url):
 def test_a_port_is_shown_at_the_host_that_the_user_reached(host, shown):
     web = member(endpoint=EndpointSpec(ports=(PortConfig(published_port=8080, target_port=80),)))
     assert summary([UP], web, host=host).addresses[0].url == f"http://{shown}:8080"
+
+
+def test_a_stack_does_not_offer_the_address_of_a_service_without_replicas():
+    web = member(endpoint=EndpointSpec(ports=(PortConfig(published_port=8080, target_port=80),)))
+    stack = summary([], replace(web, spec=replace(web.spec, mode=ServiceMode(replicas=0))))
+    assert (stack.state, stack.addresses) == ("scaled to 0", ())
+
+
+@pytest.mark.parametrize(("replica", "shown"), [("2", "web.2:/data"), ("n1", "web:/data")])
+def test_an_anonymous_volume_is_shown_by_its_service_and_path(replica, shown):
+    spec = inherited_spec("0eb2" * 16, stack="shop", service="shop_web", replica=replica, path="/data")
+    (volume,) = summary([UP], volumes=[Volume(id="v", spec=spec, node_id="n1")]).volumes
+    assert (volume.name, volume.display_name) == (spec.name, shown)
