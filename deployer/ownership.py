@@ -13,6 +13,7 @@ from deployer.events import Listener, Notice
 from deployer.loading import Stack
 from pyswarm.api import StackSources
 from pyswarm.errors import Invalid
+from pyswarm.objects import StackRevision
 from pyswarm.specs import ServiceSpec
 
 if TYPE_CHECKING:
@@ -28,7 +29,14 @@ async def check(client: Client, stack: Stack, running: Sequence[ServiceSpec], on
     project, sources = stack.project, stack.sources
     if not (running and stack.derived_name) or project is None or sources is None:
         return
-    previous, previous_commit = await _last_sources(client, stack.name)
+    previous, previous_commit = None, ""
+    if last := await _last_from_files(client, stack.name):
+        previous, previous_commit = (
+            (await client.revision(stack.name, last.number)).content.sources,
+            last.commit,
+        )
+        if previous is None:  # a viewer gets no files, and can only plan
+            return
     if previous is not None and _directory(previous) == _directory(sources):
         return
     origin = f"from {_directory(previous)}" if previous is not None else "by another command"
@@ -51,12 +59,10 @@ def name_taken(stack: str, description: str) -> Invalid:
     )
 
 
-async def _last_sources(client: Client, stack: str) -> tuple[StackSources | None, str]:
-    """Return the files and the commit of the newest revision that was deployed from files."""
-    for revision in reversed(await client.revisions(stack)):
-        if revision.has_sources:
-            return (await client.revision(stack, revision.number)).content.sources, revision.commit
-    return None, ""
+async def _last_from_files(client: Client, stack: str) -> StackRevision | None:
+    """Return the newest revision that was deployed from files."""
+    revisions = reversed(await client.revisions(stack))
+    return next((revision for revision in revisions if revision.has_sources), None)
 
 
 def _directory(sources: StackSources) -> str:

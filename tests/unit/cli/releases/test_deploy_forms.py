@@ -7,6 +7,8 @@ import subprocess
 
 import pytest
 
+from pyswarm.transport.rpc import Peer
+from tests.unit import cli_manager
 from tests.unit.stack_releases import project, swarm
 
 __all__ = ["project", "swarm"]
@@ -130,3 +132,21 @@ def test_a_stack_without_the_implicit_restart_label_is_up_to_date(swarm, project
         earlier_release.setattr("deployer.defaults._with_implicit_restart", lambda spec, *_, **__: spec)
         deploy(swarm, "-p", "s")
     assert "is up to date" in deploy(swarm, "-p", "s").stdout
+
+
+@pytest.fixture
+def callers(monkeypatch):
+    """The last entry is the user who runs commands. Request this before `swarm`, which reads the patch at its start."""
+    peers = [Peer("admin")]
+    monkeypatch.setattr(cli_manager, "identify_local", lambda context: peers[-1])
+    return peers
+
+
+def test_a_viewer_can_plan_although_the_deployed_files_are_hidden(callers, swarm, project):
+    deploy(swarm, app := create(project / "app"))
+    swarm("user", "create", "vera", "--role", "viewer")
+    (vera,) = swarm.objects(lambda view: view.cluster.users)
+    callers.append(Peer("user", vera.id))
+    assert "nothing to do" in swarm("stack", "plan", str(app)).stdout
+    create(app, "services: {web: {image: other}}")
+    assert "operator role" in deploy(swarm, app, code=1).stderr
