@@ -6,7 +6,8 @@ import contextlib
 import errno
 import functools
 import os
-from collections.abc import AsyncGenerator, Awaitable, Callable
+from abc import abstractmethod
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
@@ -309,17 +310,32 @@ def frees_space(command: Callable[P, None]) -> Callable[P, None]:
     return callback
 
 
+class ResolvedArgument(click.Argument):
+    """An argument whose values `connected` and `read_only` look up in the cluster before the command runs."""
+
+    @abstractmethod
+    async def resolve(self, client: Client, value: str) -> str: ...
+
+
+async def _resolve_arguments(client: Client, values: Mapping[str, Any]) -> dict[str, Any]:
+    resolved = dict(values)
+    for param in click.get_current_context().command.params:
+        if isinstance(param, ResolvedArgument) and param.name and (value := values.get(param.name)):
+            words: Sequence[str] = [value] if param.nargs == 1 else value
+            names = tuple([await param.resolve(client, word) for word in words])
+            resolved[param.name] = names[0] if param.nargs == 1 else names
+    return resolved
+
+
 def _callback(
     command: Callable[Concatenate[Client, P], Awaitable[None]],
     run: Callable[[App, Callable[[Client], Awaitable[None]]], None],
 ) -> Callable[P, None]:
     @functools.wraps(command)
     def callback(*args: P.args, **kwargs: P.kwargs) -> None:
-        from cli.project import with_full_names
-
         async def work(client: Client) -> None:
             resolved: Callable[..., Awaitable[None]] = command
-            await resolved(client, *args, **await with_full_names(client, kwargs))
+            await resolved(client, *args, **await _resolve_arguments(client, kwargs))
 
         run(current_app(), work)
 

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
 import click
 
-from cli.app import App, current_app
+from cli.app import App, ResolvedArgument, current_app
+from cli.commands.completion import Complete, complete_from, complete_stacks
 from cli.lazy import OmissibleArgument, option_set
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound, PermissionDenied
 
@@ -144,8 +145,6 @@ class StackArgument(OmissibleArgument):
         return ctx.ensure_object(App).run(is_following)
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
-        from cli.commands.completion import complete_short_names, complete_stacks
-
         services = complete_short_names(SERVICE)(ctx, self, incomplete) if self.following == "service" else []
         return services if _GIVEN in ctx.meta else [*services, *complete_stacks()(ctx, self, incomplete)]
 
@@ -166,8 +165,6 @@ def complete_stack_services(
     ctx: click.Context, param: click.Parameter, incomplete: str
 ) -> list[CompletionItem]:
     """Complete a service after the first word, which is a stack or already one of the project's services."""
-    from cli.commands.completion import complete_short_names
-
     first = "" if _GIVEN in ctx.meta else ctx.params.get("name") or ""
     named = complete_short_names(SERVICE, first)(ctx, param, "") if first else []
     items = named or complete_short_names(SERVICE)(ctx, param, "")
@@ -184,8 +181,8 @@ def stack_argument(name: str = "name", *, following: Following = "nothing") -> C
 # ------------------------------------------------------------------------------ services and volumes
 
 
-class NameArgument(click.Argument):
-    """An argument that names objects. `connected` and `read_only` pass the command their full names."""
+class NameArgument(ResolvedArgument):
+    """An argument that names objects. The command receives their full names."""
 
     def __init__(
         self,
@@ -206,8 +203,6 @@ class NameArgument(click.Argument):
         return await full_name(client, name, self.meanings, deletes=self.deletes) + separator + rest
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
-        from cli.commands.completion import complete_short_names
-
         if self.separator == ":":  # the shell completes a path
             return super().shell_complete(ctx, incomplete)
         short = [] if self.deletes else complete_short_names(self.meanings)(ctx, self, incomplete)
@@ -220,15 +215,17 @@ def name_argument(name: str, meanings: Sequence[Meaning], **settings: Any) -> Ca
     return option_set(click.argument(name, cls=NameArgument, meanings=meanings, **settings), project_option)
 
 
-async def with_full_names(client: Client, values: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the values of the running command's parameters, with each `NameArgument` resolved."""
-    resolved = dict(values)
-    for param in click.get_current_context().command.params:
-        if isinstance(param, NameArgument) and param.name and (value := values.get(param.name)):
-            words: Sequence[str] = [value] if param.nargs == 1 else value
-            names = tuple([await param.resolve(client, word) for word in words])
-            resolved[param.name] = names[0] if param.nargs == 1 else names
-    return resolved
+def complete_short_names(meanings: Sequence[Meaning], stack: str = "") -> Complete:
+    """Return a completer for the short names of a stack's services or volumes, by default the project's."""
+
+    def completer(ctx: click.Context, param: click.Parameter, incomplete: str) -> list[CompletionItem]:
+        async def names(client: Client) -> list[str]:
+            return sorted(await short_names(client, project, meanings))
+
+        project = stack or current_project(ctx)
+        return complete_from(names)(ctx, param, incomplete) if project else []
+
+    return completer
 
 
 async def full_name(client: Client, name: str, meanings: Sequence[Meaning], *, deletes: bool = False) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -11,7 +11,6 @@ if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
     from cli.app import App
-    from cli.project import Meaning
     from pyswarm.client import Client
     from pyswarm.objects import Kind
 
@@ -33,7 +32,7 @@ def complete(kind: Kind) -> Complete:
         groups = (found.services, found.networks, found.volumes, found.secrets, found.configs)
         return [each.spec.name for group in groups for each in group]
 
-    return _completer(names)
+    return complete_from(names)
 
 
 def complete_stacks() -> Complete:
@@ -46,22 +45,7 @@ def complete_stacks() -> Complete:
             {service.spec.labels[STACK_LABEL] for service in await client.services([("label", STACK_LABEL)])}
         )
 
-    return _completer(names)
-
-
-def complete_short_names(meanings: Sequence[Meaning], stack: str = "") -> Complete:
-    """Return a completer for the short names of a stack's services or volumes, by default the project's."""
-
-    def completer(ctx: click.Context, param: click.Parameter, incomplete: str) -> list[CompletionItem]:
-        from cli.project import current_project, short_names
-
-        async def names(client: Client) -> list[str]:
-            return sorted(await short_names(client, project, meanings))
-
-        project = stack or current_project(ctx)
-        return _completer(names)(ctx, param, incomplete) if project else []
-
-    return completer
+    return complete_from(names)
 
 
 def complete_images() -> Complete:
@@ -73,10 +57,12 @@ def complete_images() -> Complete:
 
         return [name for each in await node_client.ask(client, ListImages()) for name in each["RepoTags"]]
 
-    return _completer(names)
+    return complete_from(names)
 
 
-def _completer(names: Callable[[Client], Any]) -> Complete:
+def complete_from(names: Callable[[Client], Any]) -> Complete:
+    """Return a completer for the names that a request to the manager returns."""
+
     def completer(ctx: click.Context, param: click.Parameter, incomplete: str) -> list[CompletionItem]:
         import asyncio
 
@@ -123,8 +109,7 @@ def completion(shell: str) -> None:
     fish:  pyswarm completion fish > ~/.config/fish/completions/pyswarm.fish"""
     from click.shell_completion import get_completion_class
 
-    from cli.main import cli
-
     found = get_completion_class(shell)
     assert found is not None, "click supports every shell offered"
-    click.echo(found(cli, {}, "pyswarm", "_PYSWARM_COMPLETE").source())
+    root = click.get_current_context().find_root().command
+    click.echo(found(root, {}, "pyswarm", "_PYSWARM_COMPLETE").source())
