@@ -42,7 +42,7 @@ up() {
     cat <<TEXT
 
 The shop runs at http://localhost:$port/. Now try:
-  $pyswarm stack services shop
+  $pyswarm status shop
   $pyswarm service ps shop_api
   $pyswarm service scale shop_web=10
   $pyswarm service logs -f shop_api
