@@ -166,7 +166,8 @@ class Guest:
 
     def run(self, script: str, stdin: str = "", seconds: float = DEADLINE) -> str:
         """Run a shell command as root and return its output. Raises CommandFailed unless it exits with 0."""
-        return _output([*self._ssh(), script], f"{self.name}: `{script}`", stdin, seconds)
+        command = script if self.image.login == "root" else f"sudo bash -c {shlex.quote(script)}"
+        return _output([*self._ssh(), command], f"{self.name}: `{script}`", stdin, seconds)
 
     def write(self, directory: str, files: Mapping[str, str]) -> None:
         for name, text in files.items():
@@ -182,5 +183,5 @@ class Guest:
         )
         flags = (f"-o{option}" for option in options)
         return self.lan.command(
-            "ssh", "-F", "none", "-i", ssh_key(), *flags, *arguments, f"root@{self.address}"
+            "ssh", "-F", "none", "-i", ssh_key(), *flags, *arguments, f"{self.image.login}@{self.address}"
         )

@@ -12,12 +12,12 @@ from tests.machines import packages
 from tests.machines.debian import CACHE, CHECKOUT, Debian, base_system, cached, copy, enter, remove, run
 
 _INSTALL_DEPENDENCIES = CHECKOUT / "cli/machine/install-deps.sh"
-_NO_SERVICE_STARTS = r"printf '#!/bin/sh\nexit 101\n' | install -m 755 /dev/stdin /usr/sbin/policy-rc.d"
+NO_SERVICE_STARTS = r"printf '#!/bin/sh\nexit 101\n' | install -m 755 /dev/stdin /usr/sbin/policy-rc.d"
 _FEWER_PROFILES = """
 # Debian 13 has AppArmor profiles for a hundred desktop programs; compiling them would double the first boot.
 find /etc/apparmor.d -maxdepth 1 -type f ! -name buildah ! -name crun ! -name runc ! -name '*userns*' -delete
 """
-_MAKE_BOOTABLE = rf"""
+MAKE_BOOTABLE = rf"""
 rm -f /usr/sbin/policy-rc.d /etc/hostname /var/lib/dbus/machine-id
 : > /etc/machine-id
 echo '/dev/vda / ext4 defaults 0 1' > /etc/fstab
@@ -46,6 +46,8 @@ class Image:
     debian: Debian
     directory: Path
     """Holds disk.raw, vmlinuz and initrd.img."""
+    login: str = "root"
+    """The user that SSH accepts. Another user than root has sudo."""
 
 
 def ssh_key() -> Path:
@@ -100,7 +102,7 @@ def pip_server(debian: Debian) -> Image:
 def upgrade_distribution(directory: Path, old: Debian, new: Debian, files: Mapping[str, Path]) -> Image:
     """Run apt's distribution upgrade in a chroot on the directory's disk.raw, and copy `files` to the given paths."""
     script = f"""
-        {_NO_SERVICE_STARTS}
+        {NO_SERVICE_STARTS}
         sed -i s/{old.suite}/{new.suite}/ /etc/apt/sources.list
         apt-get update
         apt-get dist-upgrade -y --no-install-recommends -o Dpkg::Options::=--force-confold
@@ -161,16 +163,21 @@ def _build(
         copy(base, root)
         for file in (package, _INSTALL_DEPENDENCIES):
             shutil.copy(file, root / "root")
-        steps = "\n".join((_NO_SERVICE_STARTS, "apt-get update", script, _MAKE_BOOTABLE))
+        steps = "\n".join((NO_SERVICE_STARTS, "apt-get update", script, MAKE_BOOTABLE))
         run(*enter(root, steps, mounts, online=True))
         _configure_network(root, public_key)
-        for link in ("vmlinuz", "initrd.img"):
-            shutil.copy(root / link, directory)
-        run("mke2fs", "-q", "-t", "ext4", "-d", root, directory / "disk.raw", "12G")
-        remove(root)
+        convert_to_disk(root, directory)
 
     inputs = (str(base.relative_to(CACHE)), Path(__file__), public_key, _INSTALL_DEPENDENCIES, package)
     return Image(debian, cached(f"{debian}-image-{name}", (script, *inputs), build))
+
+
+def convert_to_disk(root: Path, directory: Path) -> None:
+    """Write the files of an `Image` to `directory`, and remove the root file system that they were made from."""
+    for link in ("vmlinuz", "initrd.img"):
+        shutil.copy(root / link, directory)
+    run("mke2fs", "-q", "-t", "ext4", "-d", root, directory / "disk.raw", "12G")
+    remove(root)
 
 
 def _configure_network(root: Path, public_key: Path) -> None:
