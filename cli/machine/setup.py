@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import platform
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
@@ -10,6 +11,7 @@ from pathlib import Path
 import click
 
 from cli.lazy import GoCommand
+from cli.machine import distributions
 from cli.ssh.remote_command import on_selected_machine
 from pyswarm.errors import Fatal, Invalid
 
@@ -19,7 +21,7 @@ PROGRAM = Path(__file__).with_name("install-deps.sh")
 
 def missing() -> Sequence[str]:
     """Return the names of the required packages that are not installed."""
-    _check_distribution()
+    _check_apt()
     found = subprocess.run([PROGRAM, "--missing"], capture_output=True, text=True, check=False)
     if found.returncode:
         raise Fatal(f"cannot list this machine's packages: {found.stderr.strip()}")
@@ -34,6 +36,16 @@ def install() -> None:
 
 
 def _check_distribution() -> None:
+    try:
+        release = platform.freedesktop_os_release()
+    except OSError:  # such as macOS
+        return
+    system = f"{release['ID']} {release.get('VERSION_ID', '')}".strip()
+    if refusal := distributions.refusal(system, release.get("ID_LIKE", "")):
+        raise Invalid(refusal)
+
+
+def _check_apt() -> None:
     if not Path("/usr/bin/dpkg-query").exists():
         packages = subprocess.run(
             [PROGRAM, "--list"], capture_output=True, text=True, check=True
@@ -50,6 +62,7 @@ def _check_distribution() -> None:
 @on_selected_machine
 def setup(check: bool, yes: bool) -> int:
     """Install the distribution's packages that a node needs, using apt."""
+    _check_distribution()
     names = missing()
     if not names:
         click.echo(

@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from cli.machine import distributions
 from pyswarm.docker import human
 
 HOME = "/opt/pyswarm"
@@ -31,6 +32,8 @@ class Facts:
 
     system: str = ""
     """The distribution and its version, such as `debian 12`."""
+    like: str = ""
+    """The distributions that it derives from, such as `rhel centos fedora`."""
     has_apt: bool = False
     missing_privilege: str = ""
     """Why root may not run containers there; "" if it may."""
@@ -72,6 +75,7 @@ def parse(lines: Iterable[str]) -> Facts:
 
     return Facts(
         system=last.get("system", "").strip(),
+        like=last.get("like", ""),
         has_apt=bool(last.get("apt")),
         missing_privilege=last.get("unprivileged", ""),
         machine=last.get("machine", ""),
@@ -125,6 +129,9 @@ def version_for(facts: Facts, version: str) -> str:
 
 def problems(facts: Facts, version: str, ports: Sequence[int]) -> Iterator[str]:
     """Yield the reasons why the server cannot become a node with this pyswarm version and these TCP ports."""
+    if facts.member is None and (refusal := distributions.refusal(facts.system, facts.like)):
+        yield refusal
+        return
     if facts.missing_privilege:
         yield facts.missing_privilege
     if not facts.has_apt:
@@ -144,8 +151,8 @@ def problems(facts: Facts, version: str, ports: Sequence[int]) -> Iterator[str]:
 def _installation_problems(facts: Facts, version: str) -> Iterator[str]:
     if facts.python is not None and facts.python < MIN_PYTHON:
         yield (
-            f"{facts.system} has Python {facts.python[0]}.{facts.python[1]}, and pyswarm needs 3.11: use Debian 12, "
-            "Ubuntu 24.04 or a later release"
+            f"{facts.system} has Python {facts.python[0]}.{facts.python[1]}, and pyswarm needs 3.11: use "
+            f"{distributions.SUPPORTED}"
         )
     is_elsewhere = facts.program and not facts.program.startswith(f"{HOME}/")
     if is_elsewhere and facts.broken:

@@ -106,6 +106,8 @@ def advice(facts: Facts, host: str, *, opened: bool) -> Iterator[str]:
             f"warning: {facts.firewall} is active on {host}. To add these rules, run this command with "
             "--open-firewall and the nodes' network, such as 10.0.0.0/24"
         )
+    if command := _open_web_ports(facts):
+        yield f"{facts.firewall} on {host} also filters ports 80 and 443. To serve domains, run there: {command}"
     for program, file in facts.iptables.items():
         if opened and not file:
             yield f"warning: the new {program} rules on {host} last until its next boot: add them to your saved rules"
@@ -114,3 +116,13 @@ def advice(facts: Facts, host: str, *, opened: bool) -> Iterator[str]:
             f"{program} -I INPUT -p tcp -m multiport --dports 80,443 -j ACCEPT"
             + (" && netfilter-persistent save" if file else "")
         )
+
+
+def _open_web_ports(facts: Facts) -> str:
+    """Return the command that opens the proxy's ports in ufw or firewalld; "" for other firewalls."""
+    if facts.firewall == "ufw":
+        return "ufw allow 80,443/tcp"
+    return " && ".join(
+        f"firewall-cmd{scope} --zone={shlex.quote(zone)} --add-port=80/tcp --add-port=443/tcp"
+        for zone, scope in itertools.product(facts.zones, ("", " --permanent"))
+    )

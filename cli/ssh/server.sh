@@ -73,6 +73,7 @@ probe() {
     # An earlier run may have lost its connection and still be running.
     [ ! -e /run/pyswarm-install.lock ] || flock /run/pyswarm-install.lock true
     fact system "$(. /etc/os-release && echo "${ID:-} ${VERSION_ID:-}")"
+    fact like "$(. /etc/os-release && echo "${ID_LIKE:-}")"
     error=$(check_privileges 2>&1) || fact unprivileged "$error" # server.py appends that function
     fact apt "$(command -v apt-get)"
     fact machine "$(uname -m)"

@@ -129,6 +129,21 @@ def test_each_check_names_its_problem(facts: Facts, problem: str) -> None:
     assert problem in found
 
 
+@pytest.mark.parametrize(
+    ("facts", "command"),
+    [
+        (Facts(firewall="ufw"), "run there: ufw allow 80,443/tcp"),
+        (
+            Facts(firewall="firewalld", zones=("public",)),
+            "&& firewall-cmd --permanent --zone=public --add-port=80/tcp --add-port=443/tcp",
+        ),
+    ],
+)
+def test_the_advice_opens_the_ports_of_domains(facts: Facts, command: str) -> None:
+    assert command in "".join(firewall.advice(facts, "server1", opened=True))
+    assert "443" not in "".join(firewall.advice(Facts(), "server1", opened=True))
+
+
 def test_a_node_keeps_its_version_and_its_ports() -> None:
     installed = replace(FRESH, program="/opt/pyswarm/bin/pyswarm", version="0.2.0")
     assert checks.needs_install(installed, "1.0") and not checks.needs_install(installed, "0.2.0")
