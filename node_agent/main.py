@@ -32,6 +32,7 @@ from node_agent.health.usage import MachineUsage
 from node_agent.housekeeping import Housekeeping
 from node_agent.identity import Identity, reconnect_on_trust_change
 from node_agent.images.assembly import Images
+from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.collection.collector import ImageUsers
 from node_agent.images.transfer.direct import DirectImages
 from node_agent.interfaces import Paths
@@ -150,7 +151,10 @@ class Agent:
             clock=self._clock,
             users=ImageUsers(self._images_in_use, lambda: self._worker.release_images()),
             fetch=partial(self._direct_images.fetch, self._connection.fetch_image),
-            build_memory_limit=memory.build_limit(self._runtime.layout, self._runtime.oom_scale.memory),
+            build_node=BuildNode(
+                memory_limit=memory.build_limit(self._runtime.layout, self._runtime.oom_scale.memory),
+                apparmor_profile=self._runtime.apparmor_profile,
+            ),
         )
         self._storage = Storage(self._paths, node, self._clock)
         self._network = NetworkManager(

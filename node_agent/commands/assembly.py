@@ -66,6 +66,7 @@ def node_commands(
             network,
             BuildCgroups(runtime.layout, paths.cgroup_parent, runtime.uses_systemd),
             Limits(memory=runtime.oom_scale.memory // 2),
+            images.builds.node,
             clock,
         ).handlers(),
         VolumeCommands(storage, moves, worker.removal, worker.tasks).handlers(),

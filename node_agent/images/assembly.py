@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.builder import Builder
 from node_agent.images.builds.mirrors import Mirrors
 from node_agent.images.collection.cache_directories import CacheDirectories
@@ -46,8 +47,9 @@ class Store:
 
 
 class Builds:
-    def __init__(self, paths: Paths, library: Library, memory_limit: int) -> None:
-        self.builder = Builder(library, memory_limit)
+    def __init__(self, paths: Paths, library: Library, node: BuildNode) -> None:
+        self.node = node
+        self.builder = Builder(library, node)
         self.mirrors = Mirrors(paths.state / "build-contexts", library.clock)
 
 
@@ -97,10 +99,10 @@ class Images:
         clock: Clock,
         users: ImageUsers,
         fetch: Fetch,
-        build_memory_limit: int,
+        build_node: BuildNode,
     ) -> None:
         self.store = Store(paths, access, clock)
-        self.builds = Builds(paths, self.store.library, build_memory_limit)
+        self.builds = Builds(paths, self.store.library, build_node)
         self.collection = GarbageCollection(paths, self.store, self.builds.mirrors, users)
         self.transfer = Transfer(self.store.library, self.collection.budget, fetch)
         self.for_tasks = TaskImages(self.transfer.pulls, self.store.holders)

@@ -96,6 +96,7 @@ class Conmon:
         self.uses_systemd = driver == "systemd"
         self._runtimes = OciRuntimes(paths.run / "runc", runtime, runtimes or {}, systemd=self.uses_systemd)
         self._host = host.read()
+        self.apparmor_profile = self._host.apparmor_profile
         cgroup = cgroups.container_path(paths.cgroup_parent, "any", systemd=self.uses_systemd)
         self.oom_scale = OomScale(
             memory=node_memory(self.layout, cgroup), minimum=self._host.oom_score_adj_min

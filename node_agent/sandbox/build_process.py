@@ -1,6 +1,6 @@
 """Runs one build inside the sandbox, using the agent's build code and the sandbox's own image store.
 
-The build request and the registry settings are read from standard input. The build's output goes to standard output,
+The build request and the node's settings are read from standard input. The build's output goes to standard output,
 and an error to standard error. The build context is read from an archive in the sandbox's work directory (`WORK`),
 and the built image is saved as an archive in the directory of the sandbox's image store (`STORE`).
 """
@@ -14,6 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from node_agent.images.assembly import Builds, GarbageCollection, Store
+from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.remote_context import unpack_context
 from node_agent.images.collection.collector import ImageUsers
 from node_agent.images.transfer.archive import Archives
@@ -49,10 +50,11 @@ def _unpacked(request: BuildInSandbox) -> BuildInSandbox:
     return replace(request, context=str(context), additional_contexts=extra_contexts)
 
 
-async def _build(request: BuildInSandbox, access: RegistryAccess) -> None:
+async def _build(request: BuildInSandbox, access: RegistryAccess, apparmor_profile: str) -> None:
     paths = Paths(state=STORE, run=Path("/run/pyswarm"))
     store = Store(paths, access, SystemClock())
-    builds = Builds(paths, store.library, memory_limit=0)  # the sandbox's cgroup limits the whole build
+    # The sandbox's cgroup limits the whole build.
+    builds = Builds(paths, store.library, BuildNode(memory_limit=0, apparmor_profile=apparmor_profile))
     collector = GarbageCollection(paths, store, builds.mirrors, _NO_TASKS).collector
     archives = Archives(store.library)
     await collector.remove_leftovers()
@@ -72,9 +74,8 @@ async def _build(request: BuildInSandbox, access: RegistryAccess) -> None:
 def main() -> None:
     job = json.load(sys.stdin)
     try:
-        asyncio.run(
-            _build(node_commands.read(BuildInSandbox, job["request"]), RegistryAccess(**job["access"]))
-        )
+        request = node_commands.read(BuildInSandbox, job["request"])
+        asyncio.run(_build(request, RegistryAccess(**job["access"]), job["apparmor_profile"]))
     except PyswarmError as error:
         sys.exit(str(error))
 

@@ -17,6 +17,7 @@ from typing import TypeVar
 
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.images.builds.build_memory import NODE_RAN_OUT
+from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.flags import with_host_gateway
 from node_agent.images.collection.cache_directories import CacheDirectories
 from node_agent.images.collection.disk_budget import BUILD, DiskBudget
@@ -72,6 +73,7 @@ class SandboxedBuilds:
         network: NetworkPort,
         cgroups: BuildCgroups,
         limits: Limits,
+        node: BuildNode,
         clock: Clock,
     ) -> None:
         self._paths = paths
@@ -83,6 +85,7 @@ class SandboxedBuilds:
         self._network = network
         self._cgroups = cgroups
         self._limits = limits
+        self._node = node
         self._clock = clock
 
     def handlers(self) -> Handlers:
@@ -199,7 +202,13 @@ class SandboxedBuilds:
         inner_ids = await in_thread(bases.copied, directory / _BUILT)
         pins = {name: inner_ids.get(id, id) for name, id in request.pinned_images.items()}
         request = replace(request, pinned_images=pins)
-        job = json.dumps({"request": request.arguments(), "access": asdict(self._library.access)})
+        job = json.dumps(
+            {
+                "request": request.arguments(),
+                "access": asdict(self._library.access),
+                "apparmor_profile": self._node.apparmor_profile,
+            }
+        )
         async with (
             self._own_network(connected=request.network != "none") as build_id,
             self._cgroups.create(build_id, self._limits) as in_cgroup,

@@ -17,6 +17,7 @@ import pytest
 from deployer.builds.submit import build_on
 from node_agent.commands.images.handlers import image_handlers
 from node_agent.images.assembly import Images
+from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.collection.collector import ImageUsers
 from node_agent.interfaces import Paths
 from node_agent.storage import mounts
@@ -92,7 +93,7 @@ def open_images(paths: Paths, *, access=None, clock=None, in_use=(), fetch=None)
         clock=clock or SystemClock(),
         users=ImageUsers(lambda: in_use, lambda: asyncio.sleep(0)),
         fetch=fetch or _no_manager,
-        build_memory_limit=0,
+        build_node=BuildNode(memory_limit=0, apparmor_profile=""),
     )
 
 

@@ -91,6 +91,7 @@ async def build_in_sandbox(
         network,
         BuildCgroups(layout, parent, systemd=False),
         limits,
+        images.builds.node,
         SystemClock(),
     )
     exchange = Exchange(NodeCommand(data=context.getvalue(), eof=True), no_more_input())

@@ -25,6 +25,30 @@ def check_confinement(node: Guest) -> None:
     assert node.run(f"grep '^Seccomp:' /proc/{pid}/status").split() == ["Seccomp:", "2"]
 
 
+def check_builds_ignore_host_profiles(cluster: Cluster, *, sandboxed: bool = True) -> None:
+    """A host profile for a program's path does not attach in an administrator's build, nor in an operator's."""
+    node = cluster.manager
+    dockerfile = f"""\
+FROM {registry.BASE_IMAGE}
+RUN mkdir /probe && cp /bin/busybox /probe/tee && echo written | /probe/tee /file && test -s /file \\
+    && grep '^pyswarm-default (enforce)' /proc/self/attr/apparmor/current
+"""
+    profile = "profile probe /probe/tee flags=(attach_disconnected) {\n  /** mr,\n}\n"
+    node.write("/root/probe", {"Dockerfile": dockerfile, "profile": profile})
+    node.run("apparmor_parser --skip-cache --replace probe/profile")
+    cluster.pyswarm("build -t probe-admin probe")
+    cluster.pyswarm("image rm probe-admin")
+    if sandboxed:
+        cluster.pyswarm("user create prober --role operator=probe")
+        cluster.pyswarm("context export prober prober.pyswarmcontext --user prober")
+        as_operator = "PYSWARM_CONFIG=/root/prober pyswarm"
+        node.run(f"{as_operator} context import prober prober.pyswarmcontext")
+        node.run(f"{as_operator} --context prober build -t probe-operator probe")
+        cluster.pyswarm("image rm probe-operator")
+        cluster.pyswarm("user rm prober")
+    node.run("apparmor_parser --remove probe/profile && rm -rf probe prober prober.*")
+
+
 def check_oom_kill_is_reported(cluster: Cluster) -> None:
     cluster.pyswarm(
         "service create --detach --name greedy --mode global --restart-condition none --limit-memory 32m "

@@ -15,6 +15,7 @@ from pathlib import Path
 from node_agent.images.builds import dockerfile
 from node_agent.images.builds.build_inputs import BuildInputs
 from node_agent.images.builds.build_memory import explaining_oom_kills
+from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.context_files import ContextFiles
 from node_agent.images.builds.dockerfile import mount_targets
 from node_agent.images.builds.flags import build_flags, default_ulimits
@@ -86,8 +87,7 @@ class Commit(ImageMetadata):
 class Builder:
     """Creates container images with buildah, in one local image store."""
 
-    def __init__(self, library: Library, memory_limit: int) -> None:
-        """`memory_limit` is the bytes that a step may use unless its build has its own limit; 0 means unlimited."""
+    def __init__(self, library: Library, node: BuildNode) -> None:
         self._library = library
         self._buildah = library.buildah
         self._store = library.store
@@ -95,7 +95,7 @@ class Builder:
         self._private = library.auth_dir
         self._insecure = library.access.insecure
         self._steps = StepCache(library.buildah.conf / "steps.json", library.store)
-        self._default_limits = {"memory": str(memory_limit)} if memory_limit else {}
+        self._node = node
 
     async def build(
         self,
@@ -177,9 +177,7 @@ class Builder:
                 f"--iidfile={id_file}",
                 *([f"--authfile={logins}"] if request.auths else ()),
                 *build_flags(
-                    replace(
-                        request, args=translation.arguments, limits={**self._default_limits, **request.limits}
-                    ),
+                    replace(request, args=translation.arguments, limits=self._node.limits(request)),
                     default_ulimits(),
                 ),
                 *_secrets(request, private),

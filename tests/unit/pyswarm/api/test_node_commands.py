@@ -120,7 +120,7 @@ def test_each_command_has_exactly_one_handler() -> None:
         BuildCommands(*[nothing] * 7),
         BackupCommands(*[nothing] * 5),
         TransferCommands(*[nothing] * 7),
-        SandboxedBuilds(config, *[nothing] * 8),
+        SandboxedBuilds(config, *[nothing] * 9),
         VolumeCommands(*[nothing] * 4),
         PathCommands(nothing),
         DockerCommands(Path(), *[nothing] * 3),
