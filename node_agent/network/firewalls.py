@@ -1,5 +1,5 @@
 """Adds accept rules to the host's other firewalls (iptables, firewalld), which would otherwise block forwarded
-container traffic.
+container traffic, or the host's own connections to containers.
 
 A packet must pass every nftables table, so an accept rule in pyswarm's table cannot override a drop in another
 table. The rule has to be added to that other table.
@@ -10,6 +10,7 @@ from __future__ import annotations
 import logging
 import re
 import subprocess
+from ipaddress import IPv4Network, IPv6Network
 
 from node_agent.network import nft
 
@@ -29,6 +30,9 @@ _CHAINS = (
 
 Each entry is (table, chain, pattern). The chain blocks forwarded packets if its `nft list` output matches the pattern.
 """
+_OUTPUT_DENY = {"ip": rf"{_DEFAULT_DENY}|ip daddr 169\.254\.0\.0/16 ", "ip6": _DEFAULT_DENY}
+"""Matches the OUTPUT chains of iptables, by family, that may block the host's connections to containers. Oracle Cloud's
+images reject most output to link-local addresses."""
 _FIREWALLD = "inet firewalld"
 _ZONE = "trusted"
 """The built-in firewalld zone whose interfaces may send anywhere."""
@@ -55,12 +59,36 @@ def allow_link(rules: nft.Nft, link: str) -> None:
             )
 
 
+def allow_output(rules: nft.Nft, link: str, subnet: IPv4Network | IPv6Network) -> None:
+    """Make iptables accept the host's own packets to `subnet`, which is on the network interface `link`. Idempotent.
+
+    The rule matches the destination, because after DNAT the chain still sees the packet's original interface.
+    """
+    family = "ip" if subnet.version == 4 else "ip6"
+    table, rule = f"{family} filter", f'{family} daddr {subnet} accept comment "{link}"'
+    listing = rules.listing_of_chain(table, "OUTPUT")
+    if not re.search(_OUTPUT_DENY[family], listing) or rule in listing:
+        return
+    try:
+        _delete_output_rules(rules, family, link)  # those for an earlier subnet
+        rules.run(f"insert rule {table} OUTPUT {rule}")
+    except nft.NftError as exc:
+        _log.warning("domains and published ports may be blocked by the firewall %s: %s", table, exc)
+
+
+def _delete_output_rules(rules: nft.Nft, family: str, link: str) -> None:
+    for handle in rules.handles(f"{family} filter", "OUTPUT", f'accept comment "{link}"'):
+        rules.run(f"delete rule {family} filter OUTPUT handle {handle}")
+
+
 def leave(rules: nft.Nft, link: str) -> None:
     """Remove the accept rules for the network interface `link` from the host's own firewalls (iptables, firewalld).
-    This undoes `allow_link`."""
+    This undoes `allow_link` and `allow_output`."""
     for table, chain, _ in _CHAINS:
         for handle in rules.handles(table, chain, f'"{link}" accept'):
             rules.run(f"delete rule {table} {chain} handle {handle}")
+    for family in _OUTPUT_DENY:
+        _delete_output_rules(rules, family, link)
     if _in_zone(rules, link):
         _firewall_cmd(f"--remove-interface={link}")
 

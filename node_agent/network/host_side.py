@@ -6,6 +6,7 @@ ports and outbound connections need.
 
 from __future__ import annotations
 
+import ipaddress
 import socket
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import closing
@@ -145,6 +146,7 @@ class HostSide:
         self.route.run([link_messages.link_up(index), route_messages.address(index, f"{host}/24")])
         namespaces.write_sysctls({f"net/ipv4/conf/{self._link}/route_localnet": "1"})
         firewalls.allow_link(self._nft, self._link)
+        firewalls.allow_output(self._nft, self._link, ipaddress.ip_interface(f"{host}/24").network)
         inner.run(
             [
                 link_messages.link_up(1),
@@ -169,6 +171,9 @@ class HostSide:
         namespaces.run_in(fabric, lambda: namespaces.write_sysctls({key.format(name): "0" for name in links}))
         host, peer = self._node.host_address6, self._node.fabric_address6
         self.route.run([route_messages.address(index, f"{host}/{TRANSIT6_PREFIX}")])
+        firewalls.allow_output(
+            self._nft, self._link, ipaddress.ip_interface(f"{host}/{TRANSIT6_PREFIX}").network
+        )
         inner.run(
             [
                 route_messages.address(self.transit_index, f"{peer}/{TRANSIT6_PREFIX}"),

@@ -80,3 +80,59 @@ def test_containers_pass_only_a_forward_chain_that_refuses_everything(rule: str,
     )
     accepted = ["-A FORWARD -o uplink -j ACCEPT", "-A FORWARD -i uplink -j ACCEPT"]
     assert listing.splitlines()[1:-1] == (accepted if is_opened else [])
+
+
+_ORACLE_OUTPUT = """
+iptables -N InstanceServices
+iptables -A OUTPUT -d 169.254.0.0/16 -j InstanceServices
+iptables -A InstanceServices -d 169.254.2.0/24 -p tcp -m owner --uid-owner 0 --dport 3260 -j ACCEPT
+iptables -A InstanceServices -d 169.254.0.0/16 -p udp -j REJECT --reject-with icmp-port-unreachable
+iptables -A InstanceServices -d 169.254.0.0/16 -p tcp -j REJECT --reject-with tcp-reset
+"""
+_LINK = """
+ip link set lo up
+ip link add uplink up type veth peer name peer
+ip link set peer up
+ip address add 169.254.77.1/24 dev uplink
+ip route add 169.254.78.0/24 dev uplink
+ip address add 192.0.2.1/32 dev lo
+iptables -t nat -A OUTPUT -d 192.0.2.1 -j DNAT --to-destination 169.254.77.2
+"""
+_SEND = """
+import socket, subprocess
+from ipaddress import ip_network
+from node_agent.network import firewalls, nft
+
+def report():
+    passed = []
+    for name, address in ("proxy", "169.254.77.254"), ("port", "192.0.2.1"), ("other", "169.254.78.2"):
+        with socket.socket(type=socket.SOCK_DGRAM) as client:
+            try:
+                client.sendto(b"x", (address, 8080))
+                passed.append(name)
+            except PermissionError:
+                pass
+    print(*passed, subprocess.check_output(["iptables", "-S", "OUTPUT"]).count(b"uplink"))
+
+rules = nft.Nft()
+report()
+for subnet in "169.254.78.0/24", "169.254.77.0/24", "169.254.77.0/24":
+    firewalls.allow_output(rules, "uplink", ip_network(subnet))
+report()
+firewalls.leave(rules, "uplink")
+report()
+"""
+
+
+@pytest.mark.parametrize(
+    ("rules", "expected"),
+    [
+        (_ORACLE_OUTPUT, ["0", "proxy port 1", "0"]),
+        ("iptables -P OUTPUT DROP", ["0", "proxy port 1", "0"]),
+        ("iptables -A OUTPUT -d 10.9.0.0/16 -j REJECT", ["proxy port other 0"] * 3),
+    ],
+    ids=["oracle", "policy", "unrelated"],
+)
+def test_the_host_reaches_its_containers_through_an_output_chain(rules: str, expected: list[str]) -> None:
+    command = ["unshare", "--net", "sh", "-ec", f'{_LINK}{rules}\n"$0" -c "$1"', sys.executable, _SEND]
+    assert subprocess.check_output(command, text=True).splitlines() == expected

@@ -105,10 +105,10 @@ def transit_addresses(prefix: str, taken: Collection[str] = ()) -> tuple[str, st
 
     Returns (host end, namespace end). Both are link-local. They are derived from `prefix`, the agent's prefix for
     interface names, so that several agents on one machine get different addresses. The /24 of every address in `taken`
-    is avoided, as is the /24 of cloud metadata services. Raises Unavailable if no subnet is free.
+    is avoided, as are those of cloud services. Raises Unavailable if no subnet is free.
     """
     first = int.from_bytes(hashlib.sha256(prefix.encode()).digest()[:2], "big")
-    used = {address.rpartition(".")[0] for address in taken}
+    used = {address.rpartition(".")[0] for address in taken} | _CLOUD_SUBNETS
     for step in range(_TRANSIT_SUBNETS):
         base = f"169.254.{1 + (first + step) % _TRANSIT_SUBNETS}"
         if base not in used:
@@ -117,6 +117,9 @@ def transit_addresses(prefix: str, taken: Collection[str] = ()) -> tuple[str, st
 
 
 _TRANSIT_SUBNETS = 160
+"""Leaves out 169.254.0.0/24, 169.254.169.0/24 and 169.254.170.0/24, where most clouds have their metadata services."""
+_CLOUD_SUBNETS = frozenset(f"169.254.{number}" for number in (2, 4, 5, 10, 42))
+"""Oracle Cloud's block storage (2, 4 and 5), and the metadata services of Tencent Cloud (10) and Scaleway (42)."""
 _TRANSIT6 = ipaddress.IPv6Address("fd70:7973:7761:726d::")
 TRANSIT6_PREFIX = 120
 

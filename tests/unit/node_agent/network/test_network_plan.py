@@ -514,3 +514,8 @@ def test_a_link_alias_resolves_only_for_its_own_task() -> None:
         "an alias resolves only once its container exists"
     )
     assert service_names.lookup([zone], "database") is None
+
+
+def test_transit_addresses_avoid_the_subnets_of_cloud_services() -> None:
+    chosen = {int(addresses.transit_addresses(f"p{number}")[0].split(".")[2]) for number in range(3000)}
+    assert set(range(256)) - chosen == {0, 2, 4, 5, 10, 42, *range(161, 256)}
