@@ -24,7 +24,7 @@ from pyswarm.api import node_commands
 from pyswarm.api.node_commands import BuildInSandbox
 from pyswarm.clock import SystemClock
 from pyswarm.errors import PyswarmError
-from pyswarm.images.access import RegistryAccess
+from pyswarm.images.access import RegistryAccess, write_authorities
 from pyswarm.images.dockerfiles import PACKED
 
 CONTEXT, BASES, RESULT = "context.tar", "bases.tar", "image.tar"
@@ -73,6 +73,7 @@ async def _build(request: BuildInSandbox, access: RegistryAccess, apparmor_profi
 
 def main() -> None:
     job = json.load(sys.stdin)
+    write_authorities(job["authorities"])
     try:
         request = node_commands.read(BuildInSandbox, job["request"])
         asyncio.run(_build(request, RegistryAccess(**job["access"]), job["apparmor_profile"]))

@@ -36,6 +36,7 @@ from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
+from pyswarm.images.access import read_authorities
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec, TaskSpec
 
@@ -206,6 +207,7 @@ class SandboxedBuilds:
             {
                 "request": request.arguments(),
                 "access": asdict(self._library.access),
+                "authorities": await in_thread(read_authorities),
                 "apparmor_profile": self._node.apparmor_profile,
             }
         )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
+import re
 import urllib.parse
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -11,6 +12,9 @@ from pathlib import Path
 
 from pyswarm.errors import Invalid
 from pyswarm.images.references import insecure
+
+_OWN_CERTIFICATES = ".config/containers/certs.d"
+_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -93,9 +97,37 @@ def certificate_directory(host: str) -> Path | None:
     This searches the same `certs.d` directories as buildah, in the same order. The last, under /etc/docker, is
     Docker's.
     """
-    parents = (Path.home() / ".config" / "containers", Path("/etc/containers"), Path("/etc/docker"))
-    for parent in parents:
+    for parent in _certificate_roots():
         with suppress(OSError):  # /etc/docker may be readable only by root
-            if (parent / "certs.d" / host).is_dir():
-                return parent / "certs.d" / host
+            if (parent / host).is_dir():
+                return parent / host
     return None
+
+
+def _certificate_roots() -> Sequence[Path]:
+    return (Path.home() / _OWN_CERTIFICATES, Path("/etc/containers/certs.d"), Path("/etc/docker/certs.d"))
+
+
+def read_authorities() -> dict[str, str]:
+    """Return the PEM certificates of each registry's private CAs, by host. Keys are left out, even those that are in a
+    `*.crt` file."""
+    hosts: set[str] = set()
+    for root in _certificate_roots():
+        with suppress(OSError):
+            hosts.update(path.name for path in root.iterdir())
+    authorities: dict[str, str] = {}
+    for host in sorted(hosts):
+        directory = certificate_directory(host)
+        for file in sorted(directory.glob("*.crt")) if directory else ():
+            with suppress(OSError):  # one registry's broken file must not affect the others
+                for certificate in _CERTIFICATE.findall(file.read_text(errors="replace")):
+                    authorities[host] = f"{authorities.get(host, '')}{certificate}\n"
+    return authorities
+
+
+def write_authorities(authorities: Mapping[str, str]) -> None:
+    """Make the current user trust the CAs that `read_authorities` returned."""
+    for host, certificates in authorities.items():
+        directory = Path.home() / _OWN_CERTIFICATES / host
+        directory.mkdir(parents=True, exist_ok=True)
+        (directory / "ca.crt").write_text(certificates)

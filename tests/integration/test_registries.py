@@ -23,12 +23,15 @@ from node_agent.images.assembly import Images
 from node_agent.images.store.platforms import node_architecture, node_platform
 from node_agent.images.store.registry import MANIFEST_TYPES, Registry
 from node_agent.interfaces import Paths
-from pyswarm.api.node_commands import BuildImage
+from node_agent.sandbox.limits import Limits
+from node_agent.storage import mounts
+from pyswarm.api.node_commands import BuildImage, BuildInSandbox
 from pyswarm.errors import Invalid, PermissionDenied, Unavailable
-from pyswarm.images.access import RegistryAccess
+from pyswarm.images.access import RegistryAccess, read_authorities
 from pyswarm.images.references import parse
 from pyswarm.images.registries import header
 from pyswarm.images.registry_http import Credentials
+from pyswarm.objects import Task
 from tests.integration.image_lab import Lab, LocalRegistry, lab, open_images, registry
 from tests.integration.registry_front import (
     IDENTITY_TOKEN,
@@ -39,6 +42,7 @@ from tests.integration.registry_front import (
     serving,
     write_certificate,
 )
+from tests.integration.test_sandbox_limits import MEMORY, EmptyNetwork, build_in_sandbox
 
 __all__ = ["lab", "registry"]
 pytestmark = pytest.mark.root
@@ -155,6 +159,34 @@ async def test_a_private_ca_and_tokens_through_a_proxy(
         (certificates / "ca.crt").write_text("not PEM")
         with pytest.raises(Invalid, match=r"ca\.crt: it must be a readable PEM certificate"):
             await images.transfer.lookups.check_login(front.address, USER, PASSWORD)
+
+
+class LoopbackNetwork(EmptyNetwork):
+    """Lets a sandbox reach the test's servers."""
+
+    async def attach(self, task: Task) -> None:
+        await super().attach(task)
+        await self.detach(task.id)
+        mounts.mount("/proc/self/ns/net", self._paths.netns(task.id), flags=mounts.MS_BIND)
+
+
+async def test_a_sandbox_gets_a_private_ca_but_no_key(
+    lab: Lab, registry: LocalRegistry, front: Front, proxy: Proxy, certificates: Path
+) -> None:
+    publish(registry, "app:1", node_architecture())
+    authority = front.certificate.read_text()
+    (certificates / "ca.crt").write_text(front.certificate.with_suffix(".key").read_text() + authority)
+    write_certificate(certificates / "client.cert", "client")
+    assert read_authorities()[front.address] == authority
+    request = BuildInSandbox(
+        context="-",
+        owner="ci",
+        dockerfile_inline=f"FROM {front.address}/app:1\nENV A=b\n",
+        auths={front.address: LOGIN},
+    )
+    async with node(lab, proxy) as images:
+        _, build = await build_in_sandbox(lab, images, request, Limits(memory=MEMORY), LoopbackNetwork)
+        assert images.store.library.get(build.result()["id"])
 
 
 async def test_a_client_certificate(

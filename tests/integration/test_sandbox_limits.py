@@ -72,7 +72,7 @@ async def failure_of(lab: Lab, images: Images, script: str, limits: Limits) -> s
 
 
 async def build_in_sandbox(
-    lab: Lab, images: Images, request: BuildInSandbox, limits: Limits
+    lab: Lab, images: Images, request: BuildInSandbox, limits: Limits, network_type=EmptyNetwork
 ) -> tuple[list[str], asyncio.Future[Any]]:
     """Return the output and the finished build. Its context has busybox and the lab's Dockerfile."""
     context = io.BytesIO()
@@ -80,7 +80,7 @@ async def build_in_sandbox(
         archive.add(BUSYBOX, "busybox")
         archive.add(lab.context / "Dockerfile", "Dockerfile")
     layout, parent = cgroups.detect(), f"/{lab.directory.name}"
-    network = cast("Any", EmptyNetwork(lab.paths))
+    network = cast("Any", network_type(lab.paths))
     lab.paths.state.mkdir(exist_ok=True)
     builds = SandboxedBuilds(
         lab.paths,
