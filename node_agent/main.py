@@ -133,7 +133,9 @@ class Agent:
         )
         self._health = HealthMonitor(lambda: self._config, self._clock)
         description = replace(
-            describe(config, self._runtime.cgroup, cdi.read()), findings=self._health.findings()
+            describe(config, self._runtime.cgroup, cdi.read()),
+            findings=self._health.findings(),
+            missing_controllers=self._runtime.layout.missing,
         )
         node = self._node = Node(
             id=config.node_id,
@@ -154,6 +156,7 @@ class Agent:
             build_node=BuildNode(
                 memory_limit=memory.build_limit(self._runtime.layout, self._runtime.oom_scale.memory),
                 apparmor_profile=self._runtime.apparmor_profile,
+                missing_controllers=self._runtime.layout.missing,
             ),
         )
         self._storage = Storage(self._paths, node, self._clock)

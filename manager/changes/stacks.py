@@ -52,6 +52,7 @@ from pyswarm.specs import (
 )
 from pyswarm.status.database_ports import database_warnings
 from pyswarm.status.encryption import plain_text_warnings
+from pyswarm.status.ignored_limits import limit_warnings
 from pyswarm.status.skipped_workers import notes_on_sockets
 from pyswarm.validation import validate, volume_groups
 from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
@@ -107,6 +108,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     warnings += data_warnings(tx.view, (service for service in existing if service.id in changed))
     changed_specs = (service.spec for service in existing if service.id in changed)
     warnings += database_warnings(changed_specs, list(tx.view.nodes()))
+    warnings += limit_warnings(list(tx.view.nodes()), existing)
     warnings += plain_text_warnings(tx.view.cluster, tx.view.nodes())
     leftovers.start_after_removed(tx, (service.id for service in existing if service.id in changed))
     return DeployResponse(actions=tuple(actions), warnings=tuple(warnings))

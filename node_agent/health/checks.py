@@ -74,9 +74,10 @@ def cgroups(facts: MachineState) -> Iterator[Finding]:
             check="cgroups",
             text=(
                 f"no cgroup controller for {', '.join(missing)}: containers' limits on these resources "
-                "cannot be enforced"
+                "are ignored"
             ),
-            remedy="add cgroup_enable=memory to the kernel's command line, and reboot"
+            remedy="add cgroup_enable=memory to the kernel's command line (on a Raspberry Pi, in "
+            "/boot/firmware/cmdline.txt), and reboot"
             if "memory" in missing
             else "configure the init system, or this machine's host, to delegate these cgroup controllers",
         )

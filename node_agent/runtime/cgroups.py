@@ -12,12 +12,14 @@ import signal
 import subprocess
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import chain
 from pathlib import Path
 from typing import Literal
 
 Version = Literal["v1", "hybrid", "v2"]
+_LIMITING = {"cpu": "cpu", "cpuset": "cpuset", "io": "blkio", "memory": "memory", "pids": "pids"}
+"""The controllers that enforce containers' limits: the name in cgroup v2, and the name in v1."""
 UNLIMITED = 1 << 62
 """A memory limit at or above this value means unlimited (v1 reports the largest page-aligned signed number)."""
 
@@ -38,6 +40,8 @@ class CgroupLayout:
     blkio_weight: bool = True
     realtime: bool = False
     namespaces: bool = True
+    missing: tuple[str, ...] = ()
+    """The controllers for limits that are disabled or not delegated to this machine, by their cgroup v2 names."""
 
     def directories(self, path: str) -> list[str]:
         """Return the directories of a cgroup, one per hierarchy. `path` is the cgroup's path from the root of a
@@ -53,7 +57,7 @@ class CgroupLayout:
         return self.v1.get(controller, self.unified) + path
 
     def has(self, controller: str) -> bool:
-        return controller in self.v1 if self.version != "v2" else True
+        return controller in self.v1 if self.version != "v2" else controller not in self.missing
 
 
 def detect(mountinfo: str | None = None) -> CgroupLayout:
@@ -63,6 +67,7 @@ def detect(mountinfo: str | None = None) -> CgroupLayout:
     version: Version = "v2" if unified and not v1 else "hybrid" if unified else "v1"
     namespaces = Path("/proc/self/ns/cgroup").exists()
     if version == "v2":
+        available = _read(f"{unified}/cgroup.controllers").split()
         # The root cgroup has no limit files, so look for them in its children.
         return CgroupLayout(
             version=version,
@@ -70,6 +75,7 @@ def detect(mountinfo: str | None = None) -> CgroupLayout:
             swap=_exists_below(unified, "memory.swap.max") or not _exists_below(unified, "memory.max"),
             blkio_weight=_exists_below(unified, "io.weight") or _exists_below(unified, "io.bfq.weight"),
             namespaces=namespaces,
+            missing=tuple(name for name in _LIMITING if name not in available),
         )
     return CgroupLayout(
         version=version,
@@ -82,6 +88,7 @@ def detect(mountinfo: str | None = None) -> CgroupLayout:
         ),
         realtime=Path(v1.get("cpu", "/nonexistent"), "cpu.rt_runtime_us").exists(),
         namespaces=namespaces,
+        missing=tuple(name for name, v1_name in _LIMITING.items() if v1_name not in v1),
     )
 
 
@@ -176,8 +183,22 @@ class Usage:
 
 
 def usage(layout: CgroupLayout, path: str) -> Usage | None:
-    """Return the usage of the cgroup at `path`, or None if it does not exist. Missing files count as 0."""
-    return _usage_v2(layout, path) if layout.version == "v2" else _usage_v1(layout, path)
+    """Return the usage of the cgroup at `path`, or None if it does not exist. Missing files count as 0.
+
+    Without the memory or the pids controller, those values come from the cgroup's processes.
+    """
+    used = _usage_v2(layout, path) if layout.version == "v2" else _usage_v1(layout, path)
+    if used is not None and "memory" in layout.missing:
+        resident = sum(map(_resident_bytes, processes(layout, path)))
+        used = replace(used, memory=resident, memory_rss=resident)
+    if used is not None and "pids" in layout.missing:
+        used = replace(used, pids=len(processes(layout, path)))
+    return used
+
+
+def _resident_bytes(pid: int) -> int:
+    pages = _read(f"/proc/{pid}/statm").split()
+    return int(pages[1]) * os.sysconf("SC_PAGE_SIZE") if pages else 0
 
 
 def _usage_v1(layout: CgroupLayout, path: str) -> Usage | None:

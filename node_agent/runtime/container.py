@@ -230,13 +230,13 @@ class Container:
     def oom_killed(self, *, failed: bool) -> bool:
         """Return whether the kernel killed one of the container's processes for lack of memory.
 
-        If the container `failed` and its cgroup is already gone, the kernel's log is searched.
+        If the container `failed` and its cgroup is gone or has no memory controller, the kernel's log is searched.
         """
         cgroup = self.record.cgroup
         if (self.bundle / "oom").exists() or cgroups.oom_kills(self.layout, cgroup) > 0:
             return True
-        gone = not Path(self.layout.directory(cgroup, "memory")).exists()
-        return failed and gone and kernel_log.oom_killed(cgroup, self.pid)
+        counted = self.layout.has("memory") and Path(self.layout.directory(cgroup, "memory")).exists()
+        return failed and not counted and kernel_log.oom_killed(cgroup, self.pid)
 
     def _node_ran_out(self) -> bool:
         """Return whether the container's last OOM kill happened below its own limit."""

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from node_agent.commands.exchange import Exchange, Handlers, on
-from node_agent.images.builds.build_memory import NODE_RAN_OUT
+from node_agent.images.builds.build_memory import NODE_RAN_OUT, explaining_oom_kills
 from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.flags import with_host_gateway
 from node_agent.images.collection.cache_directories import CacheDirectories
@@ -203,6 +203,11 @@ class SandboxedBuilds:
         inner_ids = await in_thread(bases.copied, directory / _BUILT)
         pins = {name: inner_ids.get(id, id) for name, id in request.pinned_images.items()}
         request = replace(request, pinned_images=pins)
+        for controller, limit in (("memory", "memory"), ("pids", "process")):
+            if controller in self._node.missing_controllers:
+                exchange.progress(
+                    f"Warning: this node has no {controller} cgroup controller: the build has no {limit} limit"
+                )
         job = json.dumps(
             {
                 "request": request.arguments(),
@@ -214,6 +219,8 @@ class SandboxedBuilds:
         async with (
             self._own_network(connected=request.network != "none") as build_id,
             self._cgroups.create(build_id, self._limits) as in_cgroup,
+            # Without the memory controller, the kernel's log does not name the cgroup of a killed process.
+            contextlib.nullcontext() if self._cgroups.layout.has("memory") else explaining_oom_kills(),
         ):
             command = (
                 *in_cgroup,

@@ -92,6 +92,8 @@ class NodeDescription(Message):
     """Whether the agent supports mounts with a `project_path`. `pyswarm.compatibility` infers more from it."""
     mtu: int = 0
     """The MTU of the interface that carries overlay traffic; 0 if unknown."""
+    missing_controllers: tuple[str, ...] = ()
+    """The cgroup controllers that the node lacks, by their cgroup v2 names. It ignores the limits that need them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -35,6 +35,7 @@ from pyswarm.status.convergence.progress import Progress
 from pyswarm.status.data_loss import removal_warnings, unused_inherited_volume
 from pyswarm.status.failed_releases import advice_for, rollback_command
 from pyswarm.status.health import Health
+from pyswarm.status.ignored_limits import limit_warnings
 from pyswarm.status.peer_paths import PathMap
 from pyswarm.status.pending_reasons import end_reason
 from pyswarm.status.reasons import task_error
@@ -184,6 +185,9 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
         notice, state = (*notice, *map(_sentence, left)), replace(state, notice=state.notice or left[0])
     if progress.restart_loop is not None:
         notice = (*notice, _sentence(progress.restart_loop))
+    hosts = {task.node_id for task in tasks if not terminal(task.status.state)}
+    nodes = [node for node in cluster.known.nodes.values() if node.id in hosts]
+    notice = (*notice, *map(_sentence, limit_warnings(nodes, [found])))
     if state.healthy:
         skipped = map(_sentence, notes_on_sockets(cluster.known.nodes.values(), [found]))
         sentences = (

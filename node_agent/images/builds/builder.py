@@ -129,7 +129,7 @@ class Builder:
             build = partial(self._build, progress, files is None)
             stages = StageBuilder(self._library, self._steps, request, files, build, progress)
             translation = await BuildInputs(self._library, request, build, stages).translate(text)
-            for warning in translation.warnings:
+            for warning in (*translation.warnings, *self._node.warnings(request)):
                 progress(f"Warning: {warning}")
             return await stages.target(translation)
 

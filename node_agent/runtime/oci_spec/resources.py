@@ -14,6 +14,7 @@ from node_agent.runtime.oci_spec.oom_scale import reservation_of
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
 from pyswarm.specs import BlkioDevice
+from pyswarm.status.ignored_limits import ignored_settings
 
 CPU_PERIOD = 100_000
 
@@ -23,14 +24,33 @@ def resources_part(context: Context) -> Json:
 
 
 def _limits(context: Context) -> Json:
+    """Return the limits, without those of missing cgroup controllers, on which the OCI runtime would fail."""
+    missing = context.cgroup.missing
+    for controller, settings in ignored_settings(context.resources, missing).items():
+        context.warnings.append(
+            f"this node has no {controller} cgroup controller: running without the {settings}"
+        )
     result: Json = {}
-    for name, part in (("cpu", _cpu(context)), ("memory", _memory(context)), ("blockIO", _blkio(context))):
-        if part:
-            result[name] = part
-    pids = context.resources.limits.pids
-    if pids:
-        result["pids"] = {"limit": pids if pids > 0 else -1}
+    for controller, section, build in (
+        ("cpu", "cpu", _cpu),
+        ("cpuset", "cpu", _cpuset),
+        ("memory", "memory", _memory),
+        ("io", "blockIO", _blkio),
+        ("pids", "pids", _pids),
+    ):
+        if controller not in missing and (part := build(context)):
+            result.setdefault(section, {}).update(part)
     return result
+
+
+def _pids(context: Context) -> Json:
+    pids = context.resources.limits.pids
+    return {"limit": pids if pids > 0 else -1} if pids else {}
+
+
+def _cpuset(context: Context) -> Json:
+    cpuset = {"cpus": context.resources.cpuset_cpus, "mems": context.resources.cpuset_mems}
+    return {name: value for name, value in cpuset.items() if value}
 
 
 def limits(task: Task, cgroup: CgroupLayout, disks: Mapping[str, Sequence[DeviceNode]]) -> Json:
@@ -39,7 +59,8 @@ def limits(task: Task, cgroup: CgroupLayout, disks: Mapping[str, Sequence[Device
     """
     launch = Launch(task=task, image=ImageConfig(id="", digest=""), rootfs=Path())
     # The runtime leaves unspecified limits unchanged.
-    return {"pids": {"limit": -1}, **_limits(Context(launch, cgroup, Host(), disks))}
+    unlimited: Json = {} if "pids" in cgroup.missing else {"pids": {"limit": -1}}
+    return {**unlimited, **_limits(Context(launch, cgroup, Host(), disks))}
 
 
 def disk_paths(task: Task) -> list[str]:
@@ -68,8 +89,6 @@ def _cpu(context: Context) -> Json:
         "quota": quota,
         "realtimePeriod": wanted.cpu_rt_period,
         "realtimeRuntime": wanted.cpu_rt_runtime,
-        "cpus": wanted.cpuset_cpus,
-        "mems": wanted.cpuset_mems,
     }
     return {name: value for name, value in cpu.items() if value}
 
