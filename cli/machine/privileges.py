@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
+from cli.machine import scripts
 from pyswarm.errors import Invalid
 
 PROBE = Path(__file__).with_name("check-privileges.sh")
@@ -13,7 +14,7 @@ ALTERNATIVES = "Or create a cluster on a server: `pyswarm init ssh://root@server
 
 def missing_privilege() -> str:
     """Return a message that names the privilege that this process lacks to run containers, or ""."""
-    probe = subprocess.run(["/bin/sh", PROBE], capture_output=True, text=True, check=False)
+    probe = subprocess.run(scripts.command("/bin/sh", PROBE), capture_output=True, text=True, check=False)
     return (probe.stderr.strip() or f"{PROBE} failed") if probe.returncode else ""
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from cli.lazy import GoCommand
-from cli.machine import distributions
+from cli.machine import distributions, scripts
 from cli.ssh.remote_command import on_selected_machine
 from pyswarm.errors import Fatal, Invalid
 
@@ -22,7 +22,9 @@ PROGRAM = Path(__file__).with_name("install-deps.sh")
 def missing() -> Sequence[str]:
     """Return the names of the required packages that are not installed."""
     _check_apt()
-    found = subprocess.run([PROGRAM, "--missing"], capture_output=True, text=True, check=False)
+    found = subprocess.run(
+        scripts.command("bash", PROGRAM, "--missing"), capture_output=True, text=True, check=False
+    )
     if found.returncode:
         raise Fatal(f"cannot list this machine's packages: {found.stderr.strip()}")
     return found.stdout.split()
@@ -30,7 +32,7 @@ def missing() -> Sequence[str]:
 
 def install() -> None:
     """Install the missing packages. Raises Fatal with the package manager's last output."""
-    done = subprocess.run([PROGRAM], stderr=subprocess.PIPE, text=True, check=False)
+    done = subprocess.run(scripts.command("bash", PROGRAM), stderr=subprocess.PIPE, text=True, check=False)
     if done.returncode:
         raise Fatal(f"the packages could not be installed:\n{done.stderr.strip()}")
 
@@ -48,7 +50,7 @@ def _check_distribution() -> None:
 def _check_apt() -> None:
     if not Path("/usr/bin/dpkg-query").exists():
         packages = subprocess.run(
-            [PROGRAM, "--list"], capture_output=True, text=True, check=True
+            scripts.command("bash", PROGRAM, "--list"), capture_output=True, text=True, check=True
         ).stdout.split()
         raise Invalid(
             "this machine has no apt: use its package manager to install the equivalents of these Debian packages: "

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from importlib import metadata
 from pathlib import Path
 
-from cli.machine import setup
+from cli.machine import scripts, setup
 from cli.ssh.checks import Facts, version_for
 from cli.ssh.firewall import Rule
 from node_agent.self_update import packing
@@ -97,8 +97,8 @@ def archive(wheels: Mapping[str, bytes], rules: Sequence[Rule]) -> bytes:
     """
     files = {
         **wheels,
-        "install-deps.sh": setup.PROGRAM.read_bytes(),
-        "docker": Path(__file__).with_name("docker.sh").read_bytes(),
+        "install-deps.sh": scripts.read(setup.PROGRAM),
+        "docker": scripts.read(Path(__file__).with_name("docker.sh")),
         "firewall": "".join(f"{rule.check}\t{rule.add}\t{rule.delete}\n" for rule in rules).encode(),
         "complete": b"",  # tar accepts an archive that is cut off between two files
     }

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
 
-from cli.machine import privileges
+from cli.machine import privileges, scripts
 from pyswarm.contexts.ssh import connection
 from pyswarm.contexts.ssh.address import Address
 from pyswarm.data_path import is_private_address
@@ -114,7 +114,7 @@ class Server:
 
 def server_script() -> bytes:
     """Return `server.sh`, with `check-privileges.sh` as its function `check_privileges`."""
-    return b"%s\ncheck_privileges() (\n%s)\n" % (_SCRIPT.read_bytes(), privileges.PROBE.read_bytes())
+    return b"%s\ncheck_privileges() (\n%s)\n" % (scripts.read(_SCRIPT), scripts.read(privileges.PROBE))
 
 
 def _feed(pipe: IO[bytes], *parts: bytes) -> None:

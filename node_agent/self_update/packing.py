@@ -236,12 +236,13 @@ def _write_wheel(directory: Path, info: str, tag: str, files: Mapping[str, Path]
     target = directory / f"{info.removesuffix('.dist-info')}-{tag}.whl"
     record = io.StringIO()
     rows = csv.writer(record, lineterminator="\n")
-    with zipfile.ZipFile(
-        target, "w", zipfile.ZIP_DEFLATED, compresslevel=1, strict_timestamps=False
-    ) as archive:
+    with zipfile.ZipFile(target, "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive:
         for name, path in files.items():
             data = path.read_bytes()
-            archive.write(path, name)  # with its mode: scripts stay executable
+            if name.endswith(".sh"):  # Git for Windows may have converted the checkout
+                data = data.replace(b"\r\n", b"\n")
+            entry = zipfile.ZipInfo.from_file(path, name, strict_timestamps=False)  # with the file's mode
+            archive.writestr(entry, data, zipfile.ZIP_DEFLATED, compresslevel=1)
             digest = base64.urlsafe_b64encode(hashlib.sha256(data).digest()).rstrip(b"=").decode()
             rows.writerow((name, f"sha256={digest}", len(data)))
         rows.writerow((f"{info}/RECORD", "", ""))
