@@ -21,7 +21,15 @@ from node_agent.images.store.manifests import config_of
 from node_agent.images.store.platforms import known_platforms
 from pyswarm.errors import Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.images.access import RegistryAccess
-from pyswarm.images.references import HUB_HOST, HUB_INDEX, Reference, insecure, is_digest
+from pyswarm.images.references import (
+    HUB_DOMAIN,
+    HUB_HOST,
+    HUB_INDEX,
+    Reference,
+    insecure,
+    is_digest,
+    normal_domain,
+)
 from pyswarm.images.registry_http import Answer, Credentials, RegistryHost
 from pyswarm.status.external import MANIFEST_UNKNOWN
 
@@ -33,6 +41,7 @@ MANIFEST_TYPES = (
 )
 _NEXT = re.compile(r'<([^>]+)>;\s*rel="?next"?')
 _IMAGE_DATA = re.compile(r"/(manifests|blobs)/[^/]+\Z")
+_IMAGE_PATH = re.compile(r"/v2/(.+)/(manifests|tags)/[^/]+\Z")
 MAX_PAGES = 1_000
 """The most pages that are read of a list of tags or repositories."""
 _UNKNOWN = {"description": "", "is_automated": False, "is_official": False, "star_count": 0}
@@ -169,9 +178,9 @@ class Registry:
             name = path.removeprefix("/v2/").replace("/manifests/", ":")
             return NotFound(f"registry {self._host} has no image {name}: {MANIFEST_UNKNOWN}")
         if error.code in (401, 403):
-            if "/manifests/" in path:
-                message += "; the image does not exist, or needs a login"
-            return access_refused(self._host, message)
+            if image := _IMAGE_PATH.match(path):
+                return _missing_or_private(normal_domain(self._host), image[1], message)
+            return access_refused(normal_domain(self._host), message)
         if error.code == 429:
             return Unavailable(
                 f"registry {self._host} answered 429: {message} (its rate limit is reached: try later, log in, "
@@ -191,6 +200,21 @@ def access_refused(host: str, message: str) -> PermissionDenied:
     """Return the error for a registry's refusal. Users of pyswarm's command line and of Docker's both see it."""
     return PermissionDenied(
         f"registry {host} refused access: {message} (run `pyswarm login {host}` or `docker login {host}`)"
+    )
+
+
+def _missing_or_private(domain: str, repository: str, message: str) -> PermissionDenied:
+    """Return the error for a refused repository. Docker Hub and others also refuse one that does not exist."""
+    refused = f"registry {domain} refused access: {message}"
+    if domain == HUB_DOMAIN and repository.startswith("library/"):  # these are never private
+        name = repository.removeprefix("library/")
+        return PermissionDenied(
+            f"Docker Hub has no official image {name}, unless a stored login is no longer valid: check the name "
+            f"({refused})"
+        )
+    return PermissionDenied(
+        f"image {repository} does not exist, or needs a login: check the name, or run `pyswarm login {domain}` or "
+        f"`docker login {domain}` ({refused})"
     )
 
 

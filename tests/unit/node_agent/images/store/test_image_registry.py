@@ -73,6 +73,11 @@ class Handler(BaseHTTPRequestHandler):
         elif self.mode in ("token", "private", "odd-token") and given not in ("Bearer T", "Bearer direct"):
             challenge = f'Bearer realm="{host}/token",service="reg",scope="repository:team/app:pull"'
             self._answer(401, "{}", {"WWW-Authenticate": challenge})
+        elif self.mode == "hub":  # a token for any name, then 401 for a repository that does not exist
+            challenge = f'Bearer realm="{host}/token",service="reg"' + ',error="insufficient_scope"' * bool(
+                given
+            )
+            self._answer(401, "{}", {"WWW-Authenticate": challenge})
         elif self.mode == "bad-realm":
             self._answer(401, "{}", {"WWW-Authenticate": 'Bearer realm="file:///etc/passwd"'})
         elif self.mode == "busy":
@@ -186,6 +191,23 @@ def test_the_platforms_of_an_index(host: str) -> None:
     ]
     with pytest.raises(Invalid, match="sent a manifest that does not match"):
         registry.manifest(parse(f"{host}/team/app@{DIGEST}"))
+
+
+@pytest.mark.parametrize(
+    ("name", "words"),
+    [
+        ("ngnix", "^Docker Hub has no official image ngnix"),
+        ("team/ap", "^image team/ap does not exist, or needs a login: check the name.*login docker.io`"),
+    ],
+)
+def test_a_mistyped_docker_hub_name_is_named(host: str, name: str, words: str, monkeypatch) -> None:
+    Handler.mode = "hub"
+    monkeypatch.setattr("pyswarm.images.references.HUB_HOST", host)
+    for ask in (Registry.digest, Registry.tags):
+        with pytest.raises(PermissionDenied, match=words) as refusal:
+            ask(Registry(host, Credentials()), parse(f"{name}:1"))
+        assert ("pyswarm login" in str(refusal.value)) == ("/" in name)
+    assert Handler.asked
 
 
 def test_logins(host: str) -> None:
