@@ -12,13 +12,12 @@ from compose.builds import Build, in_order
 from compose.convert import StackSpecs
 from compose.paths import is_remote
 from compose.start import DEFAULT_FILES, DISK, OVERRIDE_FILES
+from deployer import lfs
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerignore import DOCKERFILES
 from pyswarm.objects import GitSettings
 
 _URLS = ("https://", "http://", "docker-image://")
-_LFS_POINTER, _MAX_POINTER_SIZE = b"version https://git-lfs.github.com/spec/v1\n", 1024
-_MAX_ATTRIBUTES_SIZE = 1 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,26 +78,16 @@ class Checkout:
                 "the repository has submodules, which are not fetched: their directories are empty"
             )
         if pointers := self._lfs_pointers():
-            more = f" and {len(pointers) - 3} more" if len(pointers) > 3 else ""
             warnings.append(
                 "files in Git LFS are not fetched, so builds and mounts get a pointer in place of "
-                f"{', '.join(pointers[:3])}{more}. If a service needs such a file, commit it without LFS"
+                f"{lfs.listing(pointers, self.root.resolve())}. If a service needs such a file, commit it without LFS"
             )
         return tuple(warnings)
 
-    def _lfs_pointers(self) -> list[str]:
-        """Return the paths, from `root`, of the files that are Git LFS pointers."""
-
-        def start(path: Path, size: int) -> bytes:
-            return b"" if path.is_symlink() else DISK.read(str(path), size)
-
-        files = [Path(folder, name) for folder, _, names in os.walk(self.root) for name in names]
-        attributes = (path for path in files if path.name == ".gitattributes")
-        if not any(b"filter=lfs" in start(path, _MAX_ATTRIBUTES_SIZE) for path in attributes):
-            return []
-        small = (path for path in files if path.lstat().st_size < _MAX_POINTER_SIZE)
-        pointers = (path for path in small if start(path, len(_LFS_POINTER)).startswith(_LFS_POINTER))
-        return sorted(os.fsencode(path.relative_to(self.root)).decode(errors="replace") for path in pointers)
+    def _lfs_pointers(self) -> list[Path]:
+        files = [Path(folder, name) for folder, _, names in os.walk(self.root.resolve()) for name in names]
+        uses_lfs = any(lfs.enables_lfs(path) for path in files if path.name == ".gitattributes")
+        return [*filter(lfs.is_pointer, files)] if uses_lfs else []
 
     def check(self, specs: StackSpecs, *, privileged: bool) -> None:
         """Raise Invalid for builds that reach outside the repository, and for volumes whose device is in it."""

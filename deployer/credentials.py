@@ -7,11 +7,14 @@ import base64
 import json
 import os
 import subprocess
+import time
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, cast
 
+from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.host import durable
 from pyswarm.images import registries
@@ -20,6 +23,10 @@ from pyswarm.images.registries import key
 from pyswarm.specs import ServiceSpec
 
 HELPER_TIMEOUT = 30.0
+_GOOGLE_TOKEN_USERS = ("oauth2accesstoken", "_dcgcloud_token")
+"""The user names of a Google access token, from `docker login` and from Google's credential helpers."""
+_SHORT_LIFETIME = 7 * 24 * 3600
+"""A token that expires within this many seconds gets a warning."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,13 +191,38 @@ def with_login(spec: ServiceSpec, logins: Mapping[str, str] | None = None) -> Se
 
 def expiry_warnings(services: Sequence[ServiceSpec]) -> list[str]:
     """Return a warning for each registry whose login, as the services store it, is known to be short-lived."""
-    servers = {registry_of(spec.task.container.image) for spec in services if spec.task.registry_auth}
+    logins = {(registry_of(spec.task.container.image), spec.task.registry_auth) for spec in services}
+    lifetimes = {server: end for server, header in logins if header and (end := _lifetime(server, header))}
     return [
-        f"the login for {server} expires within 12 hours: after that, pulls, auto_update and deploys from git need "
+        f"the login for {server} expires {lifetime}: after that, pulls, auto_update and deploys from git need "
         "another deploy with --with-registry-auth"
-        for server in sorted(servers)
-        if ".dkr.ecr" in server or ".dkr-ecr" in server or server == "public.ecr.aws"
+        for server, lifetime in sorted(lifetimes.items())
     ]
+
+
+def _lifetime(server: str, header: str) -> str:
+    """Return when the login in an X-Registry-Auth header expires, or "" if it is not known to."""
+    if ".dkr.ecr" in server or ".dkr-ecr" in server or server == "public.ecr.aws":
+        return "within 12 hours"
+    login = _json_object(header)
+    user, secret = str(login.get("username")), str(login.get("identitytoken") or login.get("password"))
+    if user in _GOOGLE_TOKEN_USERS:
+        return "within an hour"
+    if user == "gitlab-ci-token" or secret.startswith("ghs_"):  # GitHub's workflow and app tokens
+        return "with its CI job"
+    # A JSON Web Token, such as that of `az acr login`, states its expiry.
+    expiry = _json_object(secret.split(".")[1]).get("exp") if secret.count(".") == 2 else None
+    if isinstance(expiry, int) and 0 < expiry < SystemClock().now() + _SHORT_LIFETIME:
+        return time.strftime("on %Y-%m-%d at %H:%M UTC", time.gmtime(expiry))
+    return ""
+
+
+def _json_object(encoded: str) -> Mapping[str, object]:
+    """Decode a JSON object in base64. Returns {} for anything else."""
+    with suppress(ValueError, RecursionError):
+        if isinstance(decoded := json.loads(base64.urlsafe_b64decode(encoded + "==")), dict):
+            return cast("Mapping[str, object]", decoded)
+    return {}
 
 
 def _header(server: str) -> str:

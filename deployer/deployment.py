@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from compose import deployment as requests
 from compose.plan import plan_stack
-from deployer import credentials, defaults, ownership, target, variables
+from deployer import credentials, defaults, lfs, ownership, target, variables
 from deployer.anonymous_volumes import with_renewal
 from deployer.binds import bundles, nodes, project_files
 from deployer.binds.copying import copied
@@ -126,6 +126,9 @@ class Deployment:
         )
         if not options.build:
             specs = replace(specs, builds=())
+        if stack.reader is not None and stack.reader.is_local:
+            for text in await asyncio.to_thread(lfs.build_warnings, specs.builds):
+                on_event(Notice(text))
         if options.with_registry_auth:
             specs = replace(
                 specs, services=tuple(credentials.with_login(s, options.logins) for s in specs.services)

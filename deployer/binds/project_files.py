@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from compose.convert import StackSpecs
+from deployer import lfs
 from deployer.binds import bundles, device_volumes, nodes, wording
 from deployer.binds.content import Content, Reader
 from deployer.binds.copying import Copy
@@ -81,6 +83,7 @@ async def convert(
             wording.other_stacks(bind, decision, facts),
             wording.stays_behind(bind, decision, facts),
             wording.stops_first(bind, decision),
+            *(await _lfs_warnings(bind, layout) if facts.is_local and bundle is not None else ()),
         )
         for warning in filter(None, warnings):
             on_event(Notice(warning))
@@ -91,6 +94,11 @@ async def convert(
     owners = Owners(stack, {bind.path: (bind.source, facts.contents[bind.path]) for bind in facts.binds})
     specs = await _with_owners(owners, layout.rewrite(specs, ids), running, on_event)
     return specs, ProjectFiles(tuple(packed.values()), copies)
+
+
+async def _lfs_warnings(bind: Bind, layout: Layout) -> list[str]:
+    sent = (source for source in layout.entries(bind).values() if isinstance(source, Path))
+    return await asyncio.to_thread(lfs.warnings, bind.source, sent)
 
 
 async def _with_owners(

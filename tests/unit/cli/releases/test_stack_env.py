@@ -13,6 +13,7 @@ from deployer.loading import load
 from pyswarm.api import ChangeVariablesRequest, GitInputs, SaveUserRequest, VariablesRequest
 from pyswarm.client import Client
 from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.images.registries import header
 from pyswarm.objects import GitSource, Grant
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
@@ -142,6 +143,52 @@ async def test_a_login_that_expires_gets_a_warning(swarm, project):
         await Deployment.prepare(client, load(project), options, events.append)
     (warning,) = events
     assert f"{servers['web']} expires" in warning.text
+
+
+def web_token(expiry):
+    return f"e30.{header({'exp': expiry}).rstrip('=')}.signature"
+
+
+@pytest.mark.parametrize(
+    ("login", "expiry"),
+    [
+        ({"username": "oauth2accesstoken", "password": "t"}, "within an hour"),
+        ({"username": "_dcgcloud_token", "password": "t"}, "within an hour"),
+        ({"username": "gitlab-ci-token", "password": "t"}, "with its CI job"),
+        ({"username": "ann", "password": "ghs_t"}, "with its CI job"),
+        ({"identitytoken": web_token(86400)}, "on 1970-01-02 at 00:00 UTC"),
+        ({"username": "ann", "password": web_token(10**11)}, ""),
+        ({"username": "_json_key", "password": "a.ü.c"}, ""),
+    ],
+)
+async def test_short_lived_tokens_are_recognized(swarm, project, login, expiry):
+    write(project, {"web": service(image="registry.example/app")})
+    options, events = Options(with_registry_auth=True, logins={"registry.example": header(login)}), []
+    async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
+        await Deployment.prepare(client, load(project), options, events.append)
+    assert [f"expires {expiry}:" in event.text for event in events] == [True] * bool(expiry)
+
+
+async def test_git_lfs_pointers_that_a_local_deploy_sends_get_a_warning(swarm, project):
+    write(project, {"web": service(build="app", volumes=["./site:/site:ro"])})
+    pointer = f"version https://git-lfs.github.com/spec/v1\noid sha256:{'0' * 64}\nsize 5\n"
+    files = {
+        ".gitattributes": "*.png filter=lfs\n",
+        "app/Dockerfile": "FROM scratch\n",
+        "app/.dockerignore": "ignored.png\n",
+        "site/fetched.png": "image",
+        **dict.fromkeys(("app/icon.png", "app/ignored.png", "site/logo.png", "unused.png"), pointer),
+    }
+    for name, text in files.items():
+        (project / name).parent.mkdir(exist_ok=True)
+        (project / name).write_text(text)
+    events = []
+    async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
+        await Deployment.prepare(client, load(project), Options(binds={"./site": "files"}), events.append)
+    assert [event.text for event in events if "LFS" in event.text] == [
+        f"this checkout has a Git LFS pointer in place of {name}: run `git lfs pull`, and deploy again"
+        for name in ("site/logo.png", "app/icon.png")
+    ]
 
 
 @pytest.mark.parametrize("has_file", [True, False])
