@@ -55,7 +55,17 @@ from pyswarm.api import RotateRequest
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_isolated, within
 from pyswarm.errors import Fatal, Unavailable
-from pyswarm.host import clones, full_disk, heap, manager_findings, nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.host import (
+    clones,
+    full_disk,
+    heap,
+    manager_findings,
+    node_proxy,
+    nodeconfig,
+    supervisor,
+    telemetry,
+    tmpfs,
+)
 from pyswarm.host.limits import keep_threads_at_fork, raise_file_limit, restart_after_thread_exhaustion
 from pyswarm.host.nodeconfig import DAMAGED_RECORDS, SOCKET_GROUP, NodeConfig
 from pyswarm.host.spans import watch_stalls, write_on_signal
@@ -520,6 +530,7 @@ def _run(config: NodeConfig) -> None:
         log.error("the manager stays stopped, because this machine is a clone: see `pyswarm doctor`")
         signal.pause()  # if it exited, it would be restarted
         return
+    node_proxy.configure(config.http_proxy, config.no_proxy)
     raise_file_limit()
     keep_threads_at_fork()
     write_on_signal("manager")

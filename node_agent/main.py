@@ -66,7 +66,7 @@ from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_isolated
 from pyswarm.errors import Fatal
-from pyswarm.host import clones, daemons, heap, nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.host import clones, daemons, heap, node_proxy, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import (
     keep_threads_at_fork,
     lacking,
@@ -451,6 +451,7 @@ def _run(config: NodeConfig, flags: Sequence[str]) -> None:
     if supervisor.hold(config.run / "agent.lock") is None:
         raise Fatal(f"another agent is already running on {config.state}")
     nodeconfig.keep_copy(config)
+    node_proxy.configure(config.http_proxy, config.no_proxy)
     raise_file_limit()
     keep_threads_at_fork()
     raise_inotify_limit()

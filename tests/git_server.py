@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from urllib.parse import urlsplit
 
 _ENVIRONMENT = {"PATH": os.environ["PATH"], "GIT_CONFIG_NOSYSTEM": "1", "GIT_CONFIG_GLOBAL": os.devnull}
 
@@ -68,7 +69,9 @@ def serving(
         do_POST = do_GET
 
         def backend(self, body: bytes) -> bytes:
-            path, _, query = self.path.partition("?")
+            _, _, path, query, _ = urlsplit(
+                self.path
+            )  # a whole URL, if the client takes this server for a proxy
             environment = {
                 **_ENVIRONMENT,
                 "GIT_PROJECT_ROOT": str(directory.parent),

@@ -52,7 +52,11 @@ options = option_set(
     ),
     click.option("--registry-mirror-add", multiple=True, metavar="URL", help="Add a mirror of Docker Hub."),
     click.option("--registry-mirror-rm", multiple=True, metavar="URL", help="Remove a mirror of Docker Hub."),
-    click.option("--http-proxy", metavar="URL|none", help="Use this proxy for registries and builds."),
+    click.option(
+        "--http-proxy",
+        metavar="URL|none",
+        help="Use this proxy for registries, builds, backups, git and ACME.",
+    ),
     click.option(
         "--no-proxy-add",
         multiple=True,

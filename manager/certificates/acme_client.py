@@ -14,6 +14,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal, cast
+from urllib.parse import urlsplit
 
 import requests
 from acme import challenges, client, crypto_util, errors, messages
@@ -28,6 +29,7 @@ from josepy.jwk import JWKEC
 from manager.certificates.challenges import Challenge, ChallengeKind, one_line
 from manager.certificates.schedule import DAY, AttemptFailed
 from pyswarm import __version__
+from pyswarm.host import node_proxy
 from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -68,6 +70,10 @@ class AcmeClient:
             self._key, alg=ES256, user_agent=f"pyswarm/{__version__}", timeout=TIMEOUT
         )
         self._net.session.hooks["response"].append(self._note_response)
+        if (access := node_proxy.current()).proxy:
+            self._net.session.trust_env = False  # or the environment's proxy would win
+            if not access.is_direct(urlsplit(directory).netloc):
+                self._net.session.proxies = {"http": access.proxy, "https": access.proxy}
         self._directory: messages.Directory | None = None
         self._status = 0
         self.retry_after = 0.0
@@ -81,10 +87,17 @@ class AcmeClient:
         """Find the ACME account that belongs to this client's private key, or create it. Creating it accepts the CA's
         terms of service."""
         with self._request():
+            # ZeroSSL wants a contact even for the lookup, and refuses a binding for an existing account. Some of
+            # HARICA's endpoints refuse every request without a binding; registering again returns the same account.
+            lookup = messages.NewRegistration.from_data(
+                email=self._settings.email or None, only_return_existing=True
+            )
             try:
-                response = self._post("newAccount", messages.NewRegistration(only_return_existing=True))
+                response = self._post("newAccount", lookup)
             except messages.Error as error:
-                if error.code != "accountDoesNotExist":
+                if error.code == "externalAccountRequired" and not self._settings.eab_key_id:
+                    raise AttemptFailed(reason(Code.CA_NEEDS_BINDING)) from None
+                if error.code not in ("accountDoesNotExist", "externalAccountRequired"):
                     raise
                 response = self._post("newAccount", self._registration(eab_key))
             self._net.account = messages.RegistrationResource(

@@ -19,6 +19,7 @@ from cryptography.hazmat.primitives.serialization import load_ssh_private_key
 
 from manager import child_process
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.host import node_proxy
 from pyswarm.objects import GitSettings
 from pyswarm.validation.git import COMMIT, PROTOCOLS, uses_ssh
 
@@ -157,7 +158,7 @@ def _token_login(settings: GitSettings, text: str, home: Path) -> Mapping[str, s
         raise Invalid(f"secret {settings.secret} must be one line, TOKEN or USER:TOKEN, for {settings.url}")
     url = urlsplit(settings.url)
     url_user = unquote(url.username or "")
-    default_user = url_user or ("x-token-auth" if url.hostname == "bitbucket.org" else "git")
+    default_user = url_user or _token_user(url.hostname, text)
     user, _, token = text.partition(":") if ":" in text else (default_user, "", text)
     if url_user not in ("", user):
         raise Invalid(
@@ -166,6 +167,14 @@ def _token_login(settings: GitSettings, text: str, home: Path) -> Mapping[str, s
     server = url.netloc.rpartition("@")[2]
     (home / "login").write_text(f"{url.scheme}://{quote(user, safe='')}:{quote(token, safe='')}@{server}\n")
     return {"credential.helper": shlex.join(["store", f"--file={home}/login"])}
+
+
+def _token_user(host: str | None, token: str) -> str:
+    """Return the user name for a token that has none. Bitbucket has one for an account's API tokens, which begin with
+    ATAT, and another for the access tokens of repositories, projects and workspaces."""
+    if host != "bitbucket.org":
+        return "git"
+    return "x-bitbucket-api-token-auth" if token.startswith("ATAT") else "x-token-auth"
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,6 +250,7 @@ class Remote:
     ) -> str:
         environment = {
             **{name: os.environ[name] for name in _INHERITED if name in os.environ},
+            **node_proxy.current().environment(),
             "HOME": str(self.home),
             "GIT_DIR": str(inside or self.home / "none"),
             "GIT_CONFIG_NOSYSTEM": "1",
@@ -283,6 +293,8 @@ class Remote:
             return f"{cause}. To trust a private CA or a self-signed server, {place}"
         if _NEEDS_LOGIN.search(text) and not secret:
             return f"{cause}. If it is private, pass its credentials with --git-secret"
+        if "Authentication failed" in text:
+            return f"{cause}. Check the token in secret {secret}, and write it as USER:TOKEN if the server needs a name"
         return cause
 
 

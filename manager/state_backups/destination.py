@@ -9,7 +9,6 @@ import json
 import os
 import shutil
 from collections.abc import Mapping, Sequence
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -41,9 +40,7 @@ async def send(
     """Add a snapshot to `repository.series`, with `tags` after that of the series.
 
     Raises Invalid if the repository is missing, unless `create` is set."""
-    await prepare_repository(
-        partial(_restic, repository, staging), expected=not create, command="pyswarm backup --new-repository"
-    )
+    await prepare_repository(repository, expected=not create, command="pyswarm backup --new-repository")
     options = (f"--tag={tag}" for tag in (repository.series, *tags))
     await _restic(repository, staging, "backup", _HOST, *options, ".", str(key))
 

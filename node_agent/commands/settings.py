@@ -49,7 +49,7 @@ class Settings:
                 _check_free(new[name])
         if new:
             await in_thread(self._save, **new)
-            manager = any(name in (*LISTENERS, "log_format") for name in new)
+            manager = any(name in (*LISTENERS, "log_format", "http_proxy", "no_proxy") for name in new)
             agent = any(name not in LISTENERS for name in new)
             asyncio.get_running_loop().call_later(_PAUSE, self._restart, manager, agent)
         return visible_settings(replace(config, **new))

@@ -14,7 +14,6 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequen
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Any
 
@@ -92,10 +91,10 @@ class VolumeBackups:
         The backups get the same timestamp, which identifies them as a group.
         """
         async with self._scratch(len(jobs)) as directories:
-            for job, directory in zip(jobs, directories, strict=True):
+            for job in jobs:
                 # Fail before pausing containers if the repository is unreachable.
                 await prepare_repository(
-                    partial(self._run, job.repository, directory),
+                    job.repository,
                     expected=job.expects_repository,
                     command="pyswarm backup --new-repository"
                     if job.shared

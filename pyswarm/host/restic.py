@@ -8,13 +8,15 @@ import os
 import re
 import shutil
 import signal
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 from pyswarm.concurrency import both, first_result, run_concurrently, unbroken, within
 from pyswarm.errors import Invalid, MissingProgram
+from pyswarm.host import node_proxy
 from pyswarm.host.subprocesses import spawn
 
 STALL_TIMEOUT = 120.0
@@ -34,6 +36,7 @@ _NO_ACCESS = re.compile(r"dial tcp|x509:|request signature|access key id|access 
 """Matches errors after which restic 0.14 also asks whether there is a repository, although it could not look."""
 _VARIABLE = re.compile(r"((RESTIC|AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE)_[A-Z0-9_]+|GOGC|GOMEMLIMIT|GOMAXPROCS)\Z")
 """Matches the environment variables that restic reads, and the Go variables that limit its memory."""
+_PROXY_VARIABLES = ("HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,7 +57,7 @@ class Repository:
 
     def environment(self, cache: Path) -> Mapping[str, str]:
         """Return the environment variables for running restic, including those in the backup secret (`NAME=value`
-        lines).
+        lines), which override the node's HTTP proxy.
 
         Raises Invalid if a line of the secret does not set a restic variable, or if the secret gives no password.
         """
@@ -62,17 +65,19 @@ class Repository:
             "PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),
             "HOME": "/root",
             "TZ": "UTC",
+            **node_proxy.current().environment(),
         }
         for number, line in enumerate(map(str.strip, self.secret.removeprefix("\ufeff").splitlines()), 1):
             if not line or line.startswith("#"):
                 continue
             name, equals, value = line.partition("=")
-            if not equals or not _VARIABLE.match(name) or "\0" in value:
+            is_proxy = name.isascii() and name.upper() in _PROXY_VARIABLES
+            if not equals or not (is_proxy or _VARIABLE.match(name)) or "\0" in value:
                 raise Invalid(
                     f"line {number} of the backup's secret must be NAME=value, where NAME is one of restic's "
                     "environment variables"
                 )
-            found[name] = value
+            found |= dict.fromkeys((name.upper(), name.lower()) if is_proxy else (name,), value)
         if not any(name.startswith("RESTIC_PASSWORD") for name in found):
             raise Invalid(
                 "the backup's secret has no RESTIC_PASSWORD: add the password that restic encrypts the backups with"
@@ -181,12 +186,12 @@ async def check_repository(repository: Repository) -> str:
     return str(json.loads(config)["id"])
 
 
-async def prepare_repository(
-    restic: Callable[[str], Awaitable[str]], *, expected: bool, command: str
-) -> None:
-    """Remove the stale locks of a repository, or create it if it is missing. `restic` runs a restic command on it.
+async def prepare_repository(repository: Repository, *, expected: bool, command: str) -> None:
+    """Remove the stale locks of a repository, or create it if it is missing.
 
+    Failed requests are not retried: since 0.18, restic would ask for 15 minutes for a bucket that does not exist.
     Raises Invalid if an `expected` repository is missing. The error names `command` as the way to start a new one."""
+    restic = partial(run_restic, repository, Path("/"), Path("/"), "--no-cache", retry=False)
     try:
         await restic("unlock")
     except Invalid as error:

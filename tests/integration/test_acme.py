@@ -19,14 +19,18 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 from cryptography import x509
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.verification import PolicyBuilder, Store
 
 from manager.certificates import pem, schedule, status
+from manager.certificates.acme_client import AcmeClient
 from manager.certificates.served import proxy_challenges
 from manager.dispatcher.proxy_table import ProxyTracker, unsealed
 from node_agent.proxy.service import Proxy
 from pyswarm.clock import rfc3339
 from pyswarm.concurrency import run_concurrently
+from pyswarm.host import node_proxy
 from pyswarm.objects import Certificate, CertificateSource, Issuer
 from pyswarm.specs import AcmeSettings, Route
 from pyswarm.status.codes import Code
@@ -146,6 +150,55 @@ async def test_external_account_binding(tmp_path: Path) -> None:
                 secret("eab", key + b"\r\n"), cluster(replace(bound.spec.acme, email="me@example.com"))
             )
             verify(await leader.settled(HOST), ca)
+
+
+async def log_in(directory: str, needs: str, **more) -> list[dict]:
+    """Log in at a CA on port 8080 that refuses account requests without the field `needs`. Returns their bodies."""
+    bodies = []
+
+    async def answer(request: web.BaseRequest) -> web.Response:
+        headers = {"Replay-Nonce": "bm9uY2U", "Location": f"{directory}/account"}
+        if request.method != "POST":
+            urls = dict.fromkeys(("newNonce", "newAccount"), directory)
+            return web.json_response({**urls, "meta": {}}, headers=headers)
+        bodies.append(body := json.loads(base64.urlsafe_b64decode((await request.json())["payload"] + "==")))
+        if body.get(needs):
+            return web.json_response({"status": "valid"}, headers=headers)
+        code = "malformed" if needs == "contact" else "externalAccountRequired"
+        problem = {"type": f"urn:ietf:params:acme:error:{code}"}
+        return web.json_response(
+            problem, status=400, headers=headers, content_type="application/problem+json"
+        )
+
+    key = ec.generate_private_key(ec.SECP256R1()).private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+    )
+    client = AcmeClient(directory, AcmeSettings(email="me@example.com", **more), key)
+    async with serving(8080, answer):
+        try:
+            await asyncio.to_thread(client.log_in, "a2V5")
+        finally:
+            client.close()
+    return bodies
+
+
+async def test_cas_that_refuse_a_bare_account_lookup() -> None:
+    url, binding = "http://127.0.0.1:8080/acme", "externalAccountBinding"
+    (lookup,) = await log_in(url, "contact", eab_key_id="kid")
+    assert lookup["onlyReturnExisting"] and binding not in lookup
+    assert [binding in body for body in await log_in(url, binding, eab_key_id="kid")] == [False, True]
+    with pytest.raises(schedule.AttemptFailed) as failure:
+        await log_in(url, binding)
+    assert failure.value.reason.code == Code.CA_NEEDS_BINDING
+
+
+async def test_the_ca_is_reached_through_the_nodes_proxy(monkeypatch) -> None:
+    monkeypatch.setattr(node_proxy, "_current", node_proxy.current())
+    monkeypatch.setenv("http_proxy", "http://127.0.0.1:1")
+    node_proxy.configure("http://127.0.0.1:8080", ())
+    assert await log_in("http://ca.invalid/acme", "contact")
+    node_proxy.configure("http://127.0.0.1:1", ())
+    assert await log_in("http://127.0.0.1:8080/acme", "contact")
 
 
 async def test_a_name_that_points_elsewhere_is_explained_and_backs_off(ca: Pebble) -> None:

@@ -12,6 +12,7 @@ import pytest
 
 from manager.git import remote
 from pyswarm.errors import Invalid
+from pyswarm.host import node_proxy
 from pyswarm.objects import GitSettings
 from tests.e2e.backup_servers import HOST, _free_ports, _running
 from tests.git_server import Repository, serving
@@ -119,3 +120,23 @@ async def test_a_server_of_static_files(tmp_path: Path, repository: Repository) 
             GitSettings(url=f"http://{HOST}:{port}/.git"), b"", "", tmp_path / "private"
         ) as found:
             assert await checked_out(found, tmp_path) == ("First", "services: {}\n")
+
+
+@pytest.mark.parametrize(
+    ("token", "user"), [("ATATT-personal", "x-bitbucket-api-token-auth"), ("ATCTT-shop", "x-token-auth")]
+)
+async def test_bitbucket_tokens_through_the_nodes_proxy(
+    tmp_path: Path, monkeypatch, token: str, user: str
+) -> None:
+    """The loopback server is the proxy, and answers in Bitbucket's place."""
+    monkeypatch.setattr(node_proxy, "_current", node_proxy.current())
+    settings = GitSettings(url="http://bitbucket.org/shop", secret="login")
+    with serving(tmp_path / "shop") as server:
+        commit, server.login = server.push("First"), f"{user}:{token}"
+        node_proxy.configure(server.url.removesuffix("/shop"), ())
+        assert node_proxy.current().environment()["http_proxy"].startswith("http://127.0.0.1:")
+        with remote.opened(settings, token.encode(), "", tmp_path / "private") as repository:
+            assert (await repository.head()).commit == commit
+        with remote.opened(settings, b"wrong", "", tmp_path / "private") as repository:
+            with pytest.raises(remote.GitFailed, match="write it as USER:TOKEN"):
+                await repository.head()

@@ -91,6 +91,8 @@ def test_a_node_refuses_invalid_settings(bad: dict[str, Any]) -> None:
         ({"metrics_addr": "127.0.0.1:0"}, True, False),
         ({"engine_labels": {"zone": "a"}}, False, True),
         ({"log_format": "json"}, True, True),
+        ({"http_proxy": "http://proxy:3128"}, True, True),
+        ({"no_proxy": ["lan"]}, True, True),
     ],
 )
 async def test_only_the_daemons_that_use_a_changed_setting_restart(
