@@ -17,6 +17,7 @@ from deployer.binds import bundles, nodes, project_files
 from deployer.binds.copying import copied
 from deployer.builds.images import build_images, log_line, with_built_images
 from deployer.builds.node_choice import choose_build_node
+from deployer.builds.platforms import platform_warnings, with_build_platforms
 from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, ignore
 from deployer.loading import Stack
 from deployer.rollout import Rollout
@@ -120,12 +121,11 @@ class Deployment:
         await ownership.check(client, stack, running, on_event)
         stack = replace(stack, specs=defaults.applied(stack, running))
         specs, files = await project_files.convert(client, stack, running, options.binds, on_event)
+        specs = await with_build_platforms(client, specs) if options.build else replace(specs, builds=())
         specs = await nodes.place(client, specs, running, on_event, stack.project)
         specs = with_renewal(
             specs, running, await client.volumes(in_stack) if options.renew_anon_volumes else None
         )
-        if not options.build:
-            specs = replace(specs, builds=())
         if stack.reader is not None and stack.reader.is_local:
             for text in await asyncio.to_thread(lfs.build_warnings, specs.builds):
                 on_event(Notice(text))
@@ -143,7 +143,8 @@ class Deployment:
         planned = await requests.planned(
             self.client, self.stack.specs, self.options.prune, planner, self.request
         )
-        return replace(planned, refused=await self._refusal() or planned.refused)
+        warnings = dict.fromkeys((*planned.warnings, *await platform_warnings(self.client, self.stack.specs)))
+        return replace(planned, warnings=tuple(warnings), refused=await self._refusal() or planned.refused)
 
     async def check(self) -> None:
         """Raise the error with which the managers would refuse the deploy."""

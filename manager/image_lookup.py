@@ -20,7 +20,7 @@ from pyswarm.objects import Node, Service, TaskState
 from pyswarm.specs import Platform, ServiceSpec, with_container
 from pyswarm.status.unresolved_images import unresolved_warning
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation.constraints import normal_architecture
+from pyswarm.validation.constraints import has_platform, node_matches, platform_name
 
 RESOLVE_TIMEOUT = 30.0
 """The timeout in seconds for pinning one image to its digest."""
@@ -282,22 +282,25 @@ def _with_platforms(spec: ServiceSpec, service: Service | None, names: Sequence[
 
 
 def _refuse_unsupported_platforms(specs: Sequence[ServiceSpec], nodes: Iterable[Node]) -> None:
-    """Raise Invalid if no node has a platform that a service's image supports. The check is skipped while any node has
-    not yet reported its platform."""
-    described = [node.description.platform for node in nodes]
-    if not described or not all(each.architecture for each in described):
+    """Raise Invalid if none of the nodes that a service's constraints allow has a platform that its image supports. The
+    check is skipped while any node has not yet reported its platform."""
+    nodes = list(nodes)
+    if not nodes or not all(node.description.platform.architecture for node in nodes):
         return
-    available = sorted({f"{each.os}/{normal_architecture(each.architecture)}" for each in described})
     problems: list[str] = []
+    available: set[str] = set()
     for spec in specs:
-        needs = [f"{each.os}/{each.architecture}" for each in spec.task.placement.image_platforms]
-        if needs and not spec.task.placement.platforms and not set(needs) & set(available):
+        placement = spec.task.placement
+        allowed = [node for node in nodes if node_matches(placement.constraints, node)] or nodes
+        if not placement.platforms and not any(has_platform(placement.image_platforms, n) for n in allowed):
             image = spec.task.container.image.partition("@")[0]
-            problems.append(f"service {spec.name}: image {image} is only available for {', '.join(needs)}")
+            needs = ", ".join(map(platform_name, placement.image_platforms))
+            problems.append(f"service {spec.name}: image {image} is only available for {needs}")
+            available.update(platform_name(node.description.platform) for node in allowed)
     if problems:
         raise Invalid(
             "\n".join(problems)
-            + f"\nNothing was changed, because the cluster's nodes are {', '.join(available)}. Build the "
+            + f"\nNothing was changed, because the eligible nodes are {', '.join(sorted(available))}. Build the "
             "image for that platform. To run it under emulation, skip this check with `--no-resolve-image` or "
             "`--resolve-image=never`"
         )

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pyswarm.objects import Node, NodeState
 from pyswarm.specs import ServiceSpec, VolumeSpec
 from pyswarm.status import docker_socket
-from pyswarm.validation.constraints import node_matches, normal_architecture
+from pyswarm.validation.constraints import meets_placement
 from pyswarm.validation.volume_groups import namespace_owners, needs_several_nodes, single_home_volumes
 
 
@@ -42,14 +42,8 @@ def connected(
 
 def allows(spec: ServiceSpec, node: Node) -> bool:
     """Return whether the service may run on the node, whatever the node's state and load."""
-    placement = spec.task.placement
-    architectures = {normal_architecture(platform.architecture) for platform in placement.platforms} - {""}
-    return (
-        node_matches(placement.constraints, node)
-        and (docker_socket.found_on(node) or not docker_socket.mounted(spec.task.container))
-        and (
-            not architectures or normal_architecture(node.description.platform.architecture) in architectures
-        )
+    return meets_placement(spec.task.placement, node) and (
+        docker_socket.found_on(node) or not docker_socket.mounted(spec.task.container)
     )
 
 

@@ -95,6 +95,10 @@ def with_built_images(specs: StackSpecs, digests: Mapping[str, str]) -> StackSpe
     def with_pins(spec: ServiceSpec) -> ServiceSpec:
         container = spec.task.container
         mounts = (replace(m, source=pinned(m.source)) if m.type == "image" else m for m in container.mounts)
+        placement = replace(
+            spec.task.placement, image_platforms=()
+        )  # a prediction that the image now replaces
+        spec = replace(spec, task=replace(spec.task, placement=placement))
         return with_container(spec, image=pinned(container.image), mounts=tuple(mounts))
 
     return replace(specs, services=tuple(map(with_pins, specs.services)))

@@ -13,33 +13,72 @@ from compose.builds import Build, in_order
 from deployer.builds.submit import needs_local_paths
 from deployer.events import Listener, Notice
 from pyswarm.compatibility import Feature
-from pyswarm.objects import NodeState
+from pyswarm.objects import Node, NodeState
 from pyswarm.status.revisions import current
+from pyswarm.validation.constraints import normal_architecture
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
+_RESTARTS = "can restart unchanged services"
+
 
 async def choose_build_node(client: Client, stack: str, builds: Sequence[Build], on_event: Listener) -> str:
-    """Return the id of the stack's build node if it can build, and otherwise that of the connected manager."""
+    """Return the id of the stack's build node if it can build, and otherwise that of the connected manager.
+
+    A manager of the architecture that the images need comes before both."""
     if not builds:
         return ""
     info, recorded = await asyncio.gather(client.info(), _recorded_node(client, stack))
-    if recorded in ("", info.node_id):
+    requested = set(map(requested_architecture, in_order(builds)))
+    architecture = requested.pop() if len(requested) == 1 else ""
+    if recorded in ("", info.node_id) and not architecture:
         return info.node_id
-    node = next((manager for manager in await client.managers() if manager.id == recorded), None)
-    if node is None:
-        obstacle = "the node that built the running images is no longer a manager"
-    # A node in state UNKNOWN is not given up: it may only be reconnecting after an election.
-    elif node.status.state in (NodeState.DOWN, NodeState.DISCONNECTED):
-        obstacle = f"{node.description.hostname}, which built the running images, is down"
-    elif any(map(needs_local_paths, in_order(builds))):
-        obstacle = f"{node.description.hostname} cannot use this machine's SSH keys or directories"
-    else:
+    managers = {manager.id: manager for manager in await client.managers()}
+    node = managers.get(recorded)
+    obstacle = _obstacle(node, builds) if recorded not in ("", info.node_id) else ""
+    chosen = managers.get(info.node_id if obstacle else recorded or info.node_id)
+    architecture = architecture or (_architecture(node) if node else "")
+    if chosen and _architecture(chosen) != architecture and not _need_local_paths(builds):
+        ready = (manager for manager in managers.values() if manager.status.state == NodeState.READY)
+        native = (manager for manager in ready if _architecture(manager) == architecture)
+        if other := min(native, key=lambda manager: manager.id, default=None):
+            text = f"building on {other.description.hostname}, which is {architecture}"
+            on_event(Notice(f"{obstacle}: {text}, and {_RESTARTS}") if obstacle else Notice(text, "note"))
+            return other.id
+    if obstacle:
+        on_event(Notice(f"{obstacle}: building on this manager, which {_RESTARTS}"))
+    elif node and node.id != info.node_id:
         on_event(Notice(f"building on {node.description.hostname}, which built the running images", "note"))
         return node.id
-    on_event(Notice(f"{obstacle}: building on this manager, which can restart unchanged services"))
     return info.node_id
+
+
+def requested_architecture(build: Build) -> str:
+    """Return the architecture that the build is for, or "" if it is for that of the building node."""
+    if len(build.platforms) != 1:
+        return ""
+    return normal_architecture(build.platforms[0].removeprefix("linux").strip("/").partition("/")[0])
+
+
+def _architecture(node: Node) -> str:
+    return normal_architecture(node.description.platform.architecture)
+
+
+def _need_local_paths(builds: Sequence[Build]) -> bool:
+    return any(map(needs_local_paths, in_order(builds)))
+
+
+def _obstacle(node: Node | None, builds: Sequence[Build]) -> str:
+    """Return why the stack's build node cannot build for a client of another manager, or "" if it can."""
+    if node is None:
+        return "the node that built the running images is no longer a manager"
+    # A node in state UNKNOWN is not given up: it may only be reconnecting after an election.
+    if node.status.state in (NodeState.DOWN, NodeState.DISCONNECTED):
+        return f"{node.description.hostname}, which built the running images, is down"
+    if _need_local_paths(builds):
+        return f"{node.description.hostname} cannot use this machine's SSH keys or directories"
+    return ""
 
 
 async def _recorded_node(client: Client, stack: str) -> str:

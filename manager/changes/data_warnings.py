@@ -10,7 +10,7 @@ from manager.scheduler.volume_group import tmpfs_obstacles
 from manager.state import View
 from pyswarm.objects import Service
 from pyswarm.status.data_loss import anonymous_volume_warning, bound_paths, device_paths
-from pyswarm.validation.constraints import node_matches
+from pyswarm.validation.constraints import meets_placement
 
 
 def data_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
@@ -41,5 +41,4 @@ def _node_path_warning(view: View, service: Service) -> str:
 
 
 def _may_change_nodes(view: View, service: Service) -> bool:
-    constraints = service.spec.task.placement.constraints
-    return sum(node_matches(constraints, node) for node in view.nodes()) > 1
+    return sum(meets_placement(service.spec.task.placement, node) for node in view.nodes()) > 1

@@ -53,7 +53,7 @@ from pyswarm.specs import (
 from pyswarm.status.database_ports import database_warnings
 from pyswarm.status.encryption import plain_text_warnings
 from pyswarm.status.ignored_limits import limit_warnings
-from pyswarm.status.skipped_workers import notes_on_sockets
+from pyswarm.status.skipped_workers import notes_on_platforms, notes_on_sockets
 from pyswarm.validation import validate, volume_groups
 from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
 
@@ -103,6 +103,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     if problems:
         raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
     warnings += [*notes_on_volumes(tx.view, existing), *notes_on_sockets(list(tx.view.nodes()), existing)]
+    warnings += notes_on_platforms(list(tx.view.nodes()), (service.spec for service in existing))
     warnings += notes_on_protection(tx.view, request.volumes)
     changed = {action.id for action in actions if action.action != "unchanged"}
     warnings += data_warnings(tx.view, (service for service in existing if service.id in changed))

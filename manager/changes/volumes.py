@@ -208,7 +208,7 @@ def _eligible_nodes(view: View, volume: Volume) -> list[Node]:
     if owner := replica_volumes.owner(view, volume):
         mounting = [*mounting, owner[0]]
     services = [each for each in mounting if each.spec.mode.kind.startswith("replicated")]
-    wanted = tuple(each for service in services for each in service.spec.task.placement.constraints)
+    wanted = [service.spec.task.placement for service in services]
     return [node for node in view.nodes() if not node_reason(wanted, node)]
 
 
@@ -277,7 +277,7 @@ def _note(view: View, service: Service, mount: Mount) -> str:
         return ""
     if volume is not None and volume.node_id:
         node = view.get(Node, volume.node_id)
-        reason = node_reason(service.spec.task.placement.constraints, node)
+        reason = node_reason([service.spec.task.placement], node)
         if not reason:
             shortfall = replica_shortfall(view, volume)
             return f"volume {name}: {shortfall}" if shortfall else ""

@@ -7,7 +7,7 @@ reported."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import lru_cache
 from itertools import islice
@@ -21,12 +21,19 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.data_path import needs_tunnel
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Reason, Service, Task, TaskState
-from pyswarm.specs import EncryptionMode, GenericResource
+from pyswarm.specs import EncryptionMode, GenericResource, Placement, Platform
 from pyswarm.status import docker_socket
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.tasks import holds_resources, wanted
-from pyswarm.validation.constraints import Constraint, normal_architecture, parse_all, unmatched
+from pyswarm.validation.constraints import (
+    Constraint,
+    has_platform,
+    parse_all,
+    platform_name,
+    required_platforms,
+    unmatched,
+)
 from pyswarm.validation.devices import is_name, kind_of, serves
 from pyswarm.workloads import FOLLOWS_AVAILABILITY
 
@@ -57,8 +64,8 @@ class Static:
     constraints: tuple[Constraint, ...] = ()
     invalid: str = ""
     """A placement constraint that could not be parsed, if any. No node meets it."""
-    platforms: tuple[tuple[str, str], ...] = ()
-    """Normalized (os, architecture) pairs, where "" matches anything. An empty tuple allows every platform."""
+    platforms: tuple[Platform, ...] = ()
+    """An empty tuple allows every platform."""
     plugins: tuple[str, ...] = ()
     """The plugins that the task needs, such as `Volume/nfs` or `Log/fluentd`."""
     encrypted: bool = False
@@ -134,14 +141,12 @@ def _static(task: Task, view: View) -> Static:
         constraints = parse_all(task.spec.placement.constraints)
     except Invalid as error:
         invalid = str(error)
-    wanted = task.spec.placement.platforms or task.spec.placement.image_platforms
-    platforms = tuple((p.os.lower(), normal_architecture(p.architecture)) for p in wanted)
     container = task.spec.container
     shared = _shared_networks(task, view)
     return Static(
         constraints,
         invalid,
-        platforms,
+        required_platforms(task.spec.placement),
         _plugins(task, view),
         any(network.spec.encrypted for network in shared),
         tuple(device.path_on_host for device in container.devices if is_name(device.path_on_host)),
@@ -252,16 +257,10 @@ def constraints(static: Static, node: Node) -> Reason | None:
 
 
 def platform(static: Static, node: Node) -> Reason | None:
-    """Require one of the image's platforms to match the node's. A node that reported no platform matches any."""
-    if not static.platforms:
+    """Require one of the image's platforms to match the node's."""
+    if has_platform(static.platforms, node):
         return None
-    os = node.description.platform.os.lower()
-    architecture = normal_architecture(node.description.platform.architecture)
-    for wanted_os, wanted_architecture in static.platforms:
-        if wanted_os in ("", os) and wanted_architecture in ("", architecture):
-            return None
-    names = " or ".join(f"{os or 'any'}/{arch or 'any'}" for os, arch in static.platforms)
-    return _refusal(Code.WRONG_PLATFORM, platforms=names)
+    return _refusal(Code.WRONG_PLATFORM, platforms=" or ".join(map(platform_name, static.platforms)))
 
 
 def plugins(static: Static, node: Node) -> Reason | None:
@@ -500,9 +499,10 @@ def claim_generic(node: Node, load: Load, wanted: tuple[tuple[str, int], ...]) -
     return tuple(claimed)
 
 
-def node_reason(expressions: Sequence[str], node: Node | None) -> Reason | None:
-    """Return why a task with these constraints cannot be placed on the node, judging only by the node's record."""
+def node_reason(placements: Iterable[Placement], node: Node | None) -> Reason | None:
+    """Return why tasks with these placements cannot all be placed on the node, judging only by the node's record."""
     if node is None:
         return _refusal(Code.NODE_GONE)
-    static = Static(parse_all(expressions))
-    return ready(static, node) or constraints(static, node)
+    statics = (Static(parse_all(p.constraints), platforms=required_platforms(p)) for p in placements)
+    refusals = (constraints(static, node) or platform(static, node) for static in statics)
+    return ready(Static(()), node) or next(filter(None, refusals), None)

@@ -32,7 +32,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.left_data import left_on, with_left_on
 from pyswarm.status.reasons import reason
 from pyswarm.status.tasks import live
-from pyswarm.validation.constraints import node_matches
+from pyswarm.validation.constraints import meets_placement
 
 
 class Homes:
@@ -100,11 +100,10 @@ class Homes:
         """Return whether a volume's data may be placed on the node of `task`, which mounts the volume read-only.
 
         Placing it there means that `task` need not move when a writing task starts later. The result is False if the
-        placement constraints of a writing service exclude this node, or if another task that mounts the volume already
-        has a node."""
+        constraints or platforms of a writing service exclude this node, or if another task that mounts the volume
+        already has a node."""
         view, node = self._view, self._view.get(Node, task.node_id)
-        wanted = [each for s in writers(view, name) for each in s.spec.task.placement.constraints]
-        if node is None or not node_matches(wanted, node):
+        if node is None or not all(meets_placement(s.spec.task.placement, node) for s in writers(view, name)):
             return False
         others = (t for s in view.services_with_volume(name) for t in view.tasks_of_service(s.id))
         return not any(t.slot and t.node_id and t.id != task.id and live(t) for t in others)

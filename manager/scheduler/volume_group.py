@@ -16,7 +16,7 @@ from manager.scheduler.volume_affinity import Homes, is_unbound, spread_out, wri
 from manager.state import View
 from pyswarm.objects import Node, Service, Task
 from pyswarm.status.tasks import live
-from pyswarm.validation.constraints import node_matches
+from pyswarm.validation.constraints import meets_placement
 from pyswarm.validation.volume_groups import namespace_owners, needs_several_nodes
 from pyswarm.workloads import WAITS_FOR_SHARED_TMPFS
 
@@ -144,8 +144,7 @@ def _obstacle(view: View, homes: Homes, users: Sequence[Service]) -> str:
     requests = [_request(view, homes, user) for user in users]
     if len({node_id for request in requests for _, node_id in (*request.volumes, *request.paths)} - {""}) > 1:
         return "their other volumes or bind mounts are on different nodes"
-    constraints = [each for user in users for each in user.spec.task.placement.constraints]
-    if not any(node_matches(constraints, node) for node in view.nodes()):
+    if not any(all(meets_placement(u.spec.task.placement, node) for u in users) for node in view.nodes()):
         return "no node meets the placement constraints of all of them"
     tasks = (task for user in users for task in view.tasks_of_service(user.id) if live(task))
     if len({task.node_id for task in tasks} - {""}) > 1:

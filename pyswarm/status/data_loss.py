@@ -30,7 +30,7 @@ from pyswarm.status.held_volumes import title
 from pyswarm.status.node_paths import SHARED_LABEL, bound_device, recorded_nodes
 from pyswarm.status.reasons import node_status, reason
 from pyswarm.status.tasks import wanted
-from pyswarm.validation.constraints import node_matches
+from pyswarm.validation.constraints import meets_placement
 from pyswarm.workloads import STAYS_WITH_NODE_PATHS, keeps_anonymous_volumes
 
 _ACTION = re.compile(r"\{\{.*?\}\}")
@@ -85,7 +85,7 @@ def anonymous_volume_warning(spec: ServiceSpec, tasks: Iterable[Task], nodes: It
     paths = "" if discarded else ", ".join(anonymous_paths(spec, filter(wanted, tasks)))
     if not paths:
         return ""
-    eligible = (node for node in nodes if node_matches(spec.task.placement.constraints, node))
+    eligible = (node for node in nodes if meets_placement(spec.task.placement, node))
     if keeps_anonymous_volumes(spec) and all(supports(node, Feature.INHERITED_VOLUMES) for node in eligible):
         return (
             f"service {spec.name}: once a replica writes to its anonymous volume at {paths}, it stays with that "

@@ -8,7 +8,7 @@ from ipaddress import ip_address, ip_network
 from pyswarm.data_path import is_private_address
 from pyswarm.objects import Node
 from pyswarm.specs import PortConfig, ServiceSpec
-from pyswarm.validation.constraints import node_matches
+from pyswarm.validation.constraints import meets_placement
 
 DATABASES = {
     1433: "SQL Server",
@@ -47,7 +47,7 @@ def database_warnings(services: Iterable[ServiceSpec], nodes: Collection[Node]) 
 
 def _public_addresses(spec: ServiceSpec, port: PortConfig, nodes: Iterable[Node]) -> Iterator[str]:
     for node in nodes:
-        if port.publish_mode == "host" and not node_matches(spec.task.placement.constraints, node):
+        if port.publish_mode == "host" and not meets_placement(spec.task.placement, node):
             continue
         local = {node.data_path_addr, *node.addresses.local}
         forwarded = {node.status.addr, *node.outside_addrs} - local

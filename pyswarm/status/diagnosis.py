@@ -40,7 +40,7 @@ from pyswarm.status.peer_paths import PathMap
 from pyswarm.status.pending_reasons import end_reason
 from pyswarm.status.reasons import task_error
 from pyswarm.status.restarts import STABLE
-from pyswarm.status.skipped_workers import notes_on_sockets
+from pyswarm.status.skipped_workers import notes_on_platforms, notes_on_sockets
 from pyswarm.status.tasks import PAUSED_UPDATE, WENT_WRONG, is_job, lost, running, running_since, wanted
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import (
@@ -189,7 +189,10 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     nodes = [node for node in cluster.known.nodes.values() if node.id in hosts]
     notice = (*notice, *map(_sentence, limit_warnings(nodes, [found])))
     if state.healthy:
-        skipped = map(_sentence, notes_on_sockets(cluster.known.nodes.values(), [found]))
+        nodes = cluster.known.nodes.values()
+        skipped = map(
+            _sentence, (*notes_on_sockets(nodes, [found]), *notes_on_platforms(nodes, [found.spec]))
+        )
         sentences = (
             _healthy(found, progress, cluster),
             *notice,

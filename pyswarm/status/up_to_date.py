@@ -20,7 +20,7 @@ from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.specs import EndpointSpec, PortConfig, ServiceSpec
 from pyswarm.status import route_ports
 from pyswarm.status.tasks import running_since
-from pyswarm.validation.constraints import node_matches
+from pyswarm.validation.constraints import meets_placement
 from pyswarm.workloads import CHANGES_IN_PLACE
 
 
@@ -71,7 +71,7 @@ class Matcher:
         return (
             same
             and route_ports.match(task, self.service.routed_spec)
-            and (same_placement or self._meets_constraints(task))
+            and (same_placement or self._meets_placement(task))
         )
 
     def _compared(self, task: Task) -> tuple[bool, bool]:
@@ -83,9 +83,9 @@ class Matcher:
             )
         return known
 
-    def _meets_constraints(self, task: Task) -> bool:
+    def _meets_placement(self, task: Task) -> bool:
         node = self.cluster.node(task.node_id) if task.node_id else None
-        return node is not None and node_matches(self.service.spec.task.placement.constraints, node)
+        return node is not None and meets_placement(self.service.spec.task.placement, node)
 
 
 def _stale_before(cluster: Cluster, service: Service) -> float:

@@ -16,6 +16,7 @@ from functools import lru_cache
 
 from pyswarm.errors import Invalid, invalid_field
 from pyswarm.objects import Node, NodeState, Service
+from pyswarm.specs import Placement, Platform
 from pyswarm.status import docker_socket
 
 NODE_LABEL = "node.labels."
@@ -47,6 +48,8 @@ _ARCHITECTURES = {
     "armhf": "arm",
     "armel": "arm",
 }
+WIDER_ARCHITECTURES = {"386": "amd64", "arm": "arm64"}
+"""For a 32-bit architecture, the 64-bit one that also runs its programs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,12 +191,37 @@ def node_matches(texts: Sequence[str], node: Node) -> bool:
         return False
 
 
+def platform_name(platform: Platform) -> str:
+    """Return the platform's canonical name, such as linux/amd64."""
+    return f"{platform.os.lower() or 'any'}/{normal_architecture(platform.architecture) or 'any'}"
+
+
+def required_platforms(placement: Placement) -> tuple[Platform, ...]:
+    """Return the platforms that a task can run on; none means all. The user's choice overrides the image's."""
+    return placement.platforms or placement.image_platforms
+
+
+def has_platform(platforms: Sequence[Platform], node: Node) -> bool:
+    """Return whether the node is of one of the platforms, if there are any. An empty field matches anything."""
+    own = node.description.platform
+    return not platforms or any(
+        wanted.os.lower() in ("", own.os.lower())
+        and normal_architecture(wanted.architecture) in ("", normal_architecture(own.architecture))
+        for wanted in platforms
+    )
+
+
+def meets_placement(placement: Placement, node: Node) -> bool:
+    """Return whether the node meets the constraints and is of a platform that can run the task."""
+    return node_matches(placement.constraints, node) and has_platform(required_platforms(placement), node)
+
+
 def takes_new_tasks(node: Node, service: Service) -> bool:
     """Return whether a global service or job places a new task on the node."""
     return (
         node.status.state == NodeState.READY
         and node.spec.availability == "active"
-        and node_matches(service.spec.task.placement.constraints, node)
+        and meets_placement(service.spec.task.placement, node)
         and (docker_socket.found_on(node) or not docker_socket.mounted(service.spec.task.container))
     )
 
@@ -204,5 +232,5 @@ def keeps_tasks(node: Node, service: Service) -> bool:
     return (
         node.status.state != NodeState.DOWN
         and not node.empties
-        and node_matches(service.spec.task.placement.constraints, node)
+        and meets_placement(service.spec.task.placement, node)
     )

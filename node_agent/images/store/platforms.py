@@ -7,9 +7,7 @@ import platform
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from pyswarm.validation.constraints import normal_architecture
-
-_WIDER = {"386": "amd64", "arm": "arm64"}
+from pyswarm.validation.constraints import WIDER_ARCHITECTURES, normal_architecture
 
 
 def node_architecture() -> str:
@@ -48,6 +46,6 @@ def node_platforms(platforms: Iterable[Mapping[str, str]], *, index: bool) -> Se
         architecture = normal_architecture(each.get("architecture", ""))
         if architecture in ("", "unknown"):
             return ()
-        wider = architecture if index else _WIDER.get(architecture, architecture)
+        wider = architecture if index else WIDER_ARCHITECTURES.get(architecture, architecture)
         found |= {f"{each['os']}/{architecture}", f"{each['os']}/{wider}"}
     return sorted(found)

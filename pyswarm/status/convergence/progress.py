@@ -46,7 +46,7 @@ from pyswarm.status.tasks import (
     wanted,
 )
 from pyswarm.status.up_to_date import Known, Matcher
-from pyswarm.validation.constraints import keeps_tasks, node_matches, takes_new_tasks
+from pyswarm.validation.constraints import keeps_tasks, meets_placement, takes_new_tasks
 
 Verdict = Literal["going", "stable", "failed"]
 Needs = Literal["", "turn", "service", "deploy", "place", "repair"]
@@ -419,7 +419,7 @@ def _notes(snapshot: _Snapshot) -> Iterable[str]:
     running_on = {task.node_id for task in snapshot.tasks if live(task) and running(task)}
     for node in sorted(snapshot.known.nodes.values(), key=lambda node: (node.description.hostname, node.id)):
         name = node.hostname_or_id
-        if not node_matches(snapshot.service.spec.task.placement.constraints, node):
+        if not meets_placement(snapshot.service.spec.task.placement, node):
             continue
         if lost(node) and node.spec.availability == "active":
             yield f"{name} is down: its task is updated when the node is back"
