@@ -84,10 +84,11 @@ test-runtimes: deps-test .venv/installed-test
 PROXY_TESTS := $(BIN)/python -m pytest -q tests/integration/test_proxy*.py tests/integration/test_route_traffic.py \
 	tests/e2e/test_delivery.py
 
-# Run the proxy's tests, and real clients against real servers, with the HAProxy of Debian 12 and of 13 (as root)
+# Run the proxy's tests, and real clients against real servers, with the HAProxy of Debian 12, 13 and sid (as root)
 test-haproxy: deps-dev .venv/installed-dev
 	scripts/with-debian-program.sh haproxy bookworm $(PROXY_TESTS) $(ARGS)
 	scripts/with-debian-program.sh haproxy trixie $(PROXY_TESTS) $(ARGS)
+	scripts/with-debian-program.sh haproxy sid $(PROXY_TESTS) $(ARGS)
 
 # Push good and bad commits and images to a lab that loses a machine, and count the notifications (as root)
 test-gitops: deps-dev .venv/installed-dev

@@ -6,6 +6,8 @@ The managers send a `ProxyTable` of routes, tasks and certificates. The module `
 
 - `layout` assigns routes and tasks to HAProxy's backends and servers.
 - `config` and `rules` render a layout as configuration files.
+- `relay` and `attempts` supply the parts of the configuration that deliver a `POST` at most once. Start with the
+  diagram in `relay`.
 - `balancer` supplies the rules and maps that choose a request's task.
 - `commands` renders a change of layout as runtime API commands.
 - `traffic` adds up HAProxy's counters.

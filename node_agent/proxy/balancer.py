@@ -1,6 +1,6 @@
 """Chooses the task for a request's first attempt, by weighted round robin. Does no I/O.
 
-HAProxy's own balancer cannot make this choice, because it must send every retry elsewhere (see `config._backend`).
+HAProxy's own balancer cannot make this choice, because it must send every retry elsewhere (see `attempts`).
 Instead, each server has an arc of a circle, in proportion to its weight, and each request is one step further along.
 """
 

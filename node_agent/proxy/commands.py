@@ -35,31 +35,49 @@ def commands(old: Layout, new: Layout) -> list[Command]:
     old_maps, new_maps = old.maps(), new.maps()
     return [
         *_new_certificates(old.certificates, new.certificates),
-        *(command for name, was, now in slots if now is not None for command in _serve(name, was, now)),
+        *(command for change in slots for command in _serve(change)),
         *(command for name in new_maps for command in _change_map(name, old_maps[name], new_maps[name])),
-        *(Command(f"set server {name} state maint") for name, _, now in slots if now is None),
+        *(Command(f"set server {change.name} state maint") for change in slots if change.now is None),
         *_old_certificates(old.certificates, new.certificates),
     ]
 
 
-def _changed_slots(old: Backend, new: Backend) -> Iterator[tuple[str, Server | None, Server | None]]:
+class _Change(NamedTuple):
+    """A change of one server in one HAProxy backend."""
+
+    name: str
+    was: Server | None
+    now: Server | None
+    has_address: bool
+
+
+def _changed_slots(old: Backend, new: Backend) -> Iterator[_Change]:
     for slot, (was, now) in enumerate(zip(old.slots, new.slots, strict=True) if old is not new else ()):
-        if was != now:
-            yield f"{new.retry_name}/{server_name(slot)}", was, now
-            if was is None or now is None:
-                yield f"{new.name}/{server_name(slot)}", was, now and replace(now, weight=0)
+        if was == now:
+            continue
+        server, direct = server_name(slot), not new.options.h2c
+        if not direct:
+            yield _Change(f"{new.connector_name}/{server}", was, now, has_address=True)
+        yield _Change(f"{new.retry_name}/{server}", was, now, direct)
+        if was is None or now is None:
+            yield _Change(f"{new.name}/{server}", was, now and replace(now, weight=0), direct)
 
 
-def _serve(name: str, was: Server | None, now: Server) -> Iterator[Command]:
+def _serve(change: _Change) -> Iterator[Command]:
+    name, was, now, has_address = change
+    if now is None:
+        return
     yield Command(f"set server {name} weight {now.weight}")
-    if was is None:
+    if was is not None:
+        return
+    if has_address:
         address, port = now.endpoint
-        # The port is an offset, as in the configuration file (see `config._servers`).
+        # The port is an offset, as in the configuration file (see `attempts._tasks`).
         # HAProxy 3 answers "nothing changed" if the slot had this address before.
         yield Command(
             f"set server {name} addr {address} port +{port}", "by 'stats socket command'|nothing changed"
         )
-        yield Command(f"set server {name} state ready")
+    yield Command(f"set server {name} state ready")
 
 
 def _change_map(name: str, old: Mapping[str, str], new: Mapping[str, str]) -> Iterator[Command]:

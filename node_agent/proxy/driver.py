@@ -205,7 +205,7 @@ class Driver:
             self._traffic.add(backends, self._haproxy.command(_ALL_COUNTERS))
             return
         for backend in backends:
-            for name in (backend.name, backend.retry_name):
+            for name in backend.names:
                 self._traffic.add([backend], self._haproxy.command(f"show stat {name} 6 -1"))
 
     def report(self) -> ProxyReport:

@@ -24,6 +24,7 @@ from node_agent.proxy import config, default_certificate
 from node_agent.proxy.commands import Command
 from node_agent.proxy.layout import Layout
 from node_agent.proxy.log_pipe import log_pipe
+from node_agent.proxy.syntax import JAIL
 from node_agent.runtime.processes import read_pid, read_text
 from pyswarm.errors import MissingProgram, Unavailable
 
@@ -59,7 +60,7 @@ class HAProxy:
         """
         pid = read_pid(read_text(self._file(generation, "pid")))
         with suppress(FileNotFoundError, ProcessLookupError):
-            if pid and Path(f"/proc/{pid}/root").samefile(self._directory / config.JAIL):
+            if pid and Path(f"/proc/{pid}/root").samefile(self._directory / JAIL):
                 return pid
         return 0
 
@@ -106,8 +107,8 @@ class HAProxy:
         self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         shutil.rmtree(self._directory / "certs", ignore_errors=True)
         (self._directory / "certs").mkdir()
-        (self._directory / config.JAIL).mkdir(exist_ok=True)
-        (self._directory / config.JAIL).chmod(0o711)
+        (self._directory / JAIL).mkdir(exist_ok=True)
+        (self._directory / JAIL).chmod(0o711)
         user, group = _account()
         http, https = (() if port in held else _binds(port) for port in (self.http_port, self.https_port))
         process = config.Process(

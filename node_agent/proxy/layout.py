@@ -73,6 +73,16 @@ class Backend:
         """The name of a second HAProxy backend with the same servers, which makes all attempts after the first."""
         return f"{self.name}_retry"
 
+    @property
+    def connector_name(self) -> str:
+        """The name of a third HAProxy backend, which opens the other two's connections. Only h2c routes have it."""
+        return f"{self.name}_connector"
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The names of all its HAProxy backends, in the order in which a request passes them."""
+        return self.name, self.retry_name, *([self.connector_name] if self.options.h2c else [])
+
     @cached_property
     def weights(self) -> Mapping[str, int]:
         """The weights of the servers that get new requests, by name."""

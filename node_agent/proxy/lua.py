@@ -1,5 +1,7 @@
 """The Lua scripts with which HAProxy 2.6 can answer a request whose body is still arriving."""
 
+from collections.abc import Iterator
+
 TOO_LARGE = r"""-- Answers 413, then discards the body for up to 30 seconds. Before HAProxy 3.0, `deny` closes the
 -- connection with the body unread, and the resulting TCP reset can destroy the response.
 core.register_service("too_large", "http", function(applet)
@@ -45,3 +47,10 @@ core.register_filter("linger", Linger, function(linger) return linger end)
 """
 
 FILES = {"too_large.lua": TOO_LARGE, "linger.lua": LINGER}
+
+
+def load() -> Iterator[str]:
+    """Yield the global settings that load the scripts."""
+    # The scripts read no samples, but newer versions warn without this setting, and older ones refuse it.
+    yield from (".if version_atleast(3.2)", "tune.lua.bool-sample-conversion normal", ".endif")
+    yield from (f"lua-load-per-thread {name}" for name in FILES)

@@ -50,6 +50,8 @@ class Options:
     """The name and content of each file that the lines refer to."""
     server_lines: tuple[str, ...] = ()
     """The lines that choose a task and connect to it. Unlike `lines`, they apply again to a retry."""
+    h2c: bool = False
+    """Whether the tasks speak HTTP/2 without TLS."""
 
 
 def options(route: Route, users: Mapping[str, str]) -> Options:
@@ -58,7 +60,11 @@ def options(route: Route, users: Mapping[str, str]) -> Options:
     allowed = tuple(sorted(users.items()))
     lines = (*_access(route, allowed), *_body_limit(route), *_request(route), *_response(route))
     return Options(
-        lines, allowed, route.timeout or DEFAULT_TIMEOUT, server_lines=(*_protocol(route), *_sticky(route))
+        lines,
+        allowed,
+        route.timeout or DEFAULT_TIMEOUT,
+        server_lines=(*_tls(route), *_sticky(route)),
+        h2c=route.protocol == "h2c",
     )
 
 
@@ -152,15 +158,8 @@ def _request(route: Route) -> Iterator[str]:
     yield from _headers("http-request", route.request_headers)
 
 
-def _protocol(route: Route) -> Iterator[str]:
-    if route.protocol == "h2c":
-        yield "default-server proto h2"
-        # A gRPC status without messages must stay a single frame, so it crosses the relay as a response that
-        # cannot have a body. The frontend restores the 200.
-        yield "http-response set-status 204 if { fc_http_major 1 } { status 200 } { res.hdr(grpc-status) -m found }"
-        # A cancelled call arrives as a closed connection.
-        yield "option abortonclose"
-    elif route.protocol == "https":
+def _tls(route: Route) -> Iterator[str]:
+    if route.protocol == "https":
         # Containers have self-signed certificates, and the managers already vouch for each task's address.
         yield "default-server ssl verify none sni req.fhdr(host),field(1,:),lower,rtrim(.)"
 

@@ -37,9 +37,10 @@ class Traffic:
             if (row := rows.get((backend.name, "BACKEND"))) is not None:
                 self._add_route(backend.site, row)
             for slot, server in enumerate(backend.slots):
-                for name in (backend.name, backend.retry_name):
+                task_id = server.task_id if server is not None else ""
+                for name in backend.names:
                     if (row := rows.get((name, server_name(slot)))) is not None:
-                        self._add_task(server.task_id if server is not None else "", row)
+                        self._add_task(task_id, row, connector=name == backend.connector_name)
 
     def _increase(self, row: Mapping[str, str], *columns: str) -> list[int]:
         key = row["# pxname"], row["svname"]
@@ -61,12 +62,14 @@ class Traffic:
             latency=int(row["rtime"] or 0) / 1000,
         )
 
-    def _add_task(self, task_id: str, row: Mapping[str, str]) -> None:
+    def _add_task(self, task_id: str, row: Mapping[str, str], *, connector: bool) -> None:
         requests, responses, *attempts = self._increase(
             row, "stot", "hrsp_5xx", "econ", "eresp", "wretr", "wredis"
         )
         # A failed attempt is counted as an error, a retry or a redispatch, and often as several of them.
         errors = responses + max(attempts[0] + attempts[1], *attempts[2:])
+        if connector:  # the backend in front of it has counted these requests
+            requests, errors = 0, max(attempts[0], *attempts[2:])
         if task_id and (requests or errors):
             known = self._tasks.get(task_id) or TaskTraffic(task_id=task_id)
             self._tasks[task_id] = replace(

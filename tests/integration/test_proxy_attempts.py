@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import json
+import shutil
 import socket
+import subprocess
 from contextlib import asynccontextmanager, closing
 from dataclasses import replace
 from pathlib import Path
@@ -13,11 +15,13 @@ import aiohttp
 import grpc
 import pytest
 
-from node_agent.proxy import layout
+from node_agent.proxy import config, layout
 from pyswarm.objects import ProxyTarget
 from pyswarm.specs import Route
 from tests.integration.proxy_rig import PORTS, certificate, plain, running, service
 from tests.integration.test_proxy import REFUSING, curl, stopping, until
+
+API_CERTIFICATE = certificate("api.test")
 
 
 @pytest.fixture
@@ -156,12 +160,15 @@ async def test_a_task_returns_to_its_former_slot_without_a_reload(rig):
     assert len(pids) == 1
 
 
+def grpc_service(*targets, **options):
+    return service("api", [Route(host="api.test", protocol="h2c", **options)], *targets)
+
+
 @asynccontextmanager
-async def grpc_channel(rig, *targets):
-    own = certificate("api.test")
-    await rig.serve(service("api", [Route(host="api.test", protocol="h2c")], *targets), certificates=(own,))
+async def grpc_channel(rig, *targets, **route_options):
+    await rig.serve(grpc_service(*targets, **route_options), certificates=(API_CERTIFICATE,))
     options = (("grpc.ssl_target_name_override", "api.test"), ("grpc.enable_http_proxy", 0))
-    trust = grpc.ssl_channel_credentials(own.chain.encode())
+    trust = grpc.ssl_channel_credentials(API_CERTIFICATE.chain.encode())
     async with grpc.aio.secure_channel(f"127.0.0.1:{PORTS[1]}", trust, options) as channel:
         yield channel
 
@@ -223,3 +230,68 @@ async def test_either_side_can_end_a_relayed_grpc_call(rig, ending, still_writin
                 await ended.get()
     finally:
         await server.stop(None)
+
+
+@asynccontextmanager
+async def grpc_task(name):
+    async def answer(request, context):
+        return name.encode()
+
+    server, methods = grpc.aio.server(), {"Name": grpc.unary_unary_rpc_method_handler(answer)}
+    server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("test", methods)])
+    target = replace(target_at(server.add_insecure_port("127.0.0.1:0")), task_id=name)
+    await server.start()
+    try:
+        yield target
+    finally:
+        await server.stop(None)
+
+
+async def test_a_grpc_call_passes_a_task_that_refuses_or_is_unreachable(rig):
+    with (
+        socket.create_server(("127.0.0.1", 0), backlog=0) as full,
+        socket.create_connection(full.getsockname()),
+    ):
+        silent = replace(target_at(full.getsockname()[1]), task_id="silent")
+        async with grpc_task("good") as good, grpc_channel(rig, good, REFUSING, silent) as channel:
+            for _ in range(3):
+                assert await channel.unary_unary("/test/Name")(b"", timeout=30) == b"good"
+    report = await rig.report(lambda report: report.routes and report.routes[0].requests == 3)
+    assert {task.task_id for task in report.tasks if task.errors} == {"refusing", "silent"}
+    assert sum(task.requests for task in report.tasks) == 3
+
+
+async def test_grpc_calls_follow_their_cookie_and_new_tasks_without_a_reload(rig):
+    async with grpc_task("a") as a, grpc_task("b") as b, grpc_channel(rig, a, sticky=True) as channel:
+        name, pid = channel.unary_unary("/test/Name"), rig.pid
+        cookie = (await name(b"").initial_metadata())["set-cookie"].partition(";")[0]
+
+        async def answers(*targets, metadata=()):
+            await rig.serve(grpc_service(*targets, sticky=True), certificates=(API_CERTIFICATE,))
+            return sorted([await name(b"", metadata=metadata, timeout=30) for _ in range(4)])
+
+        assert await answers(a, b) == [b"a", b"a", b"b", b"b"]
+        assert await answers(a, b, metadata=(("cookie", cookie),)) == [b"a"] * 4
+        assert await answers(b, metadata=(("cookie", cookie),)) == [b"b"] * 4
+        assert rig.pid == pid
+
+
+async def test_a_grpc_call_waits_for_the_first_task(rig):
+    async with grpc_task("first") as first, grpc_channel(rig) as channel:
+        call = channel.unary_unary("/test/Name")(b"", timeout=30)
+        await until(lambda: "be=b1_connector" in rig.proxy._haproxy.command("show sess"))
+        await rig.serve(grpc_service(first), certificates=(API_CERTIFICATE,))
+        assert await call == b"first"
+
+
+async def test_haproxy_has_no_warning_about_the_configuration(rig):
+    routes = [
+        Route(host="api.test", protocol="h2c", sticky=True),
+        Route(host="shop.test", protocol="https", compress=True, max_body_size=1000, rate_limit="10/s"),
+    ]
+    await rig.serve(service("web", routes, REFUSING), certificates=(API_CERTIFICATE,))
+    program = shutil.which("haproxy") or "/usr/sbin/haproxy"
+    check = await asyncio.create_subprocess_exec(
+        *(program, "-c", "-f", config.CONFIG), cwd=rig.directory / "proxy", stderr=subprocess.PIPE
+    )
+    assert ((await check.communicate())[1].decode(), check.returncode) == ("", 0)

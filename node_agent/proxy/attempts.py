@@ -1,0 +1,149 @@
+"""Generates the backends that connect a route to its tasks, and limit how often a request is delivered. Does no I/O.
+
+HAProxy has one limit for failed connections and dropped requests, and after the last retry it makes most clients
+repeat the request. So each route has a backend for one attempt, and another that connects until a task accepts:
+
+    b1 ─┬─ first attempt ────────────────────────────────► task
+        └─ not connected, or a dropped GET ─► b1_retry ──► task
+
+On an h2c route, both reach the task through `b1_connector`, which passes on bytes. HAProxy 3.2 regards an HTTP/2
+request as sent before its connection is established, so it could not tell a refused connection from a dropped request.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from node_agent.proxy import balancer, relay
+from node_agent.proxy.layout import RETRY_MAP, Backend, server_name
+from node_agent.proxy.syntax import address, bind, section
+from pyswarm import hostport
+from pyswarm.validation.domains import MAX_TIMEOUT
+
+HOLD_SECONDS = 10
+"""Seconds for which a request waits while its service has no task."""
+DESCRIBE_ATTEMPT = "unique-id-format %[var(txn.route),sha1,hex,lower]:%[var(txn.turn,0)]:%s"
+"""Tells the next frontend the route, the balancer's turn and the chosen server. It names the route instead of the
+backend, because the next frontend may belong to a newer process, whose backends have other names."""
+
+_ROUTE, _TURN, _SERVER = (f"fc_pp_unique_id,field({number},:)" for number in (1, 2, 3))
+_RECONNECTS = 7
+"""How often a retry connects again. An attempt takes up to a second, so unreachable tasks cause a 503 after 9."""
+_NO_TASK = "127.0.0.1:+1"
+"""The address of a server that has no task. Nothing listens there."""
+_HOLD = f"server hold {_NO_TASK} backup"
+"""Used only while there is no task. It refuses the connection, so HAProxy tries again a second later."""
+_RETRY = f"{address('retry')} proxy-v2-options unique-id pool-max-conn 0"
+_CONNECTOR = f"{address('connector')} proxy-v2-options unique-id pool-max-conn 0 proto h2"
+
+
+def frontends() -> Iterator[str]:
+    timeout = f"timeout client {MAX_TIMEOUT:.0f}s"
+    yield section(
+        "frontend retry",
+        bind("retry"),
+        timeout,
+        f"http-request set-var(txn.backend) {_ROUTE},map({RETRY_MAP})",
+        f"http-request set-var(txn.turn) {_TURN}",
+        f"unique-id-format %[{_ROUTE}]:%[{_TURN}]:%s",
+        "use_backend %[var(txn.backend)]_retry",
+    )
+    yield section(
+        "frontend connector",
+        "mode tcp",
+        "no option idle-close-on-response",
+        bind("connector"),
+        timeout,
+        f"use_backend %[{_ROUTE},map({RETRY_MAP})]_connector",
+    )
+
+
+def backends(backend: Backend) -> Iterator[str]:
+    yield _first_attempt(backend)
+    yield _retry(backend)
+    if backend.options.h2c:
+        yield _connector(backend)
+
+
+def _first_attempt(backend: Backend) -> str:
+    """Return the backend that applies a route's rules and makes a request's first attempt.
+
+    Its only retry goes to `_retry`, which always answers: the tasks have weight 0, which leaves HAProxy's balancer no
+    other choice.
+    """
+    return section(
+        f"backend {backend.name}",
+        "retries 1",
+        "retry-on conn-failure empty-response",
+        "http-request disable-l7-retry if !{ method GET HEAD OPTIONS PUT DELETE }",
+        # With only one server to choose from, HAProxy would wait a second before the retry.
+        f"server retry1 {_RETRY}",
+        f"server retry2 {_RETRY}",
+        *backend.options.lines,
+        *_http_servers(backend, weighted=False),
+        balancer.take_turn(backend.name),
+    )
+
+
+def _retry(backend: Backend) -> str:
+    """Return the backend that tries tasks until one accepts a new connection, and delivers the request only once.
+
+    On an h2c route, it leaves the trying to the connector.
+    """
+    h2c = backend.options.h2c
+    return section(
+        f"backend {backend.retry_name}",
+        f"retries {0 if h2c else _RECONNECTS}",
+        "http-reuse never",
+        f"tcp-request inspect-delay {HOLD_SECONDS - _RECONNECTS}s",
+        f"tcp-request content accept if {{ var(txn.backend),map_str_int({balancer.STEPS_MAP}) -m found }} || WAIT_END",
+        *_http_servers(backend, weighted=True),
+        f"server hold {_CONNECTOR} backup" if h2c else _HOLD,
+        balancer.avoid_turn(backend.name),
+    )
+
+
+def _connector(backend: Backend) -> str:
+    """Return the backend that connects to the chosen task, or else tries others. If none accepts, it closes."""
+    return section(
+        f"backend {backend.connector_name}",
+        "mode tcp",
+        f"retries {_RECONNECTS}",
+        "option abortonclose",
+        f"timeout server {MAX_TIMEOUT:.0f}s",
+        f"timeout tunnel {MAX_TIMEOUT:.0f}s",
+        "tcp-request content set-dst-port int(0)",
+        *_tasks(backend, weighted=True),
+        _HOLD,
+        f"use-server %[{_SERVER}] if TRUE",
+    )
+
+
+def _http_servers(backend: Backend, *, weighted: bool) -> Iterator[str]:
+    yield f"timeout server {backend.options.timeout * 1000:.0f}"
+    yield "http-request set-dst-port int(0)"
+    yield from backend.options.server_lines
+    if backend.options.h2c:
+        # Before HAProxy 3.2, connecting ends with the task's first frame, so it includes the connector's attempts.
+        yield f"timeout connect {HOLD_SECONDS}s"
+        yield relay.KEEP_GRPC_STATUS
+        yield "option abortonclose"  # a cancelled call arrives as a closed connection
+        yield from _tasks(backend, weighted=weighted, through=_CONNECTOR)
+    else:
+        yield from _tasks(backend, weighted=weighted)
+
+
+def _tasks(backend: Backend, *, weighted: bool, through: str = "") -> Iterator[str]:
+    """Yield a server for each slot, with its task's address unless it connects `through` another one.
+
+    Each server's port is written as an offset from port 0 (`+8000`). Only then does HAProxy 2.6 compare the destination
+    before it reuses a pooled connection. With a plain port, a connection that was busy while its slot went to another
+    task would keep carrying requests to the previous task.
+    """
+    for slot, server in enumerate(backend.slots):
+        if server is None:
+            yield f"server {server_name(slot)} {through or _NO_TASK} disabled"
+        else:
+            host, port = server.endpoint
+            endpoint = through or hostport.join(host, f"+{port}")
+            yield f"server {server_name(slot)} {endpoint} weight {server.weight if weighted else 0}"

@@ -1,0 +1,18 @@
+"""Writes the sections and internal sockets of HAProxy's configuration. Does no I/O."""
+
+JAIL = "jail"
+"""HAProxy's chroot directory."""
+
+
+def section(head: str, *lines: str) -> str:
+    return "".join((f"{head}\n", *(f"  {line}\n" for line in lines)))
+
+
+def bind(socket: str) -> str:
+    """Return the line that listens on an internal socket. HAProxy binds it before it enters its chroot."""
+    return f"bind unix@{JAIL}/{socket}.sock mode 666 accept-proxy"
+
+
+def address(socket: str) -> str:
+    """Return a server's address for an internal socket. After a reload, it leads to the newest process."""
+    return f"unix@/{socket}.sock send-proxy-v2"
