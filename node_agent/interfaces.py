@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Literal, Protocol
 
 from node_agent.bundles.cache import UnpackedBundle
-from pyswarm.errors import Invalid
+from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import (
     Config,
     ContainerStats,
@@ -36,6 +36,14 @@ class ProjectFileConflict(Invalid):
         self.source = source
         self.target = target
         super().__init__(f"{path} has changed both in the project and in the container")
+
+
+class PortInUse(Conflict):
+    """Another program listens on a published port. `program` is its process name, or "" if that is unknown."""
+
+    def __init__(self, message: str, program: str = "") -> None:
+        self.program = program
+        super().__init__(message)
 
 
 class BindSourceMissing(Invalid):

@@ -25,6 +25,8 @@ LOW_MEMORY = 0.03, 256 * MIB
 CLOCK_SKEW_WARNING = 2.0
 """A node's clock is reported as a problem if it differs from the managers' clock by this many seconds."""
 CLOCK_SKEW_ERROR = 60.0
+_RESOLVED_STUB = "127.0.0.53"
+"""The address of systemd-resolved, which forwards queries and overwrites changes to /etc/resolv.conf."""
 RENEWAL_LATE = 7 * 86_400.0
 """A long-lived certificate is reported as a problem if it expires in fewer than this many seconds, because it
 should have been renewed much earlier.
@@ -236,6 +238,12 @@ def resolvers(facts: MachineState) -> Iterator[Finding]:
         return
     unresponsive = facts.silent_nameservers
     all_unresponsive = len(unresponsive) == len(facts.nameservers or ())
+    remedy = "configure another nameserver in /etc/resolv.conf, or allow UDP port 53 to the current one"
+    if _RESOLVED_STUB in unresponsive:
+        remedy = (
+            "check that systemd-resolved runs, and that UDP port 53 is open to the servers that "
+            "`resolvectl status` lists"
+        )
     yield Finding(
         check="dns",
         text=f"no response from nameserver {', '.join(unresponsive)} (listed in /etc/resolv.conf): "
@@ -244,7 +252,7 @@ def resolvers(facts: MachineState) -> Iterator[Finding]:
             if all_unresponsive
             else "lookups that try it first are delayed"
         ),
-        remedy="configure another nameserver in /etc/resolv.conf, or allow UDP port 53 to the current one",
+        remedy=remedy,
     )
 
 

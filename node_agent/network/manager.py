@@ -29,13 +29,13 @@ from node_agent.network.plan.balancing import UnreachableNodes
 from node_agent.network.plan.data_path import NO_PEER_TABLE, plan_data_path
 from node_agent.network.plan.managers import ManagerPorts
 from node_agent.network.plan.proxy_ports import Endpoint
-from node_agent.network.port_claims import port_in_use_message
+from node_agent.network.port_claims import port_in_use
 from node_agent.network.port_planner import PortPlanner
 from node_agent.network.probe import Peer, ProbeResult, probe
 from node_agent.network.relay import Relay
 from pyswarm.concurrency import Background, unbroken, within
 from pyswarm.docker import labels
-from pyswarm.errors import Conflict, PyswarmError, Unavailable
+from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import IngressPort, NetworkTable, PathReport, PeerTable, Task
 from pyswarm.specs import PortConfig
 
@@ -617,7 +617,7 @@ class NetworkManager:
         await self._claim_freed()
         for port in taken:
             if self._ports.claims.taken(port):
-                raise Conflict(await asyncio.to_thread(port_in_use_message, port))
+                raise await asyncio.to_thread(port_in_use, port)
 
 
 def _links(task: Task) -> Mapping[str, str]:

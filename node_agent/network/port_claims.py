@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import cache
 
+from node_agent.interfaces import PortInUse
 from node_agent.network import port_owners
 from node_agent.network.attached_tasks import AttachedTask
 from node_agent.network.plan.addresses import is_v4
@@ -73,7 +74,7 @@ class PortClaims:
                     item = _bind(port)
                 except OSError as exc:
                     if exc.errno == errno.EADDRINUSE and port_owners.sockets(port):
-                        raise Conflict(port_in_use_message(port)) from exc
+                        raise port_in_use(port) from exc
                     raise Conflict(
                         f"port {_text(port)} cannot be opened on this node: {exc.strerror}; {_HINT}"
                     ) from exc
@@ -180,8 +181,10 @@ def _bind(port: PortConfig) -> socket.socket:
     return item
 
 
-def port_in_use_message(port: PortConfig) -> str:
-    return f"port {_text(port)} of this node is in use by {port_owners.describe_listener(port)}"
+def port_in_use(port: PortConfig) -> PortInUse:
+    """Return the error that names the program that listens on the port."""
+    listener = port_owners.find_listener(port)
+    return PortInUse(f"port {_text(port)} of this node is in use by {listener}", listener.program)
 
 
 def _key(port: PortConfig) -> tuple[str, str, int]:

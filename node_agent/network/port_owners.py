@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
 from pyswarm.specs import PortConfig
@@ -33,16 +34,30 @@ def listeners(protocol: str) -> dict[int, list[str]]:
     return found
 
 
+@dataclass(frozen=True, slots=True)
+class Listener:
+    """The process that listens on a port. It cannot be identified if it runs in another namespace."""
+
+    pid: int = 0
+    program: str = ""
+
+    def __str__(self) -> str:
+        if self.program:
+            return f"{self.program} (pid {self.pid})"
+        return f"pid {self.pid}" if self.pid else "another program"
+
+
 def describe_listener(port: PortConfig) -> str:
-    """Describe the listener as `nginx (pid 812)`, or `another program` if it cannot be identified (it runs in another
-    namespace)."""
+    """Describe the listener as `nginx (pid 812)`, or as `another program`."""
+    return str(find_listener(port))
+
+
+def find_listener(port: PortConfig) -> Listener:
     wanted = {f"socket:[{inode}]" for inode in sockets(port)}
     pid = next(_holders(wanted), 0) if wanted else 0
-    if not pid:
-        return "another program"
     with suppress(OSError):
-        return f"{Path(f'/proc/{pid}/comm').read_text().strip()} (pid {pid})"
-    return f"pid {pid}"
+        return Listener(pid, Path(f"/proc/{pid}/comm").read_text().strip())
+    return Listener(pid)
 
 
 def _holders(links: Collection[str]) -> Iterator[int]:

@@ -7,7 +7,7 @@ import logging
 from dataclasses import replace
 from typing import NamedTuple
 
-from node_agent.interfaces import Exit, ImageConfig, Launch
+from node_agent.interfaces import Exit, ImageConfig, Launch, PortInUse
 from node_agent.task import cleanup, lifecycle
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.context import NodeContext, RunningTask
@@ -152,7 +152,8 @@ class TaskContainer:
             try:
                 ports = await self._context.network.publish(self._launch.task)
             except Conflict as error:
-                raise StepFailed(reason(Code.PORT_IN_USE, detail=error)) from error
+                program = error.program if isinstance(error, PortInUse) else ""
+                raise StepFailed(reason(Code.PORT_IN_USE, detail=error, program=program)) from error
             pid = await self._create()
             # Start the container without releasing the start semaphore; otherwise the task would queue behind
             # the creation of all the other containers.

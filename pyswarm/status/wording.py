@@ -352,6 +352,15 @@ def _constraint_advice(fields: Fields) -> str:
     return "Change the placement constraint, or check the nodes with `pyswarm node inspect --pretty NODE`."
 
 
+def _port_advice(fields: Fields) -> str:
+    if fields["program"] == "systemd-resolve":  # the kernel cuts process names to 15 characters
+        return (
+            "The node needs systemd-resolved to resolve names. Publish the port on one of the node's addresses, "
+            "as in `192.0.2.10:53:53/udp`."
+        )
+    return "Stop the program (`ss -ltnup` shows it), or publish another port."
+
+
 _NOT_IN_IMAGE = "The command is not in the image. Check `command`, `entrypoint` and `healthcheck`."
 _MORE_MEMORY = (
     "Raise the memory limit (`deploy.resources.limits.memory`), or make the service use less memory."
@@ -420,7 +429,7 @@ ADVICE: Mapping[str, Template] = {
         "If no backup or other tool needs it stopped, run `docker start {container}`, or deploy the stack again."
     ),
     Code.DEPENDENCY_NOT_DEPLOYED: "Deploy {service}, or remove it from `depends_on`.",
-    Code.PORT_IN_USE: "Stop the program (`ss -ltnup` shows it), or publish another port.",
+    Code.PORT_IN_USE: _port_advice,
     Code.PROXY_NOT_INSTALLED: "Install HAProxy on the node with `pyswarm doctor --fix`.",
     Code.PROXY_PORT_HELD: "Stop the program that uses the port. The proxy then starts by itself.",
     Code.OPTION_NEEDS_UPGRADE: "Upgrade all nodes with `pyswarm upgrade`.",

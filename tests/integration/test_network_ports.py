@@ -7,6 +7,7 @@ import os
 import socket
 from collections import Counter
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -347,8 +348,11 @@ async def test_an_ingress_port_of_another_program_is_left_to_it(lab: Lab) -> Non
     with machine.inside(lambda: socket.create_server(("0.0.0.0", 8082))) as program:
         await machine.call("apply", tables(ingress, app), ports, by_id(web1))
         await machine.call("attach", web1)
-        with pytest.raises(Conflict, match=rf"8082/tcp of this node is in use by \S+ \(pid {os.getpid()}\)"):
+        with pytest.raises(
+            Conflict, match=rf"8082/tcp of this node is in use by \S+ \(pid {os.getpid()}\)"
+        ) as refusal:
             await machine.call("publish", web1)
+        assert refusal.value.program == Path("/proc/self/comm").read_text().strip()
         with lab.in_outside(lambda: socket.create_connection((machine.addr, 8082), 5)):
             program.accept()[0].close()
     await machine.call("publish", web1)

@@ -89,6 +89,14 @@ def test_each_fault_has_a_finding_and_a_fix(
     assert found.remedy
 
 
+@pytest.mark.parametrize(
+    ("server", "place"), [("10.0.0.1", "/etc/resolv.conf"), ("127.0.0.53", "resolvectl")]
+)
+def test_the_remedy_for_a_silent_nameserver_names_where_it_is_configured(server: str, place: str) -> None:
+    (found,) = checks.findings(replace(HEALTHY, nameservers=(server,), silent_nameservers=(server,)))
+    assert place in found.remedy
+
+
 def test_small_and_large_disks_are_full_at_different_shares() -> None:
     small = Disk(path="/", size=GIB, free=GIB // 30)
     assert [f.severe for f in checks.findings(replace(HEALTHY, disks=(small,)))] == [False]

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from node_agent.interfaces import Paths
+from node_agent.interfaces import Paths, PortInUse
 from node_agent.task import lifecycle
 from node_agent.task.context import WorkerOptions
 from node_agent.task.lifecycle import StopOverrides
@@ -54,6 +54,7 @@ from pyswarm.specs import (
     SecretSpec,
     TaskSpec,
 )
+from pyswarm.status import wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.restarts import IMPLICIT_LABEL
@@ -653,6 +654,21 @@ async def test_host_ports_are_free_before_the_end_is_reported(bench: Bench) -> N
         await bench.reaches("t1", S.SHUTDOWN)
         await worker.apply(delta(with_port("t3")))
         await bench.reaches("t3", S.RUNNING)
+
+
+@pytest.mark.parametrize(
+    ("program", "advice"), [("nginx", "Stop the program"), ("systemd-resolve", "one of the node's addresses")]
+)
+async def test_the_advice_for_a_taken_port_spares_the_nodes_resolver(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch, program: str, advice: str
+) -> None:
+    async def refuse(*_: object) -> None:
+        raise PortInUse(f"port 53/udp of this node is in use by {program} (pid 7)", program)
+
+    monkeypatch.setattr("tests.agent_fakes.FakeNetwork.publish", refuse)
+    async with bench.agent() as worker:
+        await worker.apply(full(task("t1")))
+        assert advice in wording.advice((await bench.reaches("t1", S.FAILED)).reason)
 
 
 async def test_another_tasks_network_is_shared(bench: Bench) -> None:
