@@ -7,6 +7,9 @@ pyswarm's proxy, which is HAProxy, is compared with a manually configured HAProx
 same time on the node, with ECDSA certificates, an access log, and the same backend task. The two comparison proxies
 reach that task through a published port. The proxies are measured in turns, so other load on the machine affects them
 all. Both HAProxy instances keep a copy of each request, so that they can retry it.
+
+For POST, another manually configured HAProxy opens a new connection to the task for each request. That is the least
+that a proxy must do so that an idle connection's end never fails a request that cannot be repeated.
 """
 
 from __future__ import annotations
@@ -36,7 +39,7 @@ from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import LabCluster
 
 HOST = "bench.internal"
-PUBLISHED, MANUAL, TRAEFIK = 9000, 8443, 8444
+PUBLISHED, MANUAL, TRAEFIK, UNPOOLED = 9000, 8443, 8444, 8445
 LOADS: Mapping[str, Sequence[str]] = {
     "HTTP/1.1": ("--h1", "--clients=16"),
     "HTTP/2": ("--clients=4", "--max-concurrent-streams=8"),
@@ -82,6 +85,7 @@ backend task
   http-request disable-l7-retry if !{{ method GET HEAD OPTIONS PUT DELETE }}
   server task {task}
 """
+NO_POOL = "  http-reuse never\n  option http-server-close\n"
 
 
 @dataclass(frozen=True)
@@ -146,12 +150,14 @@ def _run_proxy(lab: LabCluster, name: str, port: int, command: Sequence[str]) ->
                 process.kill()
 
 
-def _manual_haproxy(lab: LabCluster, pem: Path) -> contextlib.AbstractContextManager[Proxy]:
-    config = lab.directory / "manual.cfg"
+def _manual_haproxy(
+    lab: LabCluster, pem: Path, port: int, more: str = ""
+) -> contextlib.AbstractContextManager[Proxy]:
+    config = lab.directory / f"manual-{port}.cfg"
     config.write_text(
-        MANUAL_CONFIG.format(port=MANUAL, pem=pem, host=HOST, task=f"{lab.first.address}:{PUBLISHED}")
+        MANUAL_CONFIG.format(port=port, pem=pem, host=HOST, task=f"{lab.first.address}:{PUBLISHED}") + more
     )
-    return _run_proxy(lab, "haproxy", MANUAL, ["haproxy", "-f", str(config)])
+    return _run_proxy(lab, f"haproxy-{port}", port, ["haproxy", "-f", str(config)])
 
 
 def _traefik(lab: LabCluster, pem: Path, program: str) -> contextlib.AbstractContextManager[Proxy]:
@@ -206,16 +212,17 @@ def throughput(lab: LabCluster, traefik: str, rounds: int, requests: int) -> Non
     )
     with contextlib.ExitStack() as stack:
         proxies = {
-            "manual HAProxy": stack.enter_context(_manual_haproxy(lab, pem)),
+            "manual HAProxy": stack.enter_context(_manual_haproxy(lab, pem, MANUAL)),
             "pyswarm": Proxy(443, _proxy_pid(lab)),
         }
         if traefik:
             proxies["Traefik"] = stack.enter_context(_traefik(lab, pem, traefik))
         body = lab.directory / "post"
         body.write_bytes(bytes(POST_BYTES))
-        for method, data in (("GET", ()), ("POST", (f"--data={body}",))):
+        unpooled = {"without a pool": stack.enter_context(_manual_haproxy(lab, pem, UNPOOLED, NO_POOL))}
+        for method, data, more in (("GET", (), {}), ("POST", (f"--data={body}",), unpooled)):
             for protocol, options in LOADS.items():
-                results = _take_turns(lab, proxies, (*options, *data), rounds, requests)
+                results = _take_turns(lab, proxies | more, (*options, *data), rounds, requests)
                 _print_throughput(f"{method} {protocol}", results)
 
 
