@@ -112,7 +112,7 @@ test-migrate: deps-dev deps-migrate .venv/installed-dev
 GUEST_TESTS := $(BIN)/python -m pytest -v --timeout=0
 
 test-machines: deps-machines .venv/installed-dev ## Test on Debian 12 and 13 guests under QEMU, from installation to purge (as root)
-	$(GUEST_TESTS) tests/machines $(ARGS)
+	$(GUEST_TESTS) tests/machines --ignore tests/machines/test_arm64.py $(ARGS)
 
 # Run the one-guest part of test-machines that CI runs (as root)
 test-machines-short: deps-machines .venv/installed-dev
@@ -129,6 +129,10 @@ test-routed-managers: deps-dev .venv/installed-dev
 # Run the part of test-machines that upgrades nodes from Debian 12 to 13 (as root)
 test-dist-upgrade: deps-machines .venv/installed-dev
 	$(GUEST_TESTS) tests/machines/test_dist_upgrade.py $(ARGS)
+
+# Test an emulated arm64 worker in a cluster with an amd64 manager (as root; needs the package qemu-system-arm)
+test-arm64: deps-machines .venv/installed-dev
+	$(GUEST_TESTS) tests/machines/test_arm64.py $(ARGS)
 
 # Test installation over SSH with a connection cut at each step, and failover (as root)
 test-ssh: deps-dev .venv/installed-dev

@@ -85,6 +85,12 @@ def isolated_lan(namespace: str) -> Iterator[Lan]:
 class Guest:
     """One machine with one core. Its disk is a copy-on-write layer over the image, and outlasts a power cut."""
 
+    emulator: tuple[str, ...] = (
+        *("env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", f"FAKETIME=+0 x{1 / SLOWDOWN}"),
+        *("FAKETIME_DONT_FAKE_MONOTONIC=0", "qemu-system-x86_64"),
+    )
+    serial_port = "ttyS0"
+
     def __init__(self, lan: Lan, number: int, image: Image, directory: Path) -> None:
         self.lan, self.image = lan, image
         self.name, self.address = f"guest{number}", address_of(number)
@@ -114,13 +120,12 @@ class Guest:
         files = self.image.directory
         # Without no_timer_check, the kernel can take a slowed timer for a broken one and panic.
         kernel_options = (
-            "root=/dev/vda console=ttyS0 net.ifnames=0 mitigations=off no_timer_check "
+            f"root=/dev/vda console={self.serial_port} net.ifnames=0 mitigations=off no_timer_check "
             f"systemd.hostname={self.name}"
         )
         qemu = self.lan.command(
-            *("env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", f"FAKETIME=+0 x{1 / SLOWDOWN}"),
-            "FAKETIME_DONT_FAKE_MONOTONIC=0",
-            *shlex.split("qemu-system-x86_64 -accel tcg -smp 1 -m 2048 -nodefaults -display none"),
+            *self.emulator,
+            *shlex.split("-accel tcg -smp 1 -m 2048 -nodefaults -display none"),
             *("-serial", "stdio", "-device", "virtio-rng-pci", "-append", kernel_options),
             *("-kernel", files / "vmlinuz", "-initrd", files / "initrd.img"),
             *("-drive", f"file={self._disk},if=virtio,cache=unsafe"),

@@ -24,14 +24,21 @@ _GLIBC_MINOR = 36
 """Debian 12 has glibc 2.36, so wheels for up to that version run on every supported release."""
 
 
-def wheels(debian: Debian, purpose: str, requirements: Sequence[str], *, constrained: bool = True) -> Path:
+def wheels(
+    debian: Debian,
+    purpose: str,
+    requirements: Sequence[str],
+    *,
+    constrained: bool = True,
+    machine: str = "x86_64",
+) -> Path:
     """Return a directory with wheels for the release's Python, by default in the versions of constraints.txt.
 
     The host's pip fetches them, so that chroots and guests need neither a network nor pip's configuration.
     """
     platforms = [
-        "manylinux2014_x86_64",
-        *(f"manylinux_2_{minor}_x86_64" for minor in range(17, _GLIBC_MINOR + 1)),
+        f"manylinux2014_{machine}",
+        *(f"manylinux_2_{minor}_{machine}" for minor in range(17, _GLIBC_MINOR + 1)),
     ]
 
     def download(directory: Path) -> None:

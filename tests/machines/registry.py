@@ -8,7 +8,7 @@ import io
 import json
 import subprocess
 import tarfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -32,18 +32,18 @@ def serving(lan: Lan, directory: Path) -> Iterator[None]:
         registry = subprocess.Popen(lan.command("docker-registry", "serve", config), stdout=log, stderr=log)
     try:
         until(lambda: lan.get(f"{_API}/"), "the registry answers")
-        _push_base_image(lan, directory / "upload")
+        push_base_image(lan, directory / "upload", {"amd64": _BUSYBOX})
         yield
     finally:
         registry.terminate()
         registry.wait()
 
 
-def _layer() -> bytes:
+def _layer(busybox: str | Path) -> bytes:
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w") as archive:
         archive.add("/bin/.", "bin", recursive=False)
-        archive.add(_BUSYBOX, "bin/busybox")
+        archive.add(busybox, "bin/busybox")
         for applet in sorted(set(run(_BUSYBOX, "--list").split()) - {"busybox"}):
             link = tarfile.TarInfo(f"bin/{applet}")
             link.type, link.linkname = tarfile.SYMTYPE, "busybox"
@@ -55,7 +55,8 @@ def _digest(data: bytes) -> str:
     return f"sha256:{hashlib.sha256(data).hexdigest()}"
 
 
-def _push_base_image(lan: Lan, scratch: Path) -> None:
+def push_base_image(lan: Lan, scratch: Path, programs: Mapping[str, str | Path], tag: str = "1") -> None:
+    """Push an image with the static busybox of each architecture. Several architectures get an index."""
     curl = lan.command("curl", "-fsS", "--noproxy", "*")
 
     def put(url: str, media_type: str, data: bytes) -> None:
@@ -67,18 +68,29 @@ def _push_base_image(lan: Lan, scratch: Path) -> None:
         put(f"{location}&digest={_digest(data)}", "application/octet-stream", data)
         return {"mediaType": f"{_OCI}.{kind}", "digest": _digest(data), "size": len(data)}
 
-    layer = _layer()
-    config = {
-        "architecture": "amd64",
-        "os": "linux",
-        "config": {"Env": ["PATH=/bin"]},
-        "rootfs": {"type": "layers", "diff_ids": [_digest(layer)]},
-        "history": [{"created": "2025-01-01T00:00:00Z", "created_by": "busybox"}],
-    }
-    manifest = {
-        "schemaVersion": 2,
-        "mediaType": f"{_OCI}.manifest.v1+json",
-        "config": push_blob("config.v1+json", json.dumps(config).encode()),
-        "layers": [push_blob("layer.v1.tar+gzip", gzip.compress(layer))],
-    }
-    put(f"{_API}/busybox/manifests/1", f"{_OCI}.manifest.v1+json", json.dumps(manifest).encode())
+    def push_manifest(kind: str, document: Mapping[str, object]) -> dict[str, object]:
+        data = json.dumps(document).encode()
+        put(f"{_API}/busybox/manifests/{tag}", f"{_OCI}.{kind}", data)
+        return {"mediaType": f"{_OCI}.{kind}", "digest": _digest(data), "size": len(data)}
+
+    members = []
+    for architecture, busybox in programs.items():
+        layer = _layer(busybox)
+        config = {
+            "architecture": architecture,
+            "os": "linux",
+            "config": {"Env": ["PATH=/bin"]},
+            "rootfs": {"type": "layers", "diff_ids": [_digest(layer)]},
+            "history": [{"created": "2025-01-01T00:00:00Z", "created_by": "busybox"}],
+        }
+        manifest = {
+            "schemaVersion": 2,
+            "mediaType": f"{_OCI}.manifest.v1+json",
+            "config": push_blob("config.v1+json", json.dumps(config).encode()),
+            "layers": [push_blob("layer.v1.tar+gzip", gzip.compress(layer))],
+        }
+        platform = {"os": "linux", "architecture": architecture}
+        members.append({**push_manifest("manifest.v1+json", manifest), "platform": platform})
+    if len(members) > 1:
+        index = {"schemaVersion": 2, "mediaType": f"{_OCI}.index.v1+json", "manifests": members}
+        push_manifest("index.v1+json", index)
