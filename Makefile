@@ -134,6 +134,10 @@ test-dist-upgrade: deps-machines .venv/installed-dev
 test-arm64: deps-machines .venv/installed-dev
 	$(GUEST_TESTS) tests/machines/test_arm64.py $(ARGS)
 
+# Run the part of test-machines that installs a guest set up as Ubuntu's cloud images are (as root)
+test-ubuntu: deps-machines .venv/installed-dev
+	$(GUEST_TESTS) tests/machines/test_ubuntu.py $(ARGS)
+
 # Test installation over SSH with a connection cut at each step, and failover (as root)
 test-ssh: deps-dev .venv/installed-dev
 	$(BIN)/python -m pytest tests/e2e/test_ssh_faults.py $(ARGS)

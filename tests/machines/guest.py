@@ -66,8 +66,9 @@ class Lan:
         """Return the command that runs a program of the host on this LAN. It never outlives the tests."""
         return ["setpriv", "--pdeathsig", "KILL", "ip", "netns", "exec", self.namespace, *map(str, arguments)]
 
-    def get(self, url: str) -> str:
-        return _output(self.command("curl", "-fsS", "--noproxy", "*", "--max-time", "20", url), f"GET {url}")
+    def get(self, url: str, *options: str | Path) -> str:
+        curl = self.command("curl", "-fsS", "--noproxy", "*", "--max-time", "20", *options, url)
+        return _output(curl, f"GET {url}")
 
 
 @contextmanager
@@ -171,7 +172,8 @@ class Guest:
 
     def run(self, script: str, stdin: str = "", seconds: float = DEADLINE) -> str:
         """Run a shell command as root and return its output. Raises CommandFailed unless it exits with 0."""
-        command = script if self.image.login == "root" else f"sudo bash -c {shlex.quote(script)}"
+        with_sudo = shlex.join(("sudo", "-H", "bash", "-c", f"cd\n{script}"))
+        command = script if self.image.login == "root" else with_sudo
         return _output([*self._ssh(), command], f"{self.name}: `{script}`", stdin, seconds)
 
     def write(self, directory: str, files: Mapping[str, str]) -> None:
