@@ -13,7 +13,7 @@ from node_agent.self_update import packing
 from pyswarm.errors import Invalid, NotFound
 
 _PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check", "-q")
-_PYTHONS = ("3.11", "3.12", "3.13")
+_PYTHONS = ("3.11", "3.12", "3.13", "3.14")
 _WHEEL_ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}
 _GLIBC_MINORS = range(36, 16, -1)
 """The glibc versions in manylinux tags: from that of Debian 12, the oldest supported release, to manylinux2014."""

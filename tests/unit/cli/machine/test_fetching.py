@@ -17,6 +17,7 @@ from cli.machine.wheels import WheelChoice
 from node_agent.self_update import installing, packing
 from node_agent.self_update.packing import Installed
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.host.tested_versions import TESTED
 
 GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "commit_id": "c"}}
 
@@ -90,6 +91,14 @@ def test_a_node_gets_the_wheels_for_its_architecture_and_the_dependencies_it_lac
     assert node_takes(choice) == [named[0].name, named[2].name, f"made_up_missing-1.5-{own}.whl"]
     with pytest.raises(Invalid, match="Run `pip download 'made-up-named'`"):
         node_takes(WheelChoice(named[:1], lambda requirement: ()))
+
+
+def test_dependencies_are_downloaded_for_every_tested_python(tmp_path, monkeypatch) -> None:
+    arguments = []
+    monkeypatch.setattr(fetching, "_run", lambda *command, cwd: arguments.extend(command))
+    assert not [*fetching.dependency("grpcio", "amd64", tmp_path)]
+    for version in TESTED["python"]:
+        assert f"--python-version={version.rpartition('.')[0]}" in arguments
 
 
 def test_pyswarm_is_never_downloaded_or_suggested_as_a_dependency() -> None:
