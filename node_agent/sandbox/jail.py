@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import ctypes
 import os
-import subprocess
 import sys
 from pathlib import Path
 from typing import NoReturn
@@ -69,7 +68,9 @@ def _change_root(directory: Path, files: Path) -> None:
     mounts.mount("cgroup2", root / "sys/fs/cgroup", "cgroup2")
     mounts.mount("", root / "sys/fs/cgroup", flags=MS_BIND | MS_REMOUNT | MS_RDONLY)
     os.chdir(root)
-    subprocess.run(["pivot_root", ".", "old"], check=True)
+    # Newer releases have the program `pivot_root` only in an optional package.
+    if ctypes.CDLL(None, use_errno=True).pivot_root(b".", b"old"):
+        raise OSError(ctypes.get_errno(), f"pivot_root: {os.strerror(ctypes.get_errno())}")
     mounts.unmount("/old")
 
 
