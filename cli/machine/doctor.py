@@ -20,6 +20,7 @@ from cli.output.wrap import paragraph
 from pyswarm import hostport, node_addresses
 from pyswarm.api.node_commands import Examine, Way
 from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.host.tested_versions import UNTESTED
 from pyswarm.objects import Cluster, Finding, Node, NodeState
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
@@ -48,8 +49,9 @@ def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
     """Check this machine or the cluster's nodes for problems.
 
     Checks the kernel, cgroups, required programs, disk, memory, clock, certificate, DNS, etcd, quorum, backups, and the
-    ports and packets between nodes. Each problem comes with a fix. The exit code is 1 if there is any. With a remote
-    context or --host, all nodes of that cluster are checked instead of this machine.
+    ports and packets between nodes. Each problem comes with a fix. The exit code is 1 if there is any. A program that
+    is newer than the tested versions gets only a warning. With a remote context or --host, all nodes of that cluster
+    are checked instead of this machine.
 
     With NODE or --all, --fix repairs those nodes' network interfaces, addresses and nftables rules. Otherwise it
     loads kernel modules, installs missing packages and starts the daemons on this machine."""
@@ -62,6 +64,7 @@ def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
         own = _check_this_machine(app)
         paused, backups = asyncio.run(_ask_local_manager(app))
         report = {**own, **paused}
+    report = _warn_of_untested(report)
     if backups:
         for line in backup_status.overview(backups, app.now()):
             click.echo(line)
@@ -77,6 +80,15 @@ def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
             )
         )
     return int(any(report.values()))
+
+
+def _warn_of_untested(report: Report) -> Report:
+    """Print a warning for each untested program, and return the report without them."""
+    for name, findings in report.items():
+        for finding in findings:
+            if finding.check == UNTESTED:
+                warn(paragraph(f"warning: {name}: {finding.text}", "", "  "))
+    return {name: [each for each in findings if each.check != UNTESTED] for name, findings in report.items()}
 
 
 def format_report(report: Report) -> Iterable[str]:
@@ -120,7 +132,10 @@ def _check_this_machine(app: App) -> Report:
         [_first_open(config.endpoints_of(api)) for api in config.managers] if config else ()
     )
     return {
-        socket.gethostname(): (*more, *_read(health.examine(config, now, Examine(now=now, ways=connections))))
+        socket.gethostname(): (
+            *more,
+            *_read(health.examine(config, now, Examine(now=now, ways=connections, untested=True))),
+        )
     }
 
 
@@ -197,7 +212,9 @@ async def _check_node(app: App, client: Client, node: Node, nodes: Sequence[Node
         return (Finding(check="node", text=text, remedy=remedy, severe=True), *node.leader_findings)
     try:
         response = await ask(
-            client, Examine(now=app.now(), ways=tuple(required_ports(node, nodes))), node=node.id
+            client,
+            Examine(now=app.now(), ways=tuple(required_ports(node, nodes)), untested=True),
+            node=node.id,
         )
     except PyswarmError as error:
         return (Finding(check="node", text=str(error)), *node.leader_findings)

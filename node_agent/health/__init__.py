@@ -9,6 +9,7 @@ from node_agent.health import checks, facts
 from pyswarm import hostport
 from pyswarm.api.node_commands import Examine, Way
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.host.tested_versions import TESTED, untested
 from pyswarm.objects import Finding
 from pyswarm.transport.message import own_fields
 
@@ -19,7 +20,11 @@ def examine(config: NodeConfig | None, now: float, request: Examine) -> Sequence
     `now` is this machine's time.
     """
     connections = [facts.ConnectionTest(**each) for each in request.ways]
-    found = checks.findings(facts.gather(config, now, request.now, connections, resolving=True))
+    state = facts.gather(config, now, request.now, connections, resolving=True)
+    found = checks.findings(state)
+    if request.untested:
+        others = facts.versions(name for name in TESTED if name not in state.programs)
+        found += tuple(untested({**state.programs, **others}))
     return [as_struct(finding) for finding in found]
 
 

@@ -24,6 +24,7 @@ from pyswarm.transport import pki
 
 PROGRAMS = ("etcd", "runc", "conmon", "buildah", "nft", "catatonit")
 """The programs that a node needs."""
+_VERSION_ARGUMENT = {"haproxy": "-v", "restic": "version"}
 _ROOT_ONLY_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 """Directories that the daemons search, but that other users' PATH lacks on Debian."""
 LINKS = ("bridge", "veth", "vxlan")
@@ -172,12 +173,19 @@ def meminfo() -> Mapping[str, int]:
     return {fields[0].rstrip(":"): int(fields[1]) * 1024 for fields in lines}
 
 
+def versions(programs: Iterable[str]) -> dict[str, str]:
+    """Return the version of each program, as `_version` does. `python` is the one that runs pyswarm."""
+    return {name: platform.python_version() if name == "python" else _version(name) for name in programs}
+
+
 def _version(program: str) -> str:
     """Return a program's version: "" if it is missing, "?" if it prints none."""
     found = shutil.which(program) or shutil.which(program, path=_ROOT_ONLY_PATH)
     if found is None:
         return ""
-    done = subprocess.run([found, "--version"], capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        [found, _VERSION_ARGUMENT.get(program, "--version")], capture_output=True, text=True, check=False
+    )
     version = re.search(r"\d+\.\d+[\w.+~-]*", done.stdout + done.stderr)
     return version[0] if version else "?"
 

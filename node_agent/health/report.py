@@ -13,6 +13,7 @@ from node_agent.health import checks, facts
 from pyswarm.api.node_commands import Examine
 from pyswarm.clock import Clock
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.host.tested_versions import UNTESTED
 from pyswarm.objects import Finding
 
 HEALTHY_PERIOD = 3600.0
@@ -54,8 +55,8 @@ class HealthMonitor:
         The problems found are checked again soon, and are reported to the managers if they persist.
         """
         found = health.examine(self._config(), self._clock.now(), request)
-        self._suspect_checks |= {each["check"] for each in found}
-        if found:
+        if failed := {each["check"] for each in found} - {UNTESTED}:
+            self._suspect_checks |= failed
             self._due = min(self._due, self._clock.monotonic() + UNHEALTHY_PERIOD)
         return found
 

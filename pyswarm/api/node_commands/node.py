@@ -34,6 +34,8 @@ class Examine(NodeRequest[Sequence[Struct]]):
     now: float
     """The managers' current time."""
     ways: tuple[Way, ...] = ()
+    untested: bool = False
+    """Also report programs that are newer than the tested ones. Older clients would count these as problems."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
