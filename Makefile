@@ -166,6 +166,11 @@ test-debian13: deps-machines .venv/installed-dev
 test-lowest: deps-machines .venv/installed-dev
 	$(BIN)/python -m tests.machines.distribution --lowest 12 $(ARGS)
 
+# Run the runtime, image, build, etcd, backup, proxy and installation tests and a journey with Debian sid's programs,
+# Rust's coreutils and sudo-rs; needs `micromamba` in PATH (as root)
+test-newest: deps-machines .venv/installed-dev
+	$(BIN)/python -m tests.machines.newest $(ARGS)
+
 test-fast: .venv/installed-test ## Run the tests that need no root
 	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m fast $(ARGS)
 

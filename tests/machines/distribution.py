@@ -19,7 +19,7 @@ from tests.lane import LANE
 from tests.machines import packages
 from tests.machines.debian import CHECKOUT, SUPPORTED, Debian, base_system, cached, copy, enter, run
 
-_TESTS = (
+TESTS = (
     "tests/integration/test_builds.py",
     "tests/integration/test_image*.py",
     "tests/integration/test_runtime*.py",
@@ -28,7 +28,7 @@ _TESTS = (
     "tests/integration/test_store_contract.py",
 )
 _TEST_TOOLS = ("pytest", "pytest-asyncio", "pytest-timeout", "hypothesis")
-_IMPORT_EVERYTHING = """
+IMPORT_EVERYTHING = """
 import importlib, pkgutil
 for top in ("cli", "compose", "deployer", "engine_api", "manager", "node_agent", "pyswarm", "web"):
     for module in pkgutil.walk_packages([top], top + "."):
@@ -91,8 +91,8 @@ def main() -> int:
         export PATH=/opt/venv/bin:$PATH PYTHONPYCACHEPREFIX=/var/cache/python PYSWARM_LANE={LANE}
         dpkg-query -W buildah conmon etcd-server haproxy python3 runc
         pip freeze | paste -sd ' '
-        python -c {shlex.quote(_IMPORT_EVERYTHING)}
-        python -m pytest -p no:cacheprovider {shlex.join(options.pytest) or " ".join(_TESTS)}
+        python -c {shlex.quote(IMPORT_EVERYTHING)}
+        python -m pytest -p no:cacheprovider {shlex.join(options.pytest) or " ".join(TESTS)}
     """
     with tempfile.TemporaryDirectory() as scratch:
         return subprocess.run(enter(root, script, {"/src": CHECKOUT, "/tmp": Path(scratch)})).returncode
