@@ -46,9 +46,9 @@ def check_serving(cluster: Cluster, laptop: Laptop, name: str) -> None:
 
 
 def node_processes(guest: Guest) -> str:
-    """Return the ids of the daemons, etcd, HAProxy's master and the container's processes."""
+    """Return the ids of the daemons, etcd, HAProxy and the container. Its httpd forks for each connection."""
     daemons = "systemctl show --value --property MainPID pyswarm-manager pyswarm-agent"
-    return guest.run(f"{daemons} && pgrep -x etcd && pgrep -ox haproxy && pgrep -x 'conmon|httpd'")
+    return guest.run(f"{daemons} && pgrep -x etcd && pgrep -ox haproxy && pgrep -ox httpd")
 
 
 def test_the_guest_is_set_up_as_a_cloud_image(cluster: Cluster) -> None:
