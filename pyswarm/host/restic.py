@@ -34,6 +34,9 @@ _RETRY = re.compile(rb"returned error, retrying after \S+ (.*)\n")
 """Matches the warning that restic prints before it repeats a request, which it does for up to 15 minutes."""
 _NO_ACCESS = re.compile(r"dial tcp|x509:|request signature|access key id|access denied", re.IGNORECASE)
 """Matches errors after which restic 0.14 also asks whether there is a repository, although it could not look."""
+_WRONG_KEY = re.compile(r"config or key ([0-9a-f]+) is damaged")
+"""Matches the error for a key that does not decrypt the repository's config. `init` writes the key first, so an
+interrupted one leaves such a key behind, and restic tries no further key."""
 _VARIABLE = re.compile(r"((RESTIC|AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE)_[A-Z0-9_]+|GOGC|GOMEMLIMIT|GOMAXPROCS)\Z")
 """Matches the environment variables that restic reads, and the Go variables that limit its memory."""
 _PROXY_VARIABLES = ("HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY")
@@ -144,7 +147,13 @@ def _failure(errors: bytes | bytearray, code: int | None) -> Invalid:
         cause = (retried or lines or ["check that the backup server answers"])[-1]
         return Invalid(f"restic made no progress for {STALL_TIMEOUT:.0f} s: {cause}")
     causes = [cause for cause in retried if not any(cause in line for line in lines)] + lines
-    return Invalid("restic: " + ("; ".join(causes) or f"exited with code {code}"))
+    text = "; ".join(causes) or f"exited with code {code}"
+    if key := _WRONG_KEY.search(text):
+        text += (
+            ". An interrupted creation of the repository can leave a stray key: if there is another key, "
+            f"move keys/{key[1]} out of the repository"
+        )
+    return Invalid(f"restic: {text}")
 
 
 async def _communicate(process: asyncio.subprocess.Process, errors: bytearray, retry: bool) -> bytes:

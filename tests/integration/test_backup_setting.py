@@ -233,3 +233,13 @@ def test_a_refused_login_is_not_a_missing_repository(cause: str, missing: bool) 
         f"Fatal: unable to open config file: Stat: {cause}; Is there a repository at the following location?"
     )
     assert is_missing(Invalid(text)) == missing
+
+
+async def test_a_key_left_by_an_interrupted_init_has_a_remedy(tmp_path) -> None:
+    broken, other = (Repository(to=str(tmp_path / name), secret="RESTIC_PASSWORD=x") for name in "ab")
+    for repository in (broken, other):
+        await run_once(repository, "init")
+    (stray,) = (tmp_path / "a/keys").iterdir()
+    (tmp_path / "b/config").replace(tmp_path / "a/config")
+    with pytest.raises(Invalid, match=f"move keys/{stray.name}.* out of the repository"):
+        await run_once(broken, "cat", "config")
