@@ -161,7 +161,7 @@ async def update(
     external_addr: Sequence[str],
     **settings: Any,
 ) -> None:
-    """Update a node. Its settings take effect without a restart."""
+    """Update a node. A changed setting may restart its daemons, but not its containers."""
     found = await client.get(Node, name)
     if wait and (availability or found.spec.availability) != "drain":
         raise Invalid("--wait waits for a drain: use it with `--availability drain`")
