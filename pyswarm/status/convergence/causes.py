@@ -47,6 +47,14 @@ _HEADLINES: dict[str, str] = {
     Code.COMMAND_NOT_EXECUTABLE: "cannot run its command",
     Code.KEEPS_COMPLETING: "does not keep running",
 }
+_EXEC_REMEDIES = {
+    "no such file or directory": (
+        "The command's interpreter or dynamic loader is missing. If it is a script, check its `#!` line, and "
+        "convert CRLF line ends to LF."
+    ),
+    "exec format error": "The command was built for another processor, or is a script without a `#!` line.",
+}
+"""Remedies by the error that runc writes to the log when it has found the command, but cannot execute it."""
 _CONSEQUENCES: dict[str, str] = {
     Code.UPDATE_PAUSED: "its update is paused",
     Code.UPDATE_ROLLED_BACK: "its update was rolled back",
@@ -89,6 +97,9 @@ class Cause:
 
     @property
     def remedy(self) -> str:
+        last = self.log[-1] if self.log and self.reason.code == Code.EXITED else ""
+        if last.startswith("exec ") and (remedy := _EXEC_REMEDIES.get(last.rpartition(": ")[2].strip())):
+            return remedy
         return advice(self.reason, name=self.service)
 
 
