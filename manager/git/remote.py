@@ -41,6 +41,8 @@ _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE--
 _FINGERPRINT = re.compile(r"SHA256:[A-Za-z0-9+/]{43}")
 _UNTRUSTED = re.compile(r"certificate verification failed|SSL certificate problem", re.IGNORECASE)
 """Matches curl's error for a certificate that it does not trust, with GnuTLS and with OpenSSL."""
+_AT_PROXY = re.compile(r"CONNECT tunnel failed|from proxy after CONNECT|resolve proxy|error: 407")
+"""Matches curl's errors for an HTTP proxy that refuses a request or has an unknown name."""
 _NEEDS_LOGIN = re.compile(
     r"could not read (Username|Password)|Authentication failed|not found|error: 40[134]", re.IGNORECASE
 )
@@ -284,6 +286,11 @@ class Remote:
         if len(text) > _MAX_CAUSE:  # the cause is last, after any banner
             text = "... " + text[-_MAX_CAUSE:].split(" ", 1)[-1]
         cause, secret = text.removeprefix("fatal: ").rstrip("."), self.settings.secret
+        if _AT_PROXY.search(text):
+            return (
+                f"{cause}. Check the leader's HTTP proxy (`pyswarm node update --http-proxy`), or exempt the "
+                "server with `--no-proxy-add`"
+            )
         if _UNTRUSTED.search(text):
             place = (
                 f"add its PEM certificate to secret {secret}"
