@@ -97,7 +97,8 @@ async def test_killed_at_any_moment(runtime: Conmon, paths: Paths, rootfs: Path,
     await asyncio.gather(*(runtime.delete(launch.task.id) for launch in launches(paths, rootfs)))
     assert await runtime.known() == ()
     files = {p.name for name in ("runc", "exits", "attach") for p in (paths.run / name).iterdir()}
-    assert files <= {".cache"}  # crun's compiled seccomp filters
+    # All of crun's containers share its compiled seccomp filters, and the directory that it mounts on masked paths.
+    assert files <= {".cache", ".empty-directory"}
     assert left_behind(str(paths.run)) == []
 
 
