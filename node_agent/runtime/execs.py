@@ -3,6 +3,8 @@
 The agent starts runc with pipes or a terminal, and runc relays data between those and the command in the container. The
 event loop reports output and runc's exit, without polling. The agent does not control the command's process group, so
 it stops a command by killing every process in the Unix session (setsid(2)) that runc created for it.
+
+crun's relay for a terminal drops output, such as all of a short command's, so crun hands the terminal to the agent.
 """
 
 from __future__ import annotations
@@ -11,19 +13,19 @@ import asyncio
 import fcntl
 import os
 import signal
-import stat
 import struct
 import subprocess
 import termios
 import tty
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from node_agent.interfaces import ExecEvent, ExecInput
 from node_agent.runtime import crun
+from node_agent.runtime.console_socket import ConsoleSocket
 from node_agent.runtime.oci_spec.process import DEFAULT_COLS, DEFAULT_ROWS
 from node_agent.runtime.processes import kill_and_reap, writable
 from pyswarm.api import FOLLOWED
@@ -32,7 +34,8 @@ from pyswarm.errors import Invalid
 from pyswarm.status.container_state import not_started
 
 _CHUNK = 1 << 16
-_PTY_SLAVE_MAJOR = 136
+_MAX_DRAINED_READS = 256
+"""More reads than a terminal's buffer needs. A process that has outlived the command may keep writing."""
 _MAX_QUEUED = 32
 """Output chunks that may be queued for the reader before the exec's streams are paused."""
 
@@ -50,6 +53,7 @@ class Command:
     """A prepared command line for the OCI runtime."""
 
     argv: Sequence[str]
+    """It ends with the container's id."""
     environment: dict[str, str]
     pidfile: Path
     processes: Processes
@@ -82,6 +86,7 @@ class Exec:
         self._detached = False
         self._followed = False
         self._head = bytearray()
+        self._console: ConsoleSocket | None = None
         self._process = self._spawn(stdin, rows, cols)
         self._pidfd = os.pidfd_open(self._process.pid)
         self._loop.add_reader(self._pidfd, self._on_end)
@@ -89,6 +94,8 @@ class Exec:
     # ------------------------------------------------------------------------------------ starting
 
     def _spawn(self, stdin: bool, rows: int, cols: int) -> subprocess.Popen[bytes]:
+        if self._terminal and self._command.uses_crun:
+            return self._spawn_with_console_socket()
         if self._terminal:
             return self._spawn_terminal(rows, cols)
         close: list[int] = []
@@ -115,16 +122,41 @@ class Exec:
             # The terminal inside the container does line editing and echo; this one only passes bytes through.
             tty.setraw(inner)
             _resize(outer, rows or DEFAULT_ROWS, cols or DEFAULT_COLS)
-            self._input = os.dup(outer)
-            os.set_blocking(self._input, False)
-            self._listen(outer, "stdout")
+            self._use_terminal(outer)
             return self._popen(inner, inner, inner)
         finally:
             os.close(inner)
 
-    def _popen(self, stdin: int, stdout: int, stderr: int) -> subprocess.Popen[bytes]:
+    def _spawn_with_console_socket(self) -> subprocess.Popen[bytes]:
+        self._console = ConsoleSocket(self._command.pidfile.with_suffix(".sock"))
+        errors, writer = os.pipe()
+        self._listen(errors, "stdout")
+        try:
+            option = f"--console-socket={self._console.path.name}"
+            return self._popen(subprocess.DEVNULL, writer, writer, option)
+        finally:
+            os.close(writer)
+
+    async def _receive_terminal(self, console: ConsoleSocket) -> None:
+        async def exited() -> None:
+            while not self._ended:
+                await self._next()
+
+        await first_result(console.wait(), exited())
+        if (terminal := console.take()) is not None:
+            self._use_terminal(terminal)
+            if self._ended:
+                self._drain(terminal, "stdout")
+
+    def _use_terminal(self, master: int) -> None:
+        self._input = os.dup(master)
+        self._listen(master, "stdout")
+
+    def _popen(self, stdin: int, stdout: int, stderr: int, *options: str) -> subprocess.Popen[bytes]:
+        *arguments, container = self._command.argv
         return subprocess.Popen(
-            self._command.argv,
+            [*arguments, *options, container],
+            cwd=self._command.pidfile.parent,
             env=self._command.environment,
             stdin=stdin,
             stdout=stdout,
@@ -187,14 +219,16 @@ class Exec:
         self._process.poll()
         self._ended = True
         if self._terminal:
-            # The outer terminal's slave side closed with the runtime, but buffered output can still be read.
+            # The terminal closes with the command, but buffered output can still be read.
             for descriptor, name in list(self._open.items()):
                 self._drain(descriptor, name)
         self._wakeup.set()
 
     def _drain(self, descriptor: int, name: str) -> None:
         with suppress(OSError):
-            while data := os.read(descriptor, _CHUNK):
+            for _ in range(_MAX_DRAINED_READS):
+                if not (data := os.read(descriptor, _CHUNK)):
+                    break
                 self._buffer_output(name, data)
         self._close_output(descriptor)
 
@@ -211,6 +245,8 @@ class Exec:
         instead, and the caller must call `finish` for it.
         """
         try:
+            if self._console is not None:
+                await self._receive_terminal(self._console)
             async with run_concurrently(self._feed(source)):
                 while not self._detached:
                     while self._queue:
@@ -314,10 +350,9 @@ class Exec:
         rows, _, cols = data.decode(errors="replace").partition("x")
         if self._terminal and rows.isdecimal() and cols.isdecimal() and self._input >= 0 and not self._ended:
             _resize(self._input, int(rows), int(cols))
-            if self._command.uses_crun:
-                _resize_inner(self._command.pidfile, int(rows), int(cols))
-            # This is not the runtime's controlling terminal, so the kernel does not signal it.
-            self._process.send_signal(signal.SIGWINCH)
+            if self._console is None:
+                # This is not the runtime's controlling terminal, so the kernel does not signal it.
+                self._process.send_signal(signal.SIGWINCH)
 
     def code(self) -> int:
         """Return the exit code: 128 + signal if killed, or 126 or 127 if the command could not be started."""
@@ -388,6 +423,8 @@ class Exec:
         for descriptor in list(self._open):
             self._close_output(descriptor)
         self._close_input()
+        if self._console is not None:
+            self._console.close()
         if self._pidfd >= 0:
             self._loop.remove_reader(self._pidfd)
             os.close(self._pidfd)
@@ -398,19 +435,6 @@ class Exec:
 def _resize(descriptor: int, rows: int, cols: int) -> None:
     with suppress(OSError):
         fcntl.ioctl(descriptor, termios.TIOCSWINSZ, struct.pack("HHHH", rows, cols, 0, 0))
-
-
-def _resize_inner(pidfile: Path, rows: int, cols: int) -> None:
-    """Resize the command's own terminal, because Debian 12's crun does not pass a new size on."""
-    with suppress(OSError, ValueError), ExitStack() as stack:
-        # The command may have replaced its input, so check what that is before opening it.
-        path = os.open(f"/proc/{int(pidfile.read_text())}/fd/0", os.O_PATH)
-        stack.callback(os.close, path)
-        status = os.fstat(path)
-        if stat.S_ISCHR(status.st_mode) and os.major(status.st_rdev) == _PTY_SLAVE_MAJOR:
-            terminal = os.open(f"/proc/self/fd/{path}", os.O_RDONLY | os.O_NOCTTY | os.O_NONBLOCK)
-            stack.callback(os.close, terminal)
-            _resize(terminal, rows, cols)
 
 
 def children(pid: int) -> list[int]:

@@ -167,6 +167,16 @@ async def test_terminal(runtime: Conmon, make: Make) -> None:
     assert text.replace(b"\r", b"") == b"33 111\ntty\nxterm\nword\ngot word\n0"
 
 
+@pytest.mark.parametrize("lines", [1, 50_000])
+async def test_a_terminal_loses_no_output(runtime: Conmon, make: Make, lines: int) -> None:
+    task_id = await run(runtime, make())
+    request = ExecRequest(argv=("/bin/seq", str(lines)), tty=True, stdin=True)
+    for _ in range(10):
+        code, out, _ = await execute(runtime, task_id, request)
+        assert (code, len(out.split())) == (0, lines)
+        assert out == b"".join(b"%d\r\n" % number for number in range(1, lines + 1))
+
+
 async def test_resize(runtime: Conmon, make: Make) -> None:
     task_id = await run(runtime, make())
     script = 'trap "stty size; exit 5" WINCH; echo ready; while :; do sleep 0.05; done'

@@ -4,7 +4,10 @@ The tests share the cluster and run in this order."""
 
 from __future__ import annotations
 
+import os
 import shutil
+import subprocess
+import termios
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -147,6 +150,23 @@ def test_copying_and_logs_work(cluster: MixedCluster) -> None:
     assert cluster.shell("arm", "cat /data/copied") == "s3cret"
     cluster.shell("arm", "echo logged > /proc/1/fd/1")
     until(lambda: "logged" in cluster.laptop.pyswarm("service logs site_arm"), "the line is in the log")
+
+
+def test_a_terminal_has_its_size(cluster: MixedCluster) -> None:
+    master, slave = os.openpty()
+    with os.fdopen(master, "rb", buffering=0) as screen, os.fdopen(slave) as terminal:
+        termios.tcsetwinsize(terminal, (31, 97))
+        command = cluster.manager.argv(["pyswarm", "exec", "-it", "site_arm", "stty", "size"])
+        subprocess.run(
+            command,
+            stdin=terminal,
+            stdout=terminal,
+            env=cluster.manager.environment,
+            timeout=DEADLINE,
+            check=True,
+        )
+        os.set_blocking(master, False)
+        assert screen.read(100) == b"31 97\r\n"
 
 
 def test_the_worker_builds(cluster: MixedCluster) -> None:
