@@ -137,12 +137,13 @@ class Deployment:
                 on_event(Notice(text))
         return cls(client, replace(stack, specs=specs), options, on_event, files, start=start)
 
-    async def plan(self) -> requests.Planned:
-        """Return what the deploy would change. Before `build`, the plan uses the images that were last built."""
+    async def plan(self, *, skips_builds: bool = False) -> requests.Planned:
+        """Return what the deploy would change. Before `build`, the plan uses the images that were last built.
+
+        `skips_builds` plans a `submit` without `build`, which takes an image that was never built from its registry."""
+        request = replace(self.request, skips_builds=skips_builds)
         planner = partial(asyncio.to_thread, plan_stack)
-        planned = await requests.planned(
-            self.client, self.stack.specs, self.options.prune, planner, self.request
-        )
+        planned = await requests.planned(self.client, self.stack.specs, self.options.prune, planner, request)
         warnings = dict.fromkeys((*planned.warnings, *await platform_warnings(self.client, self.stack.specs)))
         return replace(planned, warnings=tuple(warnings), refused=await self._refusal() or planned.refused)
 

@@ -49,14 +49,22 @@ class Images:
         self._command = command
 
     async def pinned(
-        self, specs: Sequence[ServiceSpec], resolve: str, *, keep: bool = False
+        self,
+        specs: Sequence[ServiceSpec],
+        resolve: str,
+        *,
+        keep: bool = False,
+        to_build: Collection[str] = (),
     ) -> tuple[list[ServiceSpec], list[str]]:
         """Pin each spec's image to a digest, and record the platforms that the image supports. Returns the new specs
         and a list of warnings.
 
         With `keep`, a service whose image name is unchanged keeps its digest if the name cannot be resolved. Raises
         Invalid if a running service would be updated to an image that cannot be found, or if no node has a platform
-        that an image supports."""
+        that an image supports.
+
+        `to_build` names the images that the caller will build. No registry is asked for them: each is pinned to its
+        last build, and need not have one."""
         services = await self._controller.read(lambda view: _services(view, specs))
         if resolve == "never":
             return [_with_platforms(spec, services.get(spec.name), ()) for spec in specs], []
@@ -64,9 +72,10 @@ class Images:
         pinned_before = {spec.name: _previous_pin(spec, services.get(spec.name)) for spec in specs}
         wanted = {_key(spec) for spec in specs if _must_pin(spec, resolve, pinned_before[spec.name])}
         explicit = {_key(spec) for spec in specs if _has_new_digest(spec, services.get(spec.name))}
-        answers = await self._resolve_all(sorted(wanted | explicit))
+        answers = await self._resolve_all(sorted(wanted | explicit), to_build)
         found = {key: answer for key, answer in answers.items() if not isinstance(answer, PyswarmError)}
-        failures = {key: error for key in sorted(wanted) if isinstance(error := answers[key], PyswarmError)}
+        needed = sorted(key for key in wanted if key[0] not in to_build)
+        failures = {key: error for key in needed if isinstance(error := answers[key], PyswarmError)}
         kept_pins = pinned_before if keep or resolve == "changed" else {}
         await self._refuse_missing([spec for spec in specs if not kept_pins.get(spec.name)], failures)
         warnings = [unresolved_warning(image, answer) for (image, _), answer in failures.items()]
@@ -137,25 +146,34 @@ class Images:
         )
         return any(not isinstance(answer, PyswarmError) for each in answers for answer in each)
 
-    async def _resolve_all(self, keys: Sequence[Key]) -> Mapping[Key, Resolved | PyswarmError]:
-        answers = await _gather_limited(partial(self._resolve, *key) for key in keys)
+    async def _resolve_all(
+        self, keys: Sequence[Key], to_build: Collection[str]
+    ) -> Mapping[Key, Resolved | PyswarmError]:
+        answers = await _gather_limited(
+            partial(self._last_build, image)
+            if image.partition("@")[0] in to_build
+            else partial(self._resolve, image, auth)
+            for image, auth in keys
+        )
         return dict(zip(keys, answers, strict=True))
+
+    async def _last_build(self, image: str) -> Resolved | PyswarmError:
+        """Resolve an image name to the newest image built under it on any manager, without asking a registry."""
+        request = ResolveImage(reference=image, built=True)
+        return await self._newest_build(image) or await self.ask_node("", request, BUILT_TIMEOUT)
 
     async def _resolve(self, image: str, auth: str) -> Resolved | PyswarmError:
         """Resolve an image name to a digest. The newest image built under this name on any manager wins; if there is
         none, the leader's node asks the registry."""
-        if builds := await self._builds(image):
-            return max(builds, key=lambda build: (build["created"], build["pinned"]))
-        return await self.ask_node("", ResolveImage(reference=image, auth=auth), RESOLVE_TIMEOUT)
+        request = ResolveImage(reference=image, auth=auth)
+        return await self._newest_build(image) or await self.ask_node("", request, RESOLVE_TIMEOUT)
 
-    async def _builds(self, image: str) -> list[Resolved]:
-        """Find the images with this name that were built on the managers' nodes. Returns an answer from each node that
-        has such an image.
+    async def _newest_build(self, image: str) -> Resolved | None:
+        """Return the newest image with this name that was built on a manager's node, if any.
 
         All managers are asked, because a build runs on whichever manager the user is connected to.
 
-        Returns [] if there is only one manager. That manager is the leader, and the caller (`_resolve`) asks the
-        leader's node anyway.
+        Returns None if there is only one manager. That manager is the leader, whose node the callers ask anyway.
         """
 
         def managers(view: View) -> list[str]:
@@ -163,10 +181,11 @@ class Images:
 
         nodes = await self._controller.read(managers)
         if len(nodes) < 2:
-            return []
+            return None
         request = ResolveImage(reference=image, built=True)
         answers = await self._ask_nodes([(node, request) for node in nodes], BUILT_TIMEOUT)
-        return [answer for answer in answers if not isinstance(answer, PyswarmError)]
+        builds = (answer for answer in answers if not isinstance(answer, PyswarmError))
+        return max(builds, key=lambda build: (build["created"], build["pinned"]), default=None)
 
     async def _ask_nodes(
         self, requests: Sequence[tuple[str, NodeRequest[Answer]]], seconds: float

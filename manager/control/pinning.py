@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from manager.auth.rbac import stack_of
 from manager.control.permissions import Permissions
@@ -22,7 +23,13 @@ class ImagePinning:
     images: Images
 
     async def pinned(
-        self, peer: Peer, specs: Sequence[ServiceSpec], resolve: str, *, keep: bool = False
+        self,
+        peer: Peer,
+        specs: Sequence[ServiceSpec],
+        resolve: str,
+        *,
+        keep: bool = False,
+        to_build: Collection[str] = (),
     ) -> tuple[list[ServiceSpec], list[str]]:
         """Look up the specs' images in their registries, and pin them to digests (see `Images.pinned`).
 
@@ -36,22 +43,24 @@ class ImagePinning:
             return all(self.permissions.access(view, peer).may("operator", stack_of(each)) for each in found)
 
         allowed = peer.role != "user" or await self.controller.read(caller_owns_all)
-        return await self.images.pinned(specs, resolve if allowed else "never", keep=keep)
+        return await self.images.pinned(specs, resolve if allowed else "never", keep=keep, to_build=to_build)
 
     async def pinned_for_deploy(
         self, peer: Peer, request: DeployRequest
     ) -> tuple[list[ServiceSpec], list[str]]:
         """Pin the stack's images to digests, as the request's `resolve_image` option specifies. An image that this
         deploy has just built is pinned regardless of that option, because without a digest other nodes would look for
-        the image in a registry."""
+        the image in a registry. A dry run may come before the builds, so it asks no registry for their images."""
+        to_build = request.built_images if request.dry_run and not request.skips_builds else ()
+        pin = partial(self.pinned, peer, keep=True, to_build=to_build)
         services = [marked_as_built(spec, request.built_images) for spec in request.services]
         if request.resolve_image == "always":
-            return await self.pinned(peer, services, "always", keep=True)
+            return await pin(services, "always")
         built = [
             spec for spec in services if spec.task.container.image.partition("@")[0] in request.built_images
         ]
-        pinned, warnings = await self.pinned(peer, built, "always", keep=True)
+        pinned, warnings = await pin(built, "always")
         by_name = {spec.name: spec for spec in pinned}
         specs = [by_name.get(spec.name, spec) for spec in services]
-        specs, more = await self.pinned(peer, specs, request.resolve_image, keep=True)
+        specs, more = await pin(specs, request.resolve_image)
         return specs, [*warnings, *more]

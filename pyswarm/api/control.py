@@ -249,8 +249,11 @@ class DeployRequest(Message):
     resolve_image: str = "always"
     """When to pin images to their digests: always, changed or never."""
     built_images: tuple[str, ...] = ()
-    """The images that were built for this deploy. They are pinned whatever `resolve_image` says."""
+    """The images that were built for this deploy. They are pinned whatever `resolve_image` says. A dry run pins
+    them to their last builds, if any, and asks no registry for them."""
     release: Release = field(default_factory=Release)
+    skips_builds: bool = False
+    """For a dry run: the deploy will not build `built_images`, so they are looked up as that deploy will."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -230,7 +230,7 @@ class JoinTokensResponse(_message.Message):
     def __init__(self, worker: _Optional[str] = ..., manager: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class DeployRequest(_message.Message):
-    __slots__ = ("stack", "services", "networks", "volumes", "secrets", "configs", "prune", "dry_run", "resolve_image", "built_images", "release")
+    __slots__ = ("stack", "services", "networks", "volumes", "secrets", "configs", "prune", "dry_run", "resolve_image", "built_images", "release", "skips_builds")
     STACK_FIELD_NUMBER: _ClassVar[int]
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     NETWORKS_FIELD_NUMBER: _ClassVar[int]
@@ -242,6 +242,7 @@ class DeployRequest(_message.Message):
     RESOLVE_IMAGE_FIELD_NUMBER: _ClassVar[int]
     BUILT_IMAGES_FIELD_NUMBER: _ClassVar[int]
     RELEASE_FIELD_NUMBER: _ClassVar[int]
+    SKIPS_BUILDS_FIELD_NUMBER: _ClassVar[int]
     stack: str
     services: _containers.RepeatedCompositeFieldContainer[_objects_pb2.ServiceSpec]
     networks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.NetworkSpec]
@@ -253,7 +254,8 @@ class DeployRequest(_message.Message):
     resolve_image: str
     built_images: _containers.RepeatedScalarFieldContainer[str]
     release: Release
-    def __init__(self, stack: _Optional[str] = ..., services: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.NetworkSpec, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeSpec, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.SecretSpec, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.ConfigSpec, _Mapping]]] = ..., prune: _Optional[bool] = ..., dry_run: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., built_images: _Optional[_Iterable[str]] = ..., release: _Optional[_Union[Release, _Mapping]] = ...) -> None: ...
+    skips_builds: bool
+    def __init__(self, stack: _Optional[str] = ..., services: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.NetworkSpec, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeSpec, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.SecretSpec, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.ConfigSpec, _Mapping]]] = ..., prune: _Optional[bool] = ..., dry_run: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., built_images: _Optional[_Iterable[str]] = ..., release: _Optional[_Union[Release, _Mapping]] = ..., skips_builds: _Optional[bool] = ...) -> None: ...
 
 class DeployAction(_message.Message):
     __slots__ = ("kind", "name", "id", "action", "image", "retry")

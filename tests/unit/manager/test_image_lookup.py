@@ -180,3 +180,39 @@ def test_a_service_that_never_pulls_gets_its_built_image_from_other_nodes(name: 
     spec = with_container(web(f"{name}@{NEW}"), pull_policy="never")
     assert marked_as_built(spec, [name]).task.pull_policy == "build"
     assert marked_as_built(spec, []).task.pull_policy == "never"
+
+
+@pytest.mark.parametrize("resolve", ["always", "changed", "never"])
+@pytest.mark.parametrize(
+    ("name", "last_build", "planned"),
+    [
+        ("site:1", NEW, f"site:1@{NEW}"),
+        ("site:1", NotFound("not built"), f"site:1@{OLD}"),
+        ("site:2", NotFound("not built"), "site:2"),
+        ("reg.example/site:2", NotFound("not built"), "reg.example/site:2"),
+    ],
+)
+async def test_a_dry_run_asks_no_registry_for_an_image_that_the_deploy_builds(
+    name, last_build, planned, resolve, monkeypatch
+):
+    async with leading(objects=[service(f"site:1@{OLD}"), running(), ready("n1")]) as leader:
+        nodes = Nodes(last_build)
+        monkeypatch.setattr(leader.parts.images, "_command", nodes)
+        request = DeployRequest(
+            stack="web", services=(web(name),), built_images=(name,), resolve_image=resolve, dry_run=True
+        )
+        response = await leader.control.deploy(request, Peer("admin"))
+    assert nodes.asked and all(question.get("built") for question in nodes.asked)
+    assert [action.image for action in response.actions if action.kind == "service"] == [planned]
+    assert not response.warnings
+
+
+async def test_a_dry_run_of_a_deploy_that_skips_its_builds_asks_the_registry(monkeypatch):
+    async with leading(objects=[ready("n1")]) as leader:
+        nodes = Nodes(NEW)
+        monkeypatch.setattr(leader.parts.images, "_command", nodes)
+        request = DeployRequest(
+            stack="web", services=(web("site:1"),), built_images=("site:1",), dry_run=True
+        )
+        await leader.control.deploy(replace(request, skips_builds=True), Peer("admin"))
+    assert [question.get("built", False) for question in nodes.asked] == [False]
