@@ -161,7 +161,9 @@ async def update(
     external_addr: Sequence[str],
     **settings: Any,
 ) -> None:
-    """Update a node. A changed setting may restart its daemons, but not its containers."""
+    """Update a node. A changed setting may restart its daemons, but not its containers.
+
+    The command returns when the daemons serve again."""
     found = await client.get(Node, name)
     if wait and (availability or found.spec.availability) != "drain":
         raise Invalid("--wait waits for a drain: use it with `--availability drain`")

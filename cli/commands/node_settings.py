@@ -10,12 +10,16 @@ import click
 from cli.app import warn
 from cli.lazy import option_set
 from cli.parsing import values
-from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.errors import Invalid, Locked, PyswarmError, Unavailable
 from pyswarm.objects import Node, NodeState
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
+RESTART_TIMEOUT = 120.0
+"""Seconds that a node's daemons have to serve again after a changed setting has restarted them."""
+POLL_INTERVAL = 0.2
+POLL_TIMEOUT = 10.0
 PORTS: Mapping[str, int] = {"metrics_addr": 9323, "docker_addr": 2376}
 _LISTS: Mapping[str, str] = {
     "insecure_registry": "insecure_registries",
@@ -139,10 +143,41 @@ async def _settings(client: Client, node: Node, changed: Mapping[str, Any]) -> M
 
 
 async def change(client: Client, node: Node, given: Mapping[str, Any]) -> None:
-    """Apply the settings given by the flags, if any, to the node."""
+    """Apply the settings given by the flags, if any, to the node, and wait for the daemons that they restart."""
     if any(value not in (None, ()) for value in given.values()):
-        await _settings(client, node, changes(given, await _settings(client, node, {})))
+        answer = await _settings(client, node, changes(given, await _settings(client, node, {})))
         warn_of_listeners(node.spec.role, given)
+        if restarting := answer.get("restarting"):
+            await _wait_until_restarted(client, node, restarting)
+
+
+async def _wait_until_restarted(client: Client, node: Node, old_pids: Mapping[str, int]) -> None:
+    """Wait until a new process serves in place of each of these daemons. The node's answer comes through the leader,
+    so it also shows that the cluster has one. Raises Unavailable after RESTART_TIMEOUT."""
+    import asyncio
+
+    now = asyncio.get_running_loop().time
+    deadline = now() + RESTART_TIMEOUT
+    while True:
+        try:
+            async with asyncio.timeout(POLL_TIMEOUT):
+                serving = (await _settings(client, node, {}))["serving"]
+        except Locked as error:  # with autolock, a restarted manager waits for the user
+            warn(f"warning: {error}")
+            return
+        except (PyswarmError, TimeoutError) as error:
+            problem = str(error) or "no answer"
+        else:
+            pending = [daemon for daemon, pid in old_pids.items() if serving.get(daemon, pid) == pid]
+            if not pending:
+                return
+            problem = f"its {pending[0]} has not restarted"
+        if now() >= deadline:
+            raise Unavailable(
+                f"the settings are saved, but node {node.description.hostname} does not serve again after "
+                f"{RESTART_TIMEOUT:g} s ({problem}): run `pyswarm doctor` on it"
+            )
+        await asyncio.sleep(POLL_INTERVAL)
 
 
 def warn_of_listeners(role: str, given: Mapping[str, Any]) -> None:

@@ -47,23 +47,43 @@ class Settings:
         for name in LISTENERS:
             if new.get(name):
                 _check_free(new[name])
+        restarting: dict[str, int] = {}
         if new:
             await in_thread(self._save, **new)
             manager = any(name in (*LISTENERS, "log_format", "http_proxy", "no_proxy") for name in new)
             agent = any(name not in LISTENERS for name in new)
+            restarting = self._pids(manager, agent)
             asyncio.get_running_loop().call_later(_PAUSE, self._restart, manager, agent)
-        return visible_settings(replace(config, **new))
+        return {
+            **visible_settings(replace(config, **new)),
+            "restarting": restarting,
+            "serving": self._serving(),
+        }
+
+    def _pids(self, manager: bool, agent: bool) -> dict[str, int]:
+        """Return the pids of this node's manager, its agent or both. A worker has no manager."""
+        pids = {"manager": supervisor.holder(self._config.run / "manager.lock")} if manager else {}
+        pids |= {"agent": os.getpid()} if agent else {}
+        return {daemon: pid for daemon, pid in pids.items() if pid}
+
+    def _serving(self) -> dict[str, int]:
+        # The pid is read first: otherwise an old manager's socket could vouch for its successor.
+        pids = self._pids(manager=True, agent=True)
+        with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as probe:
+            try:
+                probe.connect(str(self._config.socket))
+            except OSError:
+                pids.pop("manager", None)
+        return pids
 
     def _restart(self, manager: bool, agent: bool) -> None:
         """Restart this node's manager, its agent or both.
 
         This only sends them SIGTERM. systemd or pyswarm's own supervisor then starts them again.
         """
-        pids = [supervisor.holder(self._config.run / "manager.lock")] if manager else []
-        for pid in (*pids, *([os.getpid()] if agent else [])):
-            if pid:
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGTERM)
+        for pid in self._pids(manager, agent).values():
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGTERM)
 
 
 def _validate(changes: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -83,6 +83,11 @@ class Settings(TypedDict):
     generic_resources: Sequence[str]
     engine_labels: Mapping[str, str]
     log_format: str
+    restarting: NotRequired[Mapping[str, int]]
+    """The pids of the daemons (`manager`, `agent`) that this change is about to restart. Agents before 0.5.0 send
+    neither this nor `serving`."""
+    serving: NotRequired[Mapping[str, int]]
+    """The pids of the daemons that accept requests."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

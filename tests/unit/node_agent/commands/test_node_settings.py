@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import socket
 from dataclasses import replace
+from itertools import chain, repeat
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from cli.commands.node_settings import changes
+from cli.commands.node_settings import change, changes
 from node_agent.commands.settings import Settings, _validate, visible_settings
-from pyswarm.errors import Invalid
+from pyswarm.errors import Invalid, Locked, Unavailable
 from pyswarm.host import nodeconfig
 from pyswarm.images.access import RegistryAccess
 from tests.unit.cli.machine.test_daemon import config
+from tests.unit.leader import node
 
 PRESENT = {
     "metrics_addr": "",
@@ -86,7 +90,7 @@ def test_a_node_refuses_invalid_settings(bad: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize(
-    ("change", "manager", "agent"),
+    ("changed", "manager", "agent"),
     [
         ({"metrics_addr": "127.0.0.1:0"}, True, False),
         ({"engine_labels": {"zone": "a"}}, False, True),
@@ -96,13 +100,13 @@ def test_a_node_refuses_invalid_settings(bad: dict[str, Any]) -> None:
     ],
 )
 async def test_only_the_daemons_that_use_a_changed_setting_restart(
-    change: dict[str, Any], manager: bool, agent: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    changed: dict[str, Any], manager: bool, agent: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     restarted = asyncio.get_running_loop().create_future()
     monkeypatch.setattr("node_agent.commands.settings._PAUSE", 0)
     monkeypatch.setattr(Settings, "_restart", lambda self, *who: restarted.set_result(who))
     nodeconfig.save(config(tmp_path))
-    await Settings(config(tmp_path), lambda **changes: None).change(change)
+    await Settings(config(tmp_path), lambda **changes: None).change(changed)
     assert await restarted == (manager, agent)
 
 
@@ -129,3 +133,58 @@ def test_hosts_that_bypass_the_proxy() -> None:
     )
     assert all(map(access.is_direct, direct))
     assert not any(map(access.is_direct, ("notcorp.example", "11.1.2.3", "registry:5001", "docker.io")))
+
+
+async def test_a_manager_serves_once_its_socket_accepts_connections(tmp_path_factory, monkeypatch):
+    tmp_path = tmp_path_factory.mktemp("run")  # short enough for a socket
+    saved = replace(config(tmp_path), run_dir=str(tmp_path))
+    nodeconfig.save(saved)
+    monkeypatch.setattr("pyswarm.host.supervisor.holder", lambda lock: 7)
+    monkeypatch.setattr(Settings, "_restart", lambda *_: None)
+    settings = Settings(saved, lambda **changes: None)
+    answer = await settings.change({"http_proxy": "http://proxy:3128"})
+    assert answer["restarting"] == {"manager": 7, "agent": os.getpid()}
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(str(saved.socket))
+        assert (await settings.change({}))["serving"] == {"agent": os.getpid()}
+        listener.listen()
+        assert (await settings.change({}))["serving"] == {"manager": 7, "agent": os.getpid()}
+
+
+BOTH = {"manager": 1, "agent": 2}
+
+
+async def change_proxy(monkeypatch, restarting, polls):
+    """Change a setting of a node that then gives the answers in `polls`."""
+    answers = chain([PRESENT, {"restarting": restarting} if restarting else PRESENT], polls)
+
+    async def ask(client, request, node):
+        if isinstance(answer := next(answers), Exception):
+            raise answer
+        return answer
+
+    monkeypatch.setattr("pyswarm.remote.node_client.ask", ask)
+    monkeypatch.setattr("cli.commands.node_settings.POLL_INTERVAL", 0)
+    await change(None, node("n1"), {**NOTHING, "http_proxy": "http://proxy:3128"})
+
+
+@pytest.mark.parametrize(
+    ("restarting", "states"),
+    [
+        ({}, []),
+        ({"agent": 2}, [BOTH, Unavailable("not connected"), {"manager": 1, "agent": 4}]),
+        ({"manager": 1}, [BOTH, {"agent": 2}, {"manager": 3, "agent": 2}]),
+        (BOTH, [BOTH, {"manager": 1, "agent": 4}, Unavailable("no leader"), {"manager": 3, "agent": 4}]),
+        (BOTH, [BOTH, Locked(cluster_id="c1")]),
+    ],
+)
+async def test_a_change_returns_when_the_restarted_daemons_serve(restarting, states, monkeypatch):
+    polls = iter([state if isinstance(state, Exception) else {"serving": state} for state in states])
+    await change_proxy(monkeypatch, restarting, polls)
+    assert list(polls) == []
+
+
+async def test_daemons_that_do_not_return_are_an_error(monkeypatch):
+    monkeypatch.setattr("cli.commands.node_settings.RESTART_TIMEOUT", 0)
+    with pytest.raises(Unavailable, match=r"settings are saved.*not connected.*pyswarm doctor"):
+        await change_proxy(monkeypatch, BOTH, repeat(Unavailable("not connected")))
