@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from cli.app import current_app
-from pyswarm.remote.status import fetch_cluster
+from pyswarm.remote.status import Gather, fetch_cluster, in_turn
 from pyswarm.status import stacks
 from pyswarm.status.addresses import Entrance
 from pyswarm.status.overview import summarize_stacks
@@ -14,6 +14,7 @@ from pyswarm.status.overview import summarize_stacks
 if TYPE_CHECKING:
     from pyswarm.api import InfoResponse
     from pyswarm.client import Client
+    from pyswarm.status.diagnosis import Cluster
 
 
 def entrance(info: InfoResponse) -> Entrance:
@@ -22,28 +23,34 @@ def entrance(info: InfoResponse) -> Entrance:
     return Entrance(endpoint.server_host() if endpoint else "", info.node_id)
 
 
+async def fetch_snapshot(
+    client: Client, stack: str = "", gather: Gather = in_turn
+) -> tuple[InfoResponse, Cluster]:
+    """Return the manager's description, and a snapshot of the cluster or of one stack (see `fetch_cluster`)."""
+    info = await client.info()
+    return info, await fetch_cluster(client, info, current_app().now(), stack, gather)
+
+
 async def fetch_summary(client: Client, stack: str) -> stacks.StackSummary:
     """Return a stack's summary. Its requests run concurrently, so a `read_only` command cannot call this."""
     import asyncio
 
-    info = await client.info()
-    cluster = await fetch_cluster(client, info, current_app().now(), stack, asyncio.gather)
+    info, cluster = await fetch_snapshot(client, stack, asyncio.gather)
     return stacks.summarize(stack, cluster, entrance(info))
 
 
 async def fetch_summaries(client: Client, names: Sequence[str]) -> list[stacks.StackSummary]:
     if not names:
         return []
-    info = await client.info()
-    return summarize_stacks(names, await fetch_cluster(client, info, current_app().now()), entrance(info))
+    info, cluster = await fetch_snapshot(client)
+    return summarize_stacks(names, cluster, entrance(info))
 
 
 async def fetch_services(
     client: Client, stack: str, names: Sequence[str]
 ) -> list[stacks.ServiceSummary | None]:
     """Summarize these services of a stack, including one-off jobs. A service that no longer exists gives None."""
-    info = await client.info()
-    cluster = await fetch_cluster(client, info, current_app().now(), stack)
+    info, cluster = await fetch_snapshot(client, stack)
     summaries = {
         service.spec.name: stacks.summarize_service(service, cluster, entrance(info))
         for service in cluster.known.services.values()

@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from sys import intern
 from typing import Any, cast
 
-from pyswarm.api import Domain, EventMessage
+from pyswarm.api import EventMessage
 from pyswarm.client import Client, unbox
 from pyswarm.clock import Clock
 from pyswarm.concurrency import Background, run_concurrently
@@ -24,17 +24,14 @@ from pyswarm.objects import (
     KINDS,
     Cluster,
     Finding,
-    GitSource,
     Node,
     Object,
     Service,
-    StackRevision,
     Task,
     Volume,
     kind_of,
 )
 from pyswarm.remote.peer_paths import fetch_paths
-from pyswarm.specs import STACK_LABEL
 from pyswarm.status import diagnosis, health, stacks
 from pyswarm.status.addresses import Entrance
 from pyswarm.status.domains import has_domains
@@ -45,6 +42,7 @@ from pyswarm.status.wording import MOVE_STEPS
 from web import dismissal, fixes, summaries
 from web.fixes import Fix
 from web.serialize import brief
+from web.stack_summaries import Releases, StackSummaries
 
 log = logging.getLogger(__name__)
 
@@ -90,22 +88,6 @@ class Status:
     """The number of a node's paths that are down."""
 
 
-@dataclass(frozen=True, slots=True)
-class Releases:
-    """The input of the stacks' summaries that is not in the event stream."""
-
-    revisions: Sequence[StackRevision] = ()
-    domains: Sequence[Domain] = ()
-    repositories: Sequence[GitSource] = ()
-
-    def of_stack(self, name: str) -> Releases:
-        return Releases(
-            [revision for revision in self.revisions if revision.stack == name],
-            [domain for domain in self.domains if domain.stack == name],
-            [source for source in self.repositories if source.id == name],
-        )
-
-
 class Viewer:
     """The changes that one browser has not received yet."""
 
@@ -138,9 +120,8 @@ class Watch:
         self._paths = _NO_PATHS
         """The paths between nodes, while any is down."""
         self._outages: Mapping[str, Sequence[Finding]] = {}
-        self._releases = Releases()
-        self._stacks: dict[str, dict[str, Any]] = {}
-        """The serialized summary of each stack. Browsers get it as an object of the kind "stack"."""
+        self._stacks = StackSummaries(entrance)
+        """Browsers get each summary as an object of the kind "stack"."""
         self._stale_stacks: set[str] = set()
         self._viewers: set[Viewer] = set()
         self._stale: set[Ref] = set()
@@ -195,7 +176,7 @@ class Watch:
             return
         self._following.cancel()
         self._following = None
-        self._releases = Releases()
+        self._stacks.set_releases(Releases())
         self._forget()
 
     async def close(self) -> None:
@@ -213,8 +194,8 @@ class Watch:
             obj = self._objects.get(kind, {}).get(id)
             if obj is not None:
                 put.setdefault(kind, []).append(brief(obj))
-            elif kind == "stack" and id in self._stacks:
-                put.setdefault(kind, []).append(self._stacks[id])
+            elif kind == "stack" and id in self._stacks.by_name:
+                put.setdefault(kind, []).append(self._stacks.by_name[id])
             else:
                 removed.setdefault(kind, []).append(id)
         status = {
@@ -233,7 +214,7 @@ class Watch:
     def _queue_snapshot(self, viewer: Viewer) -> None:
         viewer.needs_snapshot = True
         viewer.refs = {(kind, id) for kind, found in self._objects.items() for id in found}
-        viewer.refs |= {("stack", name) for name in self._stacks}
+        viewer.refs |= {("stack", name) for name in self._stacks.by_name}
         viewer.statuses = set(self._statuses)
         viewer.lost = self._lost or viewer.lost
         viewer.wakeup.set()
@@ -298,16 +279,12 @@ class Watch:
             revisions=await self._client.revisions(),
             repositories=await self._client.git_sources(),
         )
-        before, self._releases = self._releases, releases
-        if releases != before:
-            self._mark_stacks_stale(
-                {name for name in self._stacks if releases.of_stack(name) != before.of_stack(name)}
-            )
+        self._mark_stacks_stale(self._stacks.set_releases(releases))
 
     def _forget(self) -> None:
         self._objects, self._tasks, self._statuses, self._synced = {}, {}, {}, False
         self._paths, self._outages = _NO_PATHS, {}
-        self._stacks = {}
+        self._stacks.clear()
 
     def _load_snapshot(self, found: Sequence[Object]) -> None:
         """Replace the state with a full snapshot."""
@@ -368,7 +345,7 @@ class Watch:
         elif isinstance(obj, (Service, Volume)):
             self._mark_stale({(kind, obj.id)})
             if event.action == "remove":
-                self._mark_stacks_stale(self._stacks_of(obj))
+                self._mark_stacks_stale(self._stacks.depending_on(obj))
         elif isinstance(obj, Node):
             self._mark_stale({(kind, obj.id), *(("service", id) for id in self._objects.get("service", {}))})
 
@@ -405,7 +382,7 @@ class Watch:
         for kind, id in sorted(refs):
             obj = self._objects.get(kind, {}).get(id)
             if isinstance(obj, (Service, Volume)):
-                self._mark_stacks_stale(self._stacks_of(obj))
+                self._mark_stacks_stale(self._stacks.depending_on(obj))
             if isinstance(obj, Service):
                 self._set_status((kind, id), self._service_status(obj))
             elif isinstance(obj, Node):
@@ -421,54 +398,21 @@ class Watch:
             viewer.statuses.add(ref)
             viewer.wakeup.set()
 
-    def _stacks_of(self, obj: Service | Volume) -> set[str]:
-        """Return the stacks whose summaries depend on the object. A stack may mount a volume that it does not own."""
-        names = {obj.spec.labels.get(STACK_LABEL, "")}
-        if isinstance(obj, Volume):
-            names |= {
-                name
-                for name, stack in self._stacks.items()
-                if any(volume["name"] == obj.spec.name for volume in stack["volumes"])
-            }
-        return names
-
     def _mark_stacks_stale(self, names: set[str]) -> None:
-        if not self._stale_stacks:
+        if names and not self._stale_stacks:
             asyncio.get_running_loop().call_later(STACKS_DELAY, self._refresh_stacks)
         self._stale_stacks |= names
 
     def _refresh_stacks(self) -> None:
-        """Summarize the stacks that are stale or new, and drop those that are gone."""
         stale, self._stale_stacks = self._stale_stacks, set()
         if not self._synced:
             return
-        cluster = replace(
-            self._cluster(()),
-            volumes=[self._with_settings(volume) for volume in self._cluster(()).volumes],
-            revisions=self._releases.revisions,
-            domains=self._releases.domains,
-            repositories=self._releases.repositories,
-        )
-        before = self._stacks
-        self._stacks = {
-            name: before[name] if name in before and name not in stale else self._summarize(name, cluster)
-            for name in stacks.names(cluster)
-        }
-        changed = {
-            ("stack", name) for name in before | self._stacks if before.get(name) != self._stacks.get(name)
-        }
+        cluster = self._cluster(())
+        cluster = replace(cluster, volumes=[self._with_settings(volume) for volume in cluster.volumes])
+        changed = {("stack", name) for name in self._stacks.refresh(stale, cluster, self._tasks)}
         for viewer in self._viewers if changed else ():
             viewer.refs |= changed
             viewer.wakeup.set()
-
-    def _summarize(self, stack: str, cluster: diagnosis.Cluster) -> dict[str, Any]:
-        tasks = [
-            task
-            for service in cluster.known.services.values()
-            if service.spec.labels.get(STACK_LABEL) == stack
-            for task in self._tasks.get(service.id, {}).values()
-        ]
-        return summaries.of_stack(stacks.summarize(stack, replace(cluster, tasks=tasks), self._entrance))
 
     def _with_settings(self, volume: Volume) -> Volume:
         record = next(iter(cast("dict[str, Cluster]", self._objects.get("cluster", {})).values()), None)

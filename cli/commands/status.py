@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 from dataclasses import asdict
 from typing import TYPE_CHECKING
 
@@ -14,11 +13,11 @@ from cli.backups.rehearsal import warn_if_rehearsal
 from cli.commands.completion import complete_stacks
 from cli.commands.stack import suggestion
 from cli.lazy import GoCommand
+from cli.output.screen import allows_colour
 from cli.output.status import cluster_screen, stack_screen
 from cli.project import given_project, project_option, stack_argument
-from cli.summaries import entrance, fetch_summary
+from cli.summaries import entrance, fetch_snapshot, fetch_summary
 from pyswarm.errors import NoSuchObject
-from pyswarm.remote.status import fetch_cluster
 from pyswarm.status.overview import summarize_cluster
 from pyswarm.status.protection import protection
 from pyswarm.validation.stacks import check_name
@@ -59,8 +58,8 @@ async def stack_status(client: Client, name: str, format: str) -> None:
 
 
 async def _show_cluster(client: Client, format: str) -> None:
-    info, now = await client.info(), current_app().now()
-    cluster = await fetch_cluster(client, info, now)
+    info, cluster = await fetch_snapshot(client)
+    now = cluster.now
     backups = protection(info.require_cluster(), info.state_backup, (), cluster.known.services.values(), now)
     overview = summarize_cluster(cluster, backups, entrance(info))
     _echo(json.dumps(asdict(overview), indent=2) if format == "json" else cluster_screen(overview, now))
@@ -84,4 +83,4 @@ async def _show_stack(client: Client, name: str, format: str) -> None:
 
 
 def _echo(text: str) -> None:
-    click.echo(text, color=False if os.environ.get("NO_COLOR") else None)
+    click.echo(text, color=None if allows_colour() else False)

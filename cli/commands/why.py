@@ -14,11 +14,11 @@ from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.output.wrap import paragraph
 from cli.project import Meaning, full_name, given_project, name_argument
+from cli.summaries import fetch_snapshot
 from pyswarm.api.history import MAX_FAILURES
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Node, Service, Task, TaskState, Volume
-from pyswarm.remote.status import fetch_cluster
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import diagnosis
 from pyswarm.status.diagnosis import Answer, Cluster
@@ -52,8 +52,7 @@ def why(names: tuple[str, ...]) -> int:
         names = tuple(
             [await full_name(client, name, _MEANINGS) for name in names or filter(None, [given_project()])]
         )
-        info = await client.info()
-        cluster = await fetch_cluster(client, info, app.now())
+        info, cluster = await fetch_snapshot(client)
         answers = [each for name in names for each in await _diagnose(client, name, cluster)]
         answers = answers if names else diagnosis.everything(cluster)
         for answer in answers:

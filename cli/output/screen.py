@@ -164,6 +164,10 @@ def _total_width(table: Table) -> int:
     return sum(wide + _GAP for wide in _widths(table).values()) - _GAP
 
 
+def allows_colour() -> bool:
+    return not os.environ.get("NO_COLOR")
+
+
 def coloured(text: str) -> str:
     """Highlight words such as `Down` and `Failed` in red, unless NO_COLOR is set."""
-    return text if os.environ.get("NO_COLOR") else _BAD.sub("\x1b[31m\\1\x1b[0m", text)
+    return _BAD.sub("\x1b[31m\\1\x1b[0m", text) if allows_colour() else text

@@ -23,7 +23,7 @@ Gather = Callable[..., Awaitable[Sequence[Any]]]
 """Runs requests and returns their results, which are `Any` because each has its own type."""
 
 
-async def _in_turn(*requests: Coroutine[Any, Any, Any]) -> Sequence[Any]:
+async def in_turn(*requests: Coroutine[Any, Any, Any]) -> Sequence[Any]:
     try:
         return [await request for request in requests]
     finally:
@@ -32,7 +32,7 @@ async def _in_turn(*requests: Coroutine[Any, Any, Any]) -> Sequence[Any]:
 
 
 async def fetch_cluster(
-    client: Client, info: InfoResponse, now: float, stack: str = "", gather: Gather = _in_turn
+    client: Client, info: InfoResponse, now: float, stack: str = "", gather: Gather = in_turn
 ) -> Cluster:
     """Return a snapshot of the cluster. With `stack`, it has only that stack's services, tasks and revisions.
 
