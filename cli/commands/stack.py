@@ -123,6 +123,8 @@ async def services(client: Client, name: str, filters: tuple[str, ...], format: 
 
         summaries = await fetch_services(client, name, [each["Name"] for each in shown])
         shown, layout = with_more_columns(shown, layout, service_columns(summaries))
+        if "Domains" in layout.columns:
+            layout = replace(layout, secondary=("Image", "Ports"))
     click.echo(formatted(shown, layout, format, quiet), nl=False)
 
 

@@ -70,6 +70,7 @@ LAYOUT = Layout(
     ),
     headers={"Name": "VOLUME NAME", "LastWriter": "LAST WRITTEN BY"},
     quiet="Name",
+    secondary=("Driver", "LastWriter"),
 )
 
 

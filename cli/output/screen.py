@@ -43,10 +43,11 @@ def width() -> int:
     return os.get_terminal_size(sys.stdout.fileno()).columns
 
 
-def fit_to_width(lines: Sequence[str], columns: int) -> list[str]:
+def fit_to_width(lines: Sequence[str], columns: int, secondary: Sequence[str] = ()) -> list[str]:
     """Lay out tab-separated lines (header first) in `columns`, leaving out as little as possible (see `_reductions`).
 
-    A cause is never cut: if it does not fit beside the rest of its row, it is wrapped below it.
+    A cause is never cut: if it does not fit beside the rest of its row, it is wrapped below it. `secondary` has
+    the headers of further columns that this table can do without.
     """
     headers, *rows = (line.split("\t") for line in lines)
     # A tab in a value adds cells to its row, which join the last column.
@@ -58,7 +59,7 @@ def fit_to_width(lines: Sequence[str], columns: int) -> list[str]:
     if _total_width(_without_ids(table)) > columns:
         causes = [cells for header, cells in table.items() if header in _CAUSES]
         table = _without(table, _CAUSES)
-    for reduced in _reductions(table, columns):
+    for reduced in _reductions(table, columns, secondary):
         table = reduced
         if _total_width(table) <= columns:
             break
@@ -75,12 +76,12 @@ def fit_to_width(lines: Sequence[str], columns: int) -> list[str]:
     return [line for row in (header, *shown) for line in row]
 
 
-def _reductions(table: Table, columns: int) -> Iterator[Table]:
+def _reductions(table: Table, columns: int, secondary: Sequence[str]) -> Iterator[Table]:
     """Yield ever narrower tables: with short ids, without ids, without secondary columns, with truncated cells."""
     yield table
     yield _with_short_ids(table)
     yield (table := _without_ids(table))
-    for header in _SECONDARY:
+    for header in (*_SECONDARY, *secondary):
         yield (table := _without(table, [header]))
     yield _truncated(table, columns)
     if _IMAGE in table:  # truncating was not enough, so each row takes several lines

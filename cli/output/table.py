@@ -34,6 +34,8 @@ class Layout:
     """The field that -q prints."""
     cells: Mapping[str, str] = field(default_factory=dict[str, str])
     """Templates for columns that show more than their own field."""
+    secondary: tuple[str, ...] = ()
+    """Columns to leave out if the terminal is too narrow, the least useful first."""
 
     def header(self, name: str) -> str:
         return self.headers.get(name, re.sub("(?<=[a-z])(?=[A-Z])", " ", name).upper())
@@ -107,7 +109,8 @@ def formatted(rows: Sequence[Struct], layout: Layout, format: str = "", quiet: b
         return text
     columns = screen.width()
     if not screen.fits(text, columns):
-        text = "".join(f"{line}\n" for line in screen.fit_to_width(table, columns))
+        secondary = [layout.header(name) for name in layout.secondary]
+        text = "".join(f"{line}\n" for line in screen.fit_to_width(table, columns, secondary))
     return screen.coloured(text)
 
 

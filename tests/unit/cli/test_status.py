@@ -218,3 +218,11 @@ def test_lists_end_with_new_columns_that_formats_do_not_have(swarm):
     assert header.endswith("PORTS HEALTH") and db.endswith("healthy")
     for command in (("ls",), ("services", "shop"), ("ps", "shop")):
         assert not {"State", "Health"} & json.loads(rows(*command, "--format", "json")[0]).keys()
+
+
+def test_a_narrow_list_of_services_keeps_their_domains_on_one_line(swarm, monkeypatch):
+    piped = swarm("stack", "services", "shop").stdout
+    assert "IMAGE" in piped
+    monkeypatch.setattr("cli.output.screen.width", lambda: 52)
+    header, _, web = swarm("stack", "services", "shop").stdout.splitlines()
+    assert len(header) <= 52 and web.startswith("shop_web") and web.endswith("shop.localhost")

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from cli.commands.volume import REPLICA_LAYOUT
 from cli.output import live, screen
 from cli.output.screen import coloured, fit_to_width
+from cli.output.table import formatted, row
 from pyswarm.api import LogMessage
 from pyswarm.logs.lines import ShortPrefix
 from pyswarm.objects import Task
@@ -64,6 +66,16 @@ def test_a_row_that_does_not_fit_is_wrapped() -> None:
     assert all(
         word in text for word in (":1.4", "worker-eu-central-1a-07", "Failed 3 minutes ago", "exit (1)")
     )
+
+
+@pytest.mark.parametrize(("length", "last"), [(20, "BY"), (44, "BY"), (64, "SIZE")])
+def test_a_volume_takes_one_line(length, last, monkeypatch) -> None:
+    name = "a" * length
+    rows = [row(Driver="local", Name=name, Node="m1", Size="41.3MB", LastWriter="shop_db.1 (running)")]
+    assert "local" in formatted(rows, REPLICA_LAYOUT)
+    monkeypatch.setattr(screen, "width", lambda: 80)
+    header, line = formatted(rows, REPLICA_LAYOUT).splitlines()
+    assert header.endswith(last) and name in line and len(line) <= 80 and "…" not in line
 
 
 def test_bad_states_are_red(monkeypatch: pytest.MonkeyPatch) -> None:
