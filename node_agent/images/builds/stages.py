@@ -16,7 +16,14 @@ from itertools import pairwise
 from pathlib import Path
 
 from node_agent.images.builds.context_files import ContextFiles
-from node_agent.images.builds.dockerfile import Step, Translation, cache_locks, mount_targets, resume
+from node_agent.images.builds.dockerfile import (
+    Step,
+    Translation,
+    cache_locks,
+    mount_targets,
+    resume,
+    system_directories,
+)
 from node_agent.images.builds.dockerfile.output import STAGE, count_user_steps
 from node_agent.images.builds.step_cache import StepCache
 from node_agent.images.builds.step_sources import StepSources, copy_tree
@@ -107,13 +114,16 @@ class StageBuilder:
                 return images[-1]
             image_id = images[done]
             mounting = await self._steps_that_lose_targets(steps)
-            # Stop before each of these steps, to see which of its targets exist.
-            stops = [n for n in mounting if done < n <= resume.last_resumable(steps)]
+            bare = await self._step_that_loses_directories(steps, done, image_id)
+            # Stop before each of these steps, to see which paths exist.
+            stops = [n for n in sorted({*mounting, *bare}) if done < n <= resume.last_resumable(steps)]
             for start, end in pairwise((done, *stops, len(inputs))):
                 stages = {name: self._built[name] for each in reads[start:end] for name in each.stages}
                 rest = resume.resumed(translation, number, start, end, image_id, stages)
                 if mounting:
                     rest = await self._preserve_targets(rest)
+                if start in bare:
+                    rest = system_directories.create(rest, await self._missing_directories(image_id))
                 request = self._request if final and end == len(inputs) else replace(self._request, tags=())
                 parent, image_id = image_id, await self._run(request, rest)
                 await self._record(parent, image_id, len(rest.stages[-1]) - 1, inputs[start:end])
@@ -123,6 +133,19 @@ class StageBuilder:
         """Return the indexes, counted after FROM, of the steps whose mount targets this buildah would delete."""
         mounting = [n for n, step in enumerate(steps[1:]) if mount_targets.targets(step)]
         return mounting if mounting and await self._library.buildah.version() < mount_targets.FIXED_IN else ()
+
+    async def _step_that_loses_directories(
+        self, steps: Sequence[Step], done: int, image_id: str
+    ) -> Sequence[int]:
+        """Return the index of the next RUN, if this buildah would delete the system directories that it creates."""
+        runs = [n for n, step in enumerate(steps[1:]) if n >= done and step.text.startswith("RUN ")]
+        if not runs or await self._library.buildah.version() < system_directories.DELETED_SINCE:
+            return ()
+        return runs[:1] if await self._missing_directories(image_id) else ()
+
+    async def _missing_directories(self, image_id: str) -> Sequence[str]:
+        existing = await self.sources.existing(image_id, system_directories.PATHS)
+        return [path for path in system_directories.PATHS if path not in existing]
 
     async def _preserve_targets(self, rest: Translation) -> Translation:
         """Protect the mount targets that exist. Once a step may have changed the base image's files, protect all."""
