@@ -232,7 +232,8 @@ class Collector:
         ids: set[str] = set()
         for image in self._store.images():
             with suppress(Fatal):  # a damaged image
-                ids.add(str(self._store.raw_config(image).get("parent")).removeprefix("sha256:"))
+                if parent := self._store.parent(image):
+                    ids.add(parent.id)
         return ids
 
     def _pulled(self) -> dict[str, tuple[str, float]]:

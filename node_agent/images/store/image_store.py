@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, cast
 
+from node_agent.images.store.lineage import Lineage
 from node_agent.images.store.parsed_file import ParsedFile
 from node_agent.images.store.platforms import node_architecture
 from node_agent.interfaces import ImageConfig
@@ -127,6 +128,8 @@ class ImageStore:
         self._whole_ids: Mapping[str, StoredImage] = {}
         self._found: dict[str, StoredImage] = {}
         self._configs: dict[str, Mapping[str, Any]] = {}
+        self._lineage: tuple[Sequence[StoredImage], Lineage] = (), Lineage({})
+        """The list of images that was last indexed, and its index."""
         self._refreshing: asyncio.Lock | None = None
         self._layers_in_memory: Mapping[str, Mapping[str, Any]] | None = None
         """While this is set, lookups do not check whether the files have changed."""
@@ -329,11 +332,20 @@ class ImageStore:
     def ancestors(self, image: StoredImage) -> Sequence[StoredImage]:
         """Return the images in the store that this one was built on, nearest first."""
         found: list[StoredImage] = []
-        while (id := self.raw_config(image).get("parent")) and (
-            parent := self._whole_ids.get(id)
-        ) is not None:
+        while (parent := self.parent(image)) and parent not in found:
             found.append(image := parent)
         return found
+
+    def parent(self, image: StoredImage) -> StoredImage | None:
+        """Return the image in the store that this one was built on."""
+        images, (indexed, lineage) = self.images(), self._lineage
+        if indexed is not images:
+            configs: dict[str, Mapping[str, Any]] = {}
+            for stored in images:
+                with suppress(Fatal):  # one damaged image must not hide the others
+                    configs[stored.id] = self.raw_config(stored)
+            self._lineage = images, (lineage := Lineage(configs))
+        return self._whole_ids.get(f"sha256:{lineage.parent(self.raw_config(image))}")
 
     def config(self, image: StoredImage) -> ImageConfig:
         """Return the part of the configuration that the agent needs."""
