@@ -15,6 +15,7 @@ def ping(url: str) -> str | None:
     try:
         urlopen(Request(url, headers={"User-Agent": "pyswarm"})).close()
     except HTTPError as error:
+        error.close()
         return f"the server answered with status {error.code}"
     except URLError as error:
         return f"cannot connect: {error.reason}"

@@ -16,6 +16,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import cached_property
 from http.client import HTTPException, HTTPMessage
@@ -207,7 +208,8 @@ class RegistryHost:
     def ask(self, method: str, path: str, scope: str, headers: Mapping[str, str]) -> Answer:
         """Send a request, authenticated for `scope` if the registry demands it.
 
-        Raises HTTPError for an error status, and Unavailable if the registry cannot be reached."""
+        Raises HTTPError for an error status, which the caller must close, and Unavailable if the registry cannot be
+        reached."""
         problem: Exception | None = None
         for scheme in ("https", "http") if self._unverified else ("https",):
             try:
@@ -230,9 +232,12 @@ class RegistryHost:
             challenger = error.url or url
             if error.code != 401 or not same_server(url, challenger):
                 raise
-            answer = self._login(challenges(error.headers.get_all("WWW-Authenticate") or ()), scope)
-            if not answer:
-                raise
+            with ExitStack() as cleanup:
+                cleanup.callback(error.close)
+                answer = self._login(challenges(error.headers.get_all("WWW-Authenticate") or ()), scope)
+                if not answer:
+                    cleanup.pop_all()  # the caller reads the registry's message
+                    raise
         request = urllib.request.Request(
             challenger, method=method, headers={**headers, "Authorization": answer}
         )

@@ -7,6 +7,7 @@ import base64
 import os
 import shutil
 import tarfile
+import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Awaitable, Callable
@@ -68,6 +69,8 @@ def download(url: str, target: Path, access: RegistryAccess) -> None:
         ):
             shutil.copyfileobj(response, file)
     except (OSError, HTTPException) as error:
+        if isinstance(error, urllib.error.HTTPError):
+            error.close()
         raise Unavailable(f"cannot download {url}: {error}") from error
 
 

@@ -165,12 +165,17 @@ class Registry:
 
     def _request(self, method: str, path: str, scope: str, headers: Mapping[str, str]) -> Answer:
         for mirror in self._mirrors if _IMAGE_DATA.search(path) else ():
-            with suppress(urllib.error.HTTPError, Unavailable):
+            try:
                 return mirror.ask(method, path, scope, headers)
+            except urllib.error.HTTPError as error:
+                error.close()
+            except Unavailable:
+                pass
         try:
             return self._requests.ask(method, path, scope, headers)
         except urllib.error.HTTPError as error:
-            raise self._explain(error, path) from error
+            with error:
+                raise self._explain(error, path) from error
 
     def _explain(self, error: urllib.error.HTTPError, path: str) -> Exception:
         message = _message(error)
