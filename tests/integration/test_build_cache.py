@@ -53,7 +53,10 @@ async def _file(images: Images, name: str, tag: str = "app") -> str:
 async def test_only_the_steps_from_the_first_change_on_run(
     lab: Lab, images: Images, given: list[str]
 ) -> None:
-    text = f"{SHELL}ARG A\nCOPY app /app\nRUN read v </app; echo $A $v >/out\n"
+    for name in ("bin", "etc", "run"):  # without the last two, buildah 1.41 and later get extra steps
+        (lab.context / "root" / name).mkdir(parents=True)
+    (lab.context / "busybox").rename(lab.context / "root/bin/sh")
+    text = "FROM scratch\nCOPY root /\nARG A\nCOPY app /app\nRUN read v </app; echo $A $v >/out\n"
     request = _request(lab, text, args={"A": "a"})
     (lab.context / "app").write_text("1\n")
     first = await build_from_client(lab, images, request)

@@ -20,7 +20,7 @@ from tests.machines import packages
 from tests.machines.debian import CHECKOUT, SUPPORTED, Debian, base_system, cached, copy, enter, run
 
 TESTS = (
-    "tests/integration/test_builds.py",
+    "tests/integration/test_build*.py",
     "tests/integration/test_image*.py",
     "tests/integration/test_runtime*.py",
     "tests/integration/test_etcd_process.py",

@@ -139,13 +139,13 @@ class StageBuilder:
     ) -> Sequence[int]:
         """Return the index of the next RUN, if this buildah would delete the system directories that it creates."""
         runs = [n for n, step in enumerate(steps[1:]) if n >= done and step.text.startswith("RUN ")]
-        if not runs or await self._library.buildah.version() < system_directories.DELETED_SINCE:
+        if not runs or not await self._missing_directories(image_id):
             return ()
-        return runs[:1] if await self._missing_directories(image_id) else ()
+        return runs[:1] if await self._library.buildah.version() >= system_directories.DELETED_SINCE else ()
 
     async def _missing_directories(self, image_id: str) -> Sequence[str]:
-        existing = await self.sources.existing(image_id, system_directories.PATHS)
-        return [path for path in system_directories.PATHS if path not in existing]
+        layers = self._library.store.layers_of(self._library.get(image_id)) if image_id != "scratch" else ()
+        return await asyncio.to_thread(system_directories.missing, [layer.directory for layer in layers])
 
     async def _preserve_targets(self, rest: Translation) -> Translation:
         """Protect the mount targets that exist. Once a step may have changed the base image's files, protect all."""

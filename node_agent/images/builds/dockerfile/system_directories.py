@@ -6,13 +6,27 @@ modification time or owner has changed, which undoes `mkdir -p /run`. So they ar
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import os
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from pathlib import Path
 
 from node_agent.images.builds.dockerfile.output import CONTEXT, EMPTY, Step, Translation
 
 DELETED_SINCE = (1, 41)
-PATHS = ("/etc", "/run")
+_NAMES = ("etc", "run")
+
+
+def missing(layers: Sequence[Path]) -> Sequence[str]:
+    """Return the system directories that an image lacks, given its unpacked layers, lowest first. Blocking."""
+    return [f"/{name}" for name in _NAMES if not _exists(name, layers)]
+
+
+def _exists(name: str, layers: Sequence[Path]) -> bool:
+    for path in (layer / name for layer in reversed(layers)):
+        if os.path.lexists(path):
+            return path.is_symlink() or not path.is_char_device()  # overlayfs marks a deletion with a device
+    return False
 
 
 def create(translation: Translation, paths: Iterable[str]) -> Translation:
