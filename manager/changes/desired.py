@@ -13,6 +13,7 @@ from manager import query
 from manager.allocator import check_ports
 from manager.changes import handover
 from manager.changes.domains import check_domains
+from manager.changes.retry import retry_failed
 from manager.orchestrator.canary import promoted
 from manager.orchestrator.jobs_state import only_retrying
 from manager.planner import Transaction
@@ -181,7 +182,10 @@ def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, for
     if force:
         spec = replace(spec, task=replace(spec.task, force_update=service.spec.task.force_update + 1))
     if spec != service.spec:
-        return _with_new_spec(tx, service, spec)
+        changed = _with_new_spec(tx, service, spec)
+        if spec.endpoint != service.spec.endpoint:
+            retry_failed(tx, changed)  # new ingress ports replace no task, but can be what it needs to start
+        return changed
     if service.update_status is None or service.update_status.state != "rollback_completed":
         return service
     # The user now requests the spec that the rollback restored. The previous deploy's failure must not fail this one.

@@ -111,6 +111,7 @@ def test_port_53_is_left_to_systemd_resolved(cluster: Cluster, laptop: Laptop) -
             "init": True,
             "command": "httpd -f -p 53 -h /etc",
             "ports": [port],
+            "deploy": {"restart_policy": {"condition": "none"}},  # a guest's retries take ten minutes
         }
         (laptop.home / "dns.yml").write_text(json.dumps({"services": {"dns": service}}))
         return laptop.pyswarm("stack deploy -c dns.yml dns", code=code)
