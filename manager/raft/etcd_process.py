@@ -24,6 +24,7 @@ from manager.raft import log_settings
 from manager.raft.etcd_config import EtcdConfig, arguments
 from manager.raft.etcd_errors import PeersUnreachable, damaged, diagnose
 from manager.raft.versions import Version, check_data, check_version, parse_version, version_text
+from manager.raft.write_ahead_log import impossible_record
 from manager.store.etcd_client import EtcdClient
 from pyswarm.concurrency import unbroken, within
 from pyswarm.errors import Fatal, MissingProgram, Unavailable
@@ -103,7 +104,7 @@ class EtcdProcess:
         self._prepare()
         try:
             await self._acquire()
-            self._check_data()
+            await asyncio.to_thread(self._check_data)
             await self._launch(force_new_cluster)
             await self._wait_responding(timeout)
         except BaseException:
@@ -150,9 +151,9 @@ class EtcdProcess:
             delay = _BACKOFF_FIRST if loop.time() - self._started_at > _HEALTHY_AFTER else delay
             await asyncio.sleep(delay)
             delay = min(delay * 2, _BACKOFF_MAX)
+            await asyncio.to_thread(self._check_log)
             if self._stopping:
                 return
-            self._check_log()
             await self._launch(False)
             self.restarts += 1
 
@@ -252,8 +253,8 @@ class EtcdProcess:
         self._lock = lock
 
     def _check_data(self) -> None:
-        """Raise Fatal if the write-ahead log is missing (etcd would silently start empty) or the data is from an
-        incompatible version."""
+        """Raise Fatal if the write-ahead log is missing (etcd would silently start empty) or damaged, or the data is
+        from an incompatible version."""
         if not (self.config.directory / "begun").exists():
             return
         self._check_log()
@@ -263,8 +264,10 @@ class EtcdProcess:
 
     def _check_log(self) -> None:
         wal = self.config.data_dir / "member/wal"
-        if not any(wal.glob("*.wal")):
+        if (newest := max(wal.glob("*.wal"), default=None)) is None:
             raise damaged(self.config.directory, f"no write-ahead log in {wal}")
+        if (offset := impossible_record(newest)) is not None:
+            raise damaged(self.config.directory, f"{newest.name} has an invalid record at byte {offset}")
 
     @property
     def _version_file(self) -> Path:

@@ -326,6 +326,14 @@ def damage_log_in_the_middle(data: Path) -> None:
         file.write(b"\xff" * 64)
 
 
+def damage_a_records_length(data: Path) -> None:
+    with open(next((data / "member/wal").glob("*.wal")), "r+b") as file:
+        while file.tell() < 600:
+            length = int.from_bytes(file.read(8)[:7], "little")
+            file.seek(length + -length % 8, os.SEEK_CUR)
+        file.write(b"\xff" * 8)
+
+
 def damage_database(data: Path) -> None:
     with open(data / "member/snap/db", "r+b") as file:
         file.write(os.urandom(16_384))
@@ -345,7 +353,15 @@ def remove_all(data: Path) -> None:
 
 @pytest.mark.parametrize(
     "damage",
-    [damage_log, damage_log_in_the_middle, damage_database, shorten_database, remove_log, remove_all],
+    [
+        damage_log,
+        damage_log_in_the_middle,
+        damage_a_records_length,
+        damage_database,
+        shorten_database,
+        remove_log,
+        remove_all,
+    ],
 )
 async def test_damaged_data_is_recognized(member: Member, damage: Callable[[Path], None]) -> None:
     await member.start()
