@@ -52,7 +52,7 @@ defaults
   mode http
   timeout client 1m
 frontend task
-  bind :80
+  bind :80-81
   option http-buffer-request
   http-request use-service lua.upload if { path /upload }
   http-request return status 200 content-type text/plain string "$TASK"
@@ -110,8 +110,10 @@ def _deploy(lab: LabCluster) -> None:
             *(f"{path}:{path}:ro" for path in shared),
             *(f"{lab.directory}/{name}:/{name}:ro" for name in ("task.cfg", "task.lua")),
         ],
-        "ports": [f"{PUBLISHED}:80"],
-        "x-pyswarm": {"domains": [{"host": HOST, "https_redirect": False}]},
+        # The other proxies get their own port. Behind one source address, their connections would collide with the
+        # TIME_WAIT sockets that pyswarm's have left in the task, and wait a second.
+        "ports": [f"{PUBLISHED}:81"],
+        "x-pyswarm": {"domains": [{"host": HOST, "port": 80, "https_redirect": False}]},
     }
     lab.cli("stack", "deploy", "-c", "-", "bench", input=json.dumps({"services": {"web": web}}))
     until(lambda: _get(lab, HOST)[0] == 200 and list(_proxy_directory(lab).glob("*.pid")), "the proxy serves")
