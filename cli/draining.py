@@ -6,11 +6,14 @@ import asyncio
 import sys
 from typing import TYPE_CHECKING
 
-from cli.app import current_app
+from cli.app import current_app, show_warning
+from cli.machine.dns_withdrawal import wait_until_withdrawn
 from cli.machine.status_line import StatusLine
+from pyswarm.api import Withdrawal
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState
+from pyswarm.status.dns import withdrawal
 from pyswarm.status.held_volumes import held_volumes, move_progress, move_remedy, refusal, tasks_to_drain
 
 if TYPE_CHECKING:
@@ -20,7 +23,8 @@ POLL_INTERVAL = 0.5
 
 
 async def wait_until_drained(client: Client, node_id: str) -> None:
-    """Wait until the node's tasks have stopped and the volumes that services need have moved, showing the progress.
+    """Wait until the node's tasks have stopped, the volumes that services need have moved, and DNS no longer leads to
+    it. Shows the progress.
 
     Raises Conflict if such a volume stays on the node, or if the drain is cancelled."""
     status = StatusLine(sys.stderr, current_app().clock)
@@ -31,6 +35,13 @@ async def wait_until_drained(client: Client, node_id: str) -> None:
                 await asyncio.sleep(POLL_INTERVAL)
     finally:
         status.clear()
+
+    async def dns_progress() -> Withdrawal:
+        state = await client.dns()
+        return withdrawal(node_id, state.addresses, state.names, state.now)
+
+    for warning in await wait_until_withdrawn(dns_progress, status):
+        show_warning(warning)
 
 
 async def _current_step(client: Client, node_id: str) -> str:

@@ -122,7 +122,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
     controller = Controller(
         store,
         State(context.ids),
-        all_reconcilers(Meter(reports.stats), reports.proxies, context.excluded_subnets),
+        all_reconcilers(Meter(reports.stats), reports.proxies, context.excluded_subnets, reports.addresses),
         context.clock,
         leadership.fence,
         leadership.confirm,

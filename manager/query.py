@@ -21,6 +21,8 @@ from pyswarm.objects import (
     SLOT_OF_LABEL,
     Certificate,
     Channel,
+    DnsAddress,
+    DnsName,
     GitSource,
     ImageWatch,
     Incident,
@@ -129,7 +131,9 @@ def labels_of(obj: Object) -> Mapping[str, str]:
         return {STACK_LABEL: obj.stack}
     if isinstance(obj, (GitSource, StackOrder, StackVariables)):
         return {STACK_LABEL: obj.id}
-    if isinstance(obj, (Certificate, Issuer, ImageWatch, Channel, Incident, StoredChunk)):
+    if isinstance(
+        obj, (Certificate, Issuer, DnsAddress, DnsName, ImageWatch, Channel, Incident, StoredChunk)
+    ):
         return {}
     return obj.service_labels if isinstance(obj, Task) else obj.spec.labels
 

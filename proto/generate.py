@@ -45,6 +45,7 @@ FILES = {
         objects.proxy,
         objects.assignments,
         objects.bundles,
+        objects.dns,
     ),
     "api": (
         api.control,
@@ -59,6 +60,7 @@ FILES = {
         api.usage,
         api.history,
         api.domains,
+        api.dns,
         api.dispatcher,
         api.membership,
         api.bundles,

@@ -26,6 +26,7 @@ from pyswarm.api import (
     CreateRequest,
     DeployRequest,
     DeployResponse,
+    DnsResponse,
     Domain,
     Empty,
     EventMessage,
@@ -72,10 +73,12 @@ from pyswarm.api import (
     SetPasswordRequest,
     SetUpBackupsRequest,
     SetUpBackupsResponse,
+    SetUpDnsRequest,
     SignInRequest,
     SignInResponse,
     SpecBox,
     StatsRequest,
+    TakeOverDnsNameRequest,
     UnlockKeyRequest,
     UnlockRequest,
     UpdateRequest,
@@ -645,6 +648,18 @@ class Client:
     async def renew_certificate(self, host: str) -> None:
         """Start getting a new certificate for a host, regardless of its renewal time and back-off."""
         await self._stub.unary(methods.RENEW_CERTIFICATE, RenewCertificateRequest(host=host))
+
+    async def dns(self) -> DnsResponse:
+        """Return the DNS provider's settings, the nodes' addresses, and the records of the domains."""
+        return await self._stub.unary(methods.DNS, Empty())
+
+    async def set_up_dns(self, request: SetUpDnsRequest) -> DnsResponse:
+        """Check and connect a DNS provider, or disconnect it."""
+        return await self._stub.unary(methods.SET_UP_DNS, request, timeout=900)
+
+    async def take_over_dns_name(self, host: str) -> None:
+        """Let the cluster replace a host's existing A and AAAA records."""
+        await self._stub.unary(methods.TAKE_OVER_DNS_NAME, TakeOverDnsNameRequest(host=host))
 
     # ------------------------------------------------------------------------------ notifications
 

@@ -139,4 +139,6 @@ class Feature:
     CLUSTER_BACKUPS = _by_version("0.5.0", "`backup --to` is refused")
     IMAGE_BACKUPS = _by_version("0.5.0", "another node backs up its images, or their backup fails")
     RENAMED_RESTORES = _by_version("0.5.0", "a restore from another volume's backups is refused")
+    DNS_RECORDS = _by_version("0.5.0", "with such a manager, `domain dns` is refused")
+    DNS_STATUS = Refused("0.5.0", "a drain or `leave` does not wait for DNS", UnknownRequest)
     HELD_REPLICAS = Refused("0.5.0", "`docker stop` of a Compose-style replica is refused", Invalid)

@@ -838,11 +838,29 @@ class AcmeSettings(Message):
     profile: str = ""
     """The CA's certificate profile; "" is its default."""
     dns_command: str = ""
-    """Path of a program on the managers that publishes DNS-01 records; wildcards need it."""
+    """Path of a program on the managers that publishes DNS-01 records; it takes precedence over the DNS provider."""
     dns_always: bool = False
     """Whether other names use DNS-01 too, instead of HTTP-01."""
     dns_wait: float = 0.0
     """Seconds to wait for a record to reach all name servers, after `dns_command` has returned."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DnsSettings(Message):
+    """The DNS provider at which the cluster keeps its domains' records."""
+
+    provider: str = ""
+    """The provider's name in dns-lexicon."""
+    secret: str = ""
+    """Name of the secret with the provider's options, such as its token."""
+    zones: tuple[str, ...] = ()
+    """The zones that the cluster may change."""
+    ttl: int = 60
+    """The records' TTL in seconds."""
+    private_addresses: bool = False
+    """Whether to publish the nodes' private addresses instead of their public ones."""
+    certificates_only: bool = False
+    """Whether to use the provider only for DNS-01 challenges."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -916,6 +934,8 @@ class ClusterSpec(Message):
     data_backup: DataBackupSpec | None = None
     """Set if volumes and images are backed up to the destination of `backup` too. In an update, None keeps the current
     settings."""
+    dns: DnsSettings | None = None
+    """Only the method SetUpDns changes it, after checking the provider."""
 
 
 def update_config(config: UpdateConfig | None) -> UpdateConfig:

@@ -31,7 +31,10 @@ LAYOUT = Layout(
 
 @click.group(
     cls=LazyGroup,
-    entries={"logs": Entry("cli.commands.domain_logs:logs", "Show the requests to some or all domains")},
+    entries={
+        "dns": Entry("cli.commands.domain_dns:dns", "Connect a DNS provider, or show its records"),
+        "logs": Entry("cli.commands.domain_logs:logs", "Show the requests to some or all domains"),
+    },
 )
 def domain() -> None:
     """Manage domains and their certificates."""
@@ -120,7 +123,7 @@ async def renew(client: Client, host: str, detach: bool) -> None:
     help="Program on the managers that sets DNS-01 TXT records. It is run as PATH present|cleanup NAME VALUE.",
 )
 @click.option(
-    "--dns-wait", type=DURATION, help="Time to wait for a new TXT record to reach all name servers."
+    "--dns-wait", type=DURATION, help="Extra time to wait for a new TXT record to reach all name servers."
 )
 @click.option(
     "--dns-always/--no-dns-always", default=None, help="Use DNS-01 for all names, not only for wildcards."

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from cli.machine import disk
+from cli.machine.dns_withdrawal import wait_until_withdrawn
 from cli.machine.status_line import StatusLine
 from cli.machine.volume_guard import check_volumes
 from pyswarm.api import Empty, methods
@@ -79,16 +80,19 @@ def leave(
         raise Conflict(asyncio.run(_manager_leave_error(config)))
     clone = clones.is_clone(config.run)  # it must not resign or leave in the original's name
     needed: list[str] = []
+    status = StatusLine(sys.stderr, SystemClock())
     if not clone and any((state / "agent" / "volumes").glob("[!.]*/_data")):
-        ask, status = (
-            partial(_call_leader, config, methods.HELD_VOLUMES),
-            StatusLine(sys.stderr, SystemClock()),
-        )
+        ask = partial(_call_leader, config, methods.HELD_VOLUMES)
         manager = config.role == "manager"
         needed = asyncio.run(
             check_volumes(ask, status, manager=manager, force=force, abandon=abandon, purge=purge)
         )
     announce([*needed, *(_volume_warnings(state) if purge else ())])
+    dns = (
+        []
+        if clone
+        else asyncio.run(wait_until_withdrawn(partial(_call_leader, config, methods.WITHDRAW), status))
+    )
     warnings: list[str] = []
     if config.role == "manager" and not clone and not nodeconfig.registration_problem(config).lasting:
         config = _resign(config, warnings)
@@ -97,7 +101,7 @@ def leave(
     if not clone and asyncio.run(_notify_managers(config)):
         warnings = []
     forget(config, purge=purge)
-    return warnings
+    return [*dns, *warnings]
 
 
 def _volume_warnings(state: Path) -> list[str]:

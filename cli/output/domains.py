@@ -29,15 +29,23 @@ def explain(domain: Domain) -> None:
         warn(paragraph(remedy, "  > ", "    "))
 
 
+def _is_pending(domain: Domain) -> bool:
+    return domain.state == "pending" or domain.probing
+
+
 async def wait_until_settled(
-    client: Client, chosen: Callable[[Domain], bool], seconds: float = WAIT
+    client: Client,
+    chosen: Callable[[Domain], bool],
+    seconds: float = WAIT,
+    *,
+    pending: Callable[[Domain], bool] = _is_pending,
 ) -> Sequence[Domain]:
     """Return the chosen domains once none is pending or being probed, or after `seconds`."""
     now = asyncio.get_running_loop().time
     end = now() + seconds
     while True:
         found = list(filter(chosen, await client.domains()))
-        if all(domain.state != "pending" and not domain.probing for domain in found) or now() >= end:
+        if not any(map(pending, found)) or now() >= end:
             return found
         await asyncio.sleep(_POLL)
 

@@ -8,15 +8,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import AsyncExitStack
+from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ParamSpec, Protocol, TypeVar
 
-from manager.certificates import challenges
 from manager.certificates.challenges import Challenge, ChallengeKind
 from manager.certificates.schedule import AttemptFailed
 from pyswarm.objects import CertificateOrder, ProxyChallenge
-from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.transport import pki
@@ -37,7 +35,7 @@ from failing an order that has already been placed."""
 
 
 class Progress(Protocol):
-    """Stores an order's progress, and waits for the nodes' proxies to answer its challenges."""
+    """Stores an order's progress, and makes the answers to its challenges available to the CA."""
 
     async def save(self, order: CertificateOrder) -> None:
         """Store the order, encrypting its key."""
@@ -45,11 +43,12 @@ class Progress(Protocol):
 
     def until_served(self, tokens: Sequence[str]) -> Awaitable[None]: ...
 
+    def published(self, values: Sequence[str]) -> AbstractAsyncContextManager[None]: ...
+
 
 @dataclass(slots=True)
 class AcmeOrder:
     client: AcmeClient
-    settings: AcmeSettings
     progress: Progress
     host: str
     kind: ChallengeKind
@@ -84,9 +83,9 @@ class AcmeOrder:
     async def _validate(self, state: Order) -> Order:
         needed = await _call_ca(self.client.challenges, state, self.kind)
         async with AsyncExitStack() as stack:
-            if self.kind == "dns-01":
+            if needed and self.kind == "dns-01":
                 values = [each.answer for each in needed]
-                await stack.enter_async_context(challenges.published(self.settings, self.host, values))
+                await stack.enter_async_context(self.progress.published(values))
             elif needed:
                 await self._serve(needed)
             for each in needed:

@@ -1,5 +1,6 @@
 """Proves control of a name to an ACME CA: with an HTTP challenge (HTTP-01), which the nodes' proxies answer, or a
-DNS challenge (DNS-01), which runs the user's command. A wildcard certificate needs the DNS challenge."""
+DNS challenge (DNS-01), which needs the DNS provider or the user's command.
+A wildcard certificate needs the DNS challenge."""
 
 from __future__ import annotations
 
@@ -13,11 +14,13 @@ from typing import Literal
 
 from manager.certificates.schedule import AttemptFailed
 from manager.controller import Controller
+from manager.dns_records.challenges import ChallengeRecords, NotPublished
+from manager.routing.dns_names import is_public, zone_of
 from manager.routing.proxy_nodes import proxy_nodes, runs_proxy
 from manager.state import View
 from pyswarm.concurrency import within
 from pyswarm.host.subprocesses import spawn
-from pyswarm.objects import ProxyReport
+from pyswarm.objects import DnsAddress, ProxyReport
 from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -46,15 +49,16 @@ def one_line(text: str) -> str:
     return " ".join("".join(c if c.isprintable() else " " for c in text).split())[:_MAX_TEXT]
 
 
-def kind_for(host: str, settings: AcmeSettings) -> ChallengeKind:
-    """Choose the ACME challenge type for a host: `http-01` or `dns-01`.
-
-    Raises AttemptFailed if the host is a wildcard and `settings` has no command for publishing DNS records.
-    """
-    wildcard = host.startswith("*.")
-    if wildcard and not settings.dns_command:
-        raise AttemptFailed(reason(Code.WILDCARD_NEEDS_DNS))
-    return "dns-01" if wildcard or (settings.dns_always and settings.dns_command) else "http-01"
+def kind_for(view: View, host: str) -> ChallengeKind:
+    """Choose the ACME challenge type for a host. Raises AttemptFailed for a wildcard whose TXT record cannot be set."""
+    acme, dns = view.settings.acme, view.settings.dns
+    in_zone, wildcard = bool(zone_of(dns, host)), host.startswith("*.")
+    if not (in_zone or acme.dns_command):
+        if wildcard:
+            raise AttemptFailed(reason(Code.WILDCARD_NEEDS_DNS))
+        return "http-01"
+    unreachable = in_zone and not any(is_public(address.id) for address in view.all(DnsAddress))
+    return "dns-01" if wildcard or acme.dns_always or unreachable else "http-01"
 
 
 # ---------------------------------------------------------------------------------------------- HTTP-01
@@ -108,12 +112,27 @@ async def resolve(host: str) -> list[str]:
 
 
 @asynccontextmanager
-async def published(settings: AcmeSettings, host: str, values: Sequence[str]) -> AsyncGenerator[None]:
+async def published(
+    settings: AcmeSettings, provider: ChallengeRecords, host: str, values: Sequence[str]
+) -> AsyncGenerator[None]:
     """Publish the TXT records of the host's DNS-01 challenges while the `async with` block runs, and remove them
     afterwards. If the block is cancelled, the records are not removed, because the next leader may be continuing the
     order."""
-    name = f"_acme-challenge.{host.removeprefix('*.')}."
+    name = f"_acme-challenge.{host.removeprefix('*.')}"
+    try:
+        async with (
+            _by_command(settings, f"{name}.", values)
+            if settings.dns_command
+            else provider.published(name, values, must_see=not settings.dns_wait)
+        ):
+            await asyncio.sleep(settings.dns_wait)
+            yield
+    except NotPublished as error:
+        raise AttemptFailed(error.reason) from None
 
+
+@asynccontextmanager
+async def _by_command(settings: AcmeSettings, name: str, values: Sequence[str]) -> AsyncGenerator[None]:
     async def clean_up() -> None:
         for value in values:
             try:
@@ -124,7 +143,6 @@ async def published(settings: AcmeSettings, host: str, values: Sequence[str]) ->
     try:
         for value in values:
             await _run(settings.dns_command, "present", name, value)
-        await asyncio.sleep(settings.dns_wait)
         yield
     except Exception:
         await clean_up()

@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from manager.certificates import schedule
+from manager.dns_records import status as dns_status
 from manager.orchestrator.certificates import due_at, is_paused
 from manager.routing import certificate_sources, ui_domain
 from manager.routing.members import healthy
@@ -16,7 +17,7 @@ from manager.routing.reachability import Reach, Reachability
 from manager.state import View
 from pyswarm.api import Domain, DomainState
 from pyswarm.compatibility import Feature, supports
-from pyswarm.objects import Certificate, ProxyReport, Reason, RouteTraffic, Service
+from pyswarm.objects import Certificate, DnsName, ProxyReport, Reason, RouteTraffic, Service
 from pyswarm.specs import STACK_LABEL, ProxySettings, Route
 from pyswarm.status import route_ports
 from pyswarm.status.codes import Code
@@ -171,6 +172,9 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         *proxies.findings(previous or service, route, record is not None and bool(record.chain)),
         *_reach_findings(service, reach, previous),
     ]
+    name = view.get(DnsName, route.host)
+    if name is not None and (finding := dns_status.finding(view, name)):
+        findings.insert(0, finding)
     if service.id == UI_SERVICE_ID:
         tasks = len(ui_domain.targets(view))
         findings += ui_domain.findings(view, proxies.reports)
@@ -193,6 +197,8 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         latency=_mean_latency(traffic),
         traffic=tuple(traffic),
         chosen_port=_chosen_port(view, service, route),
+        dns_zone=name.zone if name else "",
+        dns_addresses=name.published if name else (),
     )
     if record is None:
         return domain

@@ -10,14 +10,16 @@ import asyncio
 import hashlib
 import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager, closing, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing, suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from manager.certificates import challenges, dns, pem, schedule
 from manager.certificates.acme_order import AcmeOrder
 from manager.certificates.schedule import AttemptFailed, Issued
 from manager.controller import Controller
+from manager.dns_records.challenges import ChallengeRecords
 from manager.orchestrator.certificates import is_paused
 from manager.planner import Transaction
 from manager.routing.certificate_sources import LETS_ENCRYPT
@@ -68,6 +70,9 @@ class CertificateWorker:
     """Keeps concurrent orders from creating the same account twice."""
     _renewal_info: asyncio.Lock = field(init=False, default_factory=asyncio.Lock)
     """Makes the requests for renewal times go to the CA one at a time."""
+
+    def __post_init__(self) -> None:
+        self.dns_provider = ChallengeRecords(self.controller, self.unseal)
 
     async def run(self) -> None:
         self.controller.observe(self._observe)
@@ -149,6 +154,8 @@ class CertificateWorker:
 
     async def _attempt(self, record: Certificate) -> None:
         obtain = {"acme": self._from_acme, "cluster": self._from_cluster_ca, "secret": self._from_secrets}
+        if record.source.kind == "acme" and not record.chain:
+            await self.dns_provider.wait_for_addresses(record.id)
         addresses = await self._addresses(record)  # first, so that a change during the attempt is noticed
         try:
             new = await obtain[record.source.kind](record)
@@ -202,7 +209,7 @@ class CertificateWorker:
     async def _from_acme(self, record: Certificate) -> Issued:
         assert record.order is not None
         host, settings = record.id, await self.controller.read(_settings)
-        kind = challenges.kind_for(host, settings)
+        kind = await self.controller.read(partial(challenges.kind_for, host=host))
         # A public CA sees the same DNS as this manager, so a name without an address would only use up its limits
         if kind == "http-01" and record.source.directory == LETS_ENCRYPT and not await self.resolve(host):
             raise AttemptFailed(reason(Code.DOMAIN_NOT_RESOLVED, host=host))
@@ -212,7 +219,7 @@ class CertificateWorker:
             async with self._client(record, settings) as client:
                 async with self._account:
                     await asyncio.to_thread(client.log_in, eab_key.decode("utf-8-sig", "replace").strip())
-                order = AcmeOrder(client, settings, _StoredProgress(self, record), host, kind, stored)
+                order = AcmeOrder(client, _StoredProgress(self, record, settings), host, kind, stored)
                 text = await order.complete(record.chain if record.issued_by == record.source else "")
         except AttemptFailed as failure:
             if failure.reason.code == Code.CHALLENGE_FAILED and kind == "http-01":
@@ -274,6 +281,7 @@ class _StoredProgress:
 
     worker: CertificateWorker
     record: Certificate
+    settings: AcmeSettings
 
     async def save(self, order: CertificateOrder) -> None:
         sealed = replace(order, key=self.worker.seal(order.key))
@@ -283,3 +291,6 @@ class _StoredProgress:
 
     def until_served(self, tokens: Sequence[str]) -> Awaitable[None]:
         return challenges.until_served(self.worker.controller, self.worker.reports, tokens)
+
+    def published(self, values: Sequence[str]) -> AbstractAsyncContextManager[None]:
+        return challenges.published(self.settings, self.worker.dns_provider, self.record.id, values)

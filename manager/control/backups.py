@@ -11,6 +11,7 @@ from manager.auth import reserved_secrets
 from manager.auth.redaction import has_password
 from manager.changes import desired
 from manager.changes.factory import ObjectFactory
+from manager.changes.setting_secrets import secret_with
 from manager.control.cluster import cluster_of
 from manager.control.manager_info import ManagerInfo
 from manager.control.permissions import Permissions
@@ -106,7 +107,7 @@ class BackupService:
                 "RESTIC_REST_USERNAME and RESTIC_REST_PASSWORD in the secret"
             )
         if request.secret_data:
-            secret = self._secret_with(view, request.secret_data, state.secret)
+            secret = secret_with(view, self.factory, request.secret_data, state.secret, SECRET_NAME)
         else:
             existing = desired.backup_secret(view, request.secret if request.to else state.secret)
             secret = replace(existing.spec, data=self.factory.content(existing))
@@ -119,17 +120,6 @@ class BackupService:
         validate.cluster(spec)
         reserved_secrets.check_new(view, current, spec)
         return _Setting(spec, state, schedule, secret)
-
-    def _secret_with(self, view: View, data: bytes, current: str) -> SecretSpec:
-        """Return the current secret if it has this content, or else a secret to create."""
-        existing = view.by_name(Secret, current)
-        if existing is not None and self.factory.content(existing) == data:
-            return SecretSpec(name=current, data=data)
-        name, number = SECRET_NAME, 1
-        while view.by_name(Secret, name) is not None:
-            number += 1
-            name = f"{SECRET_NAME}-{number}"
-        return SecretSpec(name=name, data=data)
 
     def _candidate(self, view: View, request: SetUpBackupsRequest) -> Candidate:
         setting, cluster = self._setting(view, request), cluster_of(view)

@@ -15,3 +15,5 @@ class LatestReports:
     """The latest stats of each running task, by task id."""
     proxies: dict[str, ProxyReport] = field(default_factory=dict[str, ProxyReport])
     """The latest report of each connected node's proxy, by node id."""
+    addresses: dict[str, bool] = field(default_factory=dict[str, bool])
+    """Whether a proxy answers at each address that is probed for the DNS records. The prober writes this one."""

@@ -42,6 +42,7 @@ from manager.dispatcher.records import (
 from manager.dispatcher.reports import LatestReports
 from manager.dispatcher.tables import with_single_ports
 from manager.dispatcher.usage_history import UsageHistory
+from manager.dns_records import withdrawals
 from manager.keys.trust import trust_of
 from manager.routing import ui_domain
 from manager.state import Changed, View
@@ -64,6 +65,7 @@ from pyswarm.api import (
     SessionRequest,
     SocketPiece,
     UpdateStatusRequest,
+    Withdrawal,
 )
 from pyswarm.api.dispatcher import ManagerHosts
 from pyswarm.clock import Clock, IdSource, in_step
@@ -334,6 +336,13 @@ class Dispatcher:
     async def held_volumes(self, request: Empty, peer: Peer) -> HeldVolumesResponse:
         """Return the needed volumes that the calling node would take with it if it left."""
         return await self._controller.read(lambda view: volumes_held_by(view, peer.node_id))
+
+    async def withdraw(self, request: Empty, peer: Peer) -> Withdrawal:
+        """Take the calling node's addresses out of DNS before it leaves, and return how far that has got."""
+        await self._controller.submit(lambda tx: withdrawals.begin(tx, peer.node_id))
+        return await self._controller.read(
+            lambda view: withdrawals.progress(view, peer.node_id, self._clock.now())
+        )
 
     # ------------------------------------------------------------------------------ liveness
 

@@ -10,6 +10,7 @@ from manager.control.backups import BackupService
 from manager.control.certificates import DomainService
 from manager.control.cluster import ClusterService
 from manager.control.deploys import DeployService
+from manager.control.dns import DnsService
 from manager.control.events import Events
 from manager.control.git import GitService
 from manager.control.notifications import ChannelService
@@ -54,6 +55,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     events = Events(controller, clock, history.events)
     usage = UsageService(controller, permissions, dispatcher.stats, dispatcher.usage_history)
     domains = DomainService(controller, clock, dispatcher.proxies, factory.seal)
+    dns = DnsService(controller, clock, permissions, factory)
     users = UserService(controller, clock, factory.seal, factory.unseal)
     return Handlers(
         "Control",
@@ -104,6 +106,9 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.DOMAINS, domains.domains),
         bind(methods.DOMAIN_CA, domains.domain_ca),
         bind(methods.RENEW_CERTIFICATE, domains.renew_certificate),
+        bind(methods.DNS, dns.status),
+        bind(methods.SET_UP_DNS, dns.set_up),
+        bind(methods.TAKE_OVER_DNS_NAME, dns.take_over),
         bind(methods.USERS, users.users),
         bind(methods.SAVE_USER, users.save_user),
         bind(methods.REMOVE_USER, users.remove_user),
@@ -123,6 +128,7 @@ def dispatcher_handlers(dispatcher: Dispatcher) -> Handlers:
         bind(methods.UPDATE_STATUS, dispatcher.update_status),
         bind(methods.LEAVE, dispatcher.leave),
         bind(methods.HELD_VOLUMES, dispatcher.held_volumes),
+        bind(methods.WITHDRAW, dispatcher.withdraw),
         bind(methods.LISTEN, dispatcher.listen),
         bind(methods.ANSWER, dispatcher.answer),
         bind(methods.FETCH_BUNDLE, dispatcher.fetch_bundle),

@@ -34,12 +34,15 @@ from pyswarm.objects import ProxyReport
 
 
 def all_reconcilers(
-    use: Mapping[str, TaskUse], proxies: Mapping[str, ProxyReport], excluded_subnets: Sequence[str]
+    use: Mapping[str, TaskUse],
+    proxies: Mapping[str, ProxyReport],
+    excluded_subnets: Sequence[str],
+    answers: Mapping[str, bool] | None = None,
 ) -> tuple[Reconciler, ...]:
-    """Return the reconcilers of the control loop, in the order in which they run. See `reconcilers` for `use`
-    and `proxies`."""
+    """Return the reconcilers of the control loop, in the order in which they run. See `reconcilers` for `use`,
+    `proxies` and `answers`."""
     return (
-        *(timed(each, {"plan": "orchestration"}) for each in reconcilers(use, proxies)),
+        *(timed(each, {"plan": "orchestration"}) for each in reconcilers(use, proxies, answers)),
         timed(Allocator(excluded_subnets), {"plan": "allocation"}),
         timed(Scheduler(), {"plan": "scheduling"}),
     )
@@ -76,6 +79,7 @@ class LeaderParts:
             probe_hosts,
             docker_socket,
         )
+        self.reports = reports
         self.permissions = Permissions(controller, clock)
         self.history = HistoryService(controller, dispatcher.broker, factory, clock, dispatcher.usage_history)
         self.builds = BuildTracker(controller, clock)

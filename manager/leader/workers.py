@@ -11,6 +11,8 @@ from collections.abc import Callable, Coroutine, Mapping
 from manager.certificates.worker import CertificateWorker
 from manager.dispatcher.image_prefetch import ImagePrefetch
 from manager.dispatcher.machines import MachineProber
+from manager.dns_records.probes import AddressProber
+from manager.dns_records.worker import DnsWorker
 from manager.leader.parts import LeaderParts
 from manager.notifications.delivery import Delivery
 from manager.notifications.watcher import Watcher
@@ -58,6 +60,8 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
         ).run,
         **writers,
         "certificates": CertificateWorker(controller, clock, proxies, factory.seal, factory.unseal).run,
+        "DNS records": DnsWorker(controller, clock, factory.unseal).run,
+        "address probes": AddressProber(controller, proxies, parts.reports.addresses).run,
         "releases": parts.supervisor.run,
         "git": parts.follower.run,
         "image updates": unless_rehearsal(ImageUpdater(controller, factory, clock, parts.images).run),

@@ -2,7 +2,8 @@
 
 `reconcilers` lists them in the order in which they run in each iteration of the leader's control loop: clock
 correction; volumes; eviction from nodes; autoscaling; canaries; services; moving domains; cron; rebalancing; garbage
-collection; root CA rotation; and domains' certificates. The allocator and the scheduler run after them."""
+collection; root CA rotation; and domains' certificates and DNS records. The allocator and the scheduler run after
+them."""
 
 from __future__ import annotations
 
@@ -15,6 +16,7 @@ from manager.orchestrator.clock_skew import ClockSkewReconciler
 from manager.orchestrator.config_gc import VersionCollector
 from manager.orchestrator.constraints import ConstraintEnforcer
 from manager.orchestrator.cron import CronOrchestrator
+from manager.orchestrator.dns_names import DnsReconciler
 from manager.orchestrator.handover import HandoverReconciler
 from manager.orchestrator.reaper import TaskReaper
 from manager.orchestrator.rebalance import Rebalancer
@@ -33,13 +35,15 @@ __all__ = ["Meter", "TaskUse", "reconcilers"]
 
 
 def reconcilers(
-    use: Mapping[str, TaskUse] | None = None, proxies: Mapping[str, ProxyReport] | None = None
+    use: Mapping[str, TaskUse] | None = None,
+    proxies: Mapping[str, ProxyReport] | None = None,
+    answers: Mapping[str, bool] | None = None,
 ) -> tuple[Reconciler, ...]:
     """Return the orchestrator's reconcilers, in the order in which they run.
 
     `use` maps task ids to their resource usage. The autoscaler keeps reading this mapping, so the caller must keep it
     up to date. Without `use`, nothing is autoscaled. `proxies` maps each node id to the traffic report of that node's
-    reverse proxy; canary releases use these reports.
+    reverse proxy; canary releases use these reports. `answers` says whether a proxy answers at each probed address.
     """
     return (
         ClockSkewReconciler(),
@@ -60,4 +64,5 @@ def reconcilers(
         VersionCollector(),
         RootRotation(),
         CertificateReconciler(),
+        DnsReconciler(proxies if proxies is not None else {}, answers if answers is not None else {}),
     )

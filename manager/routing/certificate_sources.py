@@ -63,7 +63,10 @@ def _under(host: str, zones: Iterable[str]) -> bool:
 def inputs(view: View, source: CertificateSource) -> str:
     """Return a digest of the settings and secrets that getting a certificate from this source depends on."""
     acme = view.settings.acme
+    dns = view.settings.dns if source.kind == "acme" else None
     names = (acme.eab_secret,) if source.kind == "acme" else source.secrets
     ids = (secret.id for name in names if (secret := view.by_name(Secret, name)) is not None)
     parts = (to_bytes(source), to_bytes(acme) if source.kind == "acme" else b"", " ".join(ids).encode())
+    if dns is not None:
+        parts += (to_bytes(dns),)
     return hashlib.sha256(b"\0".join(parts)).hexdigest()[:16]

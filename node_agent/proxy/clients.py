@@ -6,8 +6,8 @@ import ipaddress
 from collections.abc import Iterator
 
 from pyswarm.specs import ProxySettings
+from pyswarm.validation.domains import HEALTH_PATH
 
-HEALTH_PATH = "/.well-known/pyswarm/health"
 _TRUSTED = "trusted_proxies.list"
 _BALANCERS = "proxy_protocol.list"
 _MAX_HOPS = 10

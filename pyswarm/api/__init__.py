@@ -10,6 +10,7 @@ from pyswarm.api.builds import *
 from pyswarm.api.bundles import *
 from pyswarm.api.control import *
 from pyswarm.api.dispatcher import *
+from pyswarm.api.dns import *
 from pyswarm.api.domains import *
 from pyswarm.api.git import *
 from pyswarm.api.history import *

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
+from pyswarm.api.dns import PlannedRecords
 from pyswarm.api.releases import Release, RevisionContent
 from pyswarm.errors import Unavailable
 from pyswarm.objects import (
@@ -281,6 +282,8 @@ class DeployResponse(Message):
     `DeployRequest.release` and `ServiceSpec.pre_deploy`."""
     restored: RevisionContent | None = None
     """For a dry run of a rollback: the stack as it would be afterwards. Managers before 0.4.0 send none."""
+    dns_records: tuple[PlannedRecords, ...] = ()
+    """The records of the stack's hosts in the DNS provider's zones."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -48,6 +48,10 @@ class Domain(Message):
     """Whether a proxy has yet to report whether it reaches a new task."""
     chosen_port: int = 0
     """The container port that gets the requests of a route without `port`; otherwise 0."""
+    dns_zone: str = ""
+    """The DNS provider's zone in which the cluster keeps the host's records; "" if they are the user's."""
+    dns_addresses: tuple[str, ...] = ()
+    """The addresses that the cluster has published for the host."""
 
     @property
     def address(self) -> str:

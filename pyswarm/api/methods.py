@@ -54,6 +54,7 @@ from pyswarm.api.dispatcher import (
     SocketPiece,
     UpdateStatusRequest,
 )
+from pyswarm.api.dns import DnsResponse, SetUpDnsRequest, TakeOverDnsNameRequest, Withdrawal
 from pyswarm.api.domains import DomainCAResponse, DomainsResponse, RenewCertificateRequest
 from pyswarm.api.git import (
     ChangeGitRequest,
@@ -242,6 +243,9 @@ PATHS = Unary("Control", "Paths", PathsRequest, PathsResponse, _CONTROL)
 DOMAINS = Unary("Control", "Domains", Empty, DomainsResponse, _CONTROL)
 DOMAIN_CA = Unary("Control", "DomainCA", Empty, DomainCAResponse, _CONTROL)
 RENEW_CERTIFICATE = Unary("Control", "RenewCertificate", RenewCertificateRequest, Empty, _CONTROL)
+DNS = Unary("Control", "Dns", Empty, DnsResponse, _CONTROL)
+SET_UP_DNS = Unary("Control", "SetUpDns", SetUpDnsRequest, DnsResponse, _CONTROL)
+TAKE_OVER_DNS_NAME = Unary("Control", "TakeOverDnsName", TakeOverDnsNameRequest, Empty, _CONTROL)
 USERS = Unary("Control", "Users", Empty, UsersResponse, _CONTROL)
 SAVE_USER = Unary("Control", "SaveUser", SaveUserRequest, User, _CONTROL)
 REMOVE_USER = Unary("Control", "RemoveUser", RemoveUserRequest, Empty, _CONTROL)
@@ -256,6 +260,7 @@ WATCH_ASSIGNMENTS = ServerStream("Dispatcher", "WatchAssignments", AssignmentsRe
 UPDATE_STATUS = Unary("Dispatcher", "UpdateStatus", UpdateStatusRequest, Empty, _NODE)
 LEAVE = Unary("Dispatcher", "Leave", Empty, Empty, _NODE)
 HELD_VOLUMES = Unary("Dispatcher", "HeldVolumes", Empty, HeldVolumesResponse, _NODE)
+WITHDRAW = Unary("Dispatcher", "Withdraw", Empty, Withdrawal, _NODE)
 LISTEN = ServerStream("Dispatcher", "Listen", ListenRequest, Demand, _NODE)
 ANSWER = Duplex("Dispatcher", "Answer", AnswerMessage, AnswerInput, _NODE)
 FETCH_BUNDLE = Unary("Dispatcher", "FetchBundle", FetchBundleRequest, FetchBundleResponse, _NODE)

@@ -8,6 +8,7 @@ from typing import Literal
 from pyswarm.objects.bundles import StoredBundle, StoredChunk
 from pyswarm.objects.certificates import Certificate, Issuer
 from pyswarm.objects.cluster import Cluster
+from pyswarm.objects.dns import DnsAddress, DnsName
 from pyswarm.objects.networks import Network
 from pyswarm.objects.nodes import Node
 from pyswarm.objects.notifications import Channel, Incident
@@ -37,6 +38,8 @@ Object = (
     | Incident
     | StoredBundle
     | StoredChunk
+    | DnsName
+    | DnsAddress
 )
 Kind = Literal[
     "cluster",
@@ -58,6 +61,8 @@ Kind = Literal[
     "incident",
     "bundle",
     "chunk",
+    "dnsname",
+    "dnsaddress",
 ]
 
 KINDS: Mapping[Kind, type[Object]] = {
@@ -80,6 +85,8 @@ KINDS: Mapping[Kind, type[Object]] = {
     "incident": Incident,
     "bundle": StoredBundle,
     "chunk": StoredChunk,
+    "dnsname": DnsName,
+    "dnsaddress": DnsAddress,
 }
 INTERNAL_KINDS: frozenset[Kind] = frozenset(
     {
@@ -94,6 +101,8 @@ INTERNAL_KINDS: frozenset[Kind] = frozenset(
         "incident",
         "bundle",
         "chunk",
+        "dnsname",
+        "dnsaddress",
     }
 )
 """The kinds of object that List, Get and Events do not serve. Clients see them only through dedicated API methods."""

@@ -203,6 +203,25 @@ class Code(StrEnum):
     DOMAIN_RESOLVES_ELSEWHERE = auto()
     WILDCARD_NEEDS_DNS = auto()
     DNS_COMMAND_FAILED = auto()
+    DNS_NOT_PROPAGATED = auto()
+    DNS_SERVERS_UNREACHABLE = auto()
+
+    # Why a name lacks its DNS records.
+    DNS_PENDING = auto()
+    DNS_PAUSED = auto()
+    DNS_NO_ADDRESS = auto()
+    DNS_PROVIDER_FAILED = auto()
+    DNS_FOREIGN_RECORDS = auto()
+    DNS_UNKNOWN_SETTINGS = auto()
+    DNS_OTHER_CLUSTER = auto()
+    DNS_BLOCKED = auto()
+
+    # Why an address is left out of the DNS records.
+    DNS_NODE_DOWN = auto()
+    DNS_NODE_DRAINED = auto()
+    DNS_NODE_LEAVING = auto()
+    DNS_NO_ANSWER = auto()
+    DNS_RECOVERING = auto()
 
     # Why a node is not ready.
     JOINING = auto()

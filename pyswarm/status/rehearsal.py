@@ -10,7 +10,7 @@ from pyswarm.status.backup_series import is_copy
 
 PAUSED = (
     "this cluster is a restored copy, whose backups stay apart from the original's. Its notifications, heartbeats, "
-    "automatic git deploys, automatic image updates and ACME certificates are paused"
+    "automatic git deploys, automatic image updates, DNS records and ACME certificates are paused"
 )
 REMEDY = "If the original cluster is lost, run `pyswarm backup --take-over`"
 WARNING = f"{PAUSED}. {REMEDY}"

@@ -260,8 +260,25 @@ TEXT: dict[str, Template] = {
     Code.CHALLENGE_FAILED: _with("the CA's {challenge} check failed: {detail}", "cause", "; {cause}"),
     Code.DOMAIN_NOT_RESOLVED: "{host} has no address in DNS",
     Code.DOMAIN_RESOLVES_ELSEWHERE: "{host} resolves to an address that is not a node of this cluster ({address})",
-    Code.WILDCARD_NEEDS_DNS: "a wildcard certificate needs a DNS-01 challenge, and no DNS command is set",
+    Code.WILDCARD_NEEDS_DNS: "a wildcard certificate needs a DNS-01 challenge, and no DNS provider or command is set",
     Code.DNS_COMMAND_FAILED: "the DNS command {command} failed: {detail}",
+    Code.DNS_NOT_PROPAGATED: "the record {host} has not reached the name servers {servers}",
+    Code.DNS_SERVERS_UNREACHABLE: "no name server of zone {zone} answers the leader",
+    # DNS records.
+    Code.DNS_PENDING: "its DNS records are being published",
+    Code.DNS_PAUSED: "this cluster is a restored copy, which changes no DNS records",
+    Code.DNS_NO_ADDRESS: "no node has an address for its DNS records",
+    Code.DNS_PROVIDER_FAILED: "the DNS provider failed for zone {zone}: {detail}",
+    Code.DNS_FOREIGN_RECORDS: "{host} has DNS records that pyswarm does not own ({records})",
+    Code.DNS_UNKNOWN_SETTINGS: "{host} has DNS records ({records}), and pyswarm cannot see or keep this provider's "
+    "own settings on them",
+    Code.DNS_OTHER_CLUSTER: "the DNS records of {host} belong to another pyswarm cluster",
+    Code.DNS_BLOCKED: "{host} has a DNS record that is in the way ({records})",
+    Code.DNS_NODE_DOWN: "its node is down",
+    Code.DNS_NODE_DRAINED: "its node is drained",
+    Code.DNS_NODE_LEAVING: "its node is leaving",
+    Code.DNS_NO_ANSWER: "the leader gets no answer on ports 80 and 443",
+    Code.DNS_RECOVERING: "it works again, and returns once it has been stable",
     # Nodes.
     Code.TUNNEL_NO_WIREGUARD: "{node} has no WireGuard (packages wireguard-tools, wireguard-go)",
     Code.TUNNEL_PORT_IN_USE: "another program on {node} uses UDP port {port}",
@@ -446,8 +463,23 @@ ADVICE: Mapping[str, Template] = {
     Code.UI_UNREACHABLE: "Open port {port}/tcp on {node} to all nodes, and check that its manager runs.",
     Code.UI_NEEDS_UPGRADE: "Upgrade all nodes with `pyswarm upgrade`.",
     Code.CHALLENGE_FAILED: _challenge_advice,
-    Code.WILDCARD_NEEDS_DNS: "Set a DNS command with `pyswarm domain acme --dns-command PATH`, or use your own "
-    "certificate.",
+    Code.WILDCARD_NEEDS_DNS: "Connect its zone with `pyswarm domain dns`, set a command with `pyswarm domain acme "
+    "--dns-command PATH`, or use your own certificate.",
+    Code.DNS_NOT_PROPAGATED: "Check that these servers get the zone's changes.",
+    Code.DNS_SERVERS_UNREACHABLE: "Let the managers reach them on port 53, or wait a fixed time instead with "
+    "`pyswarm domain acme --dns-wait 60s`.",
+    Code.DNS_PAUSED: f"{rehearsal.REMEDY}.",
+    Code.DNS_NO_ADDRESS: "Name a node's public address with `pyswarm node update --label-add pyswarm.dns=IP NODE`. "
+    "In a private network, use `pyswarm domain dns --private-addresses`.",
+    Code.DNS_PROVIDER_FAILED: "pyswarm keeps trying. For new credentials, run `pyswarm domain dns --secret-file FILE`.",
+    Code.DNS_FOREIGN_RECORDS: "To point {name} only at this cluster, run `pyswarm domain dns --take-over '{name}'`.",
+    Code.DNS_UNKNOWN_SETTINGS: "If they are plain records, hand them over by adding the TXT record {marker} with the "
+    "text `{content}`.",
+    Code.DNS_OTHER_CLUSTER: "Remove the domain from that cluster. Or delete the TXT record {marker}, and run "
+    "`pyswarm domain dns --take-over '{name}'`.",
+    Code.DNS_BLOCKED: "Remove it at the DNS provider. To keep the name working meanwhile, replace it there with an A "
+    "record, and then run `pyswarm domain dns --take-over '{name}'`.",
+    Code.DNS_NO_ANSWER: "Open TCP ports 80 and 443 in the node's firewall.",
     Code.DNS_COMMAND_FAILED: "Check that {command} exists and works on every manager.",
     Code.CA_UNREACHABLE: "Check that the managers can reach the CA, and its URL in `pyswarm domain acme`.",
     Code.CA_UNTRUSTED: "For a private CA, give its root with `pyswarm domain acme --cacert FILE`.",

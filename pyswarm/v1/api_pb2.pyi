@@ -274,20 +274,22 @@ class DeployAction(_message.Message):
     def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., id: _Optional[str] = ..., action: _Optional[str] = ..., image: _Optional[str] = ..., retry: _Optional[bool] = ...) -> None: ...
 
 class DeployResponse(_message.Message):
-    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions", "restored")
+    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions", "restored", "dns_records")
     ACTIONS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     STACK_REVISION_FIELD_NUMBER: _ClassVar[int]
     KEEPS_REVISIONS_FIELD_NUMBER: _ClassVar[int]
     RESTORED_FIELD_NUMBER: _ClassVar[int]
+    DNS_RECORDS_FIELD_NUMBER: _ClassVar[int]
     actions: _containers.RepeatedCompositeFieldContainer[DeployAction]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     revision: int
     stack_revision: _objects_pb2.StackRevision
     keeps_revisions: bool
     restored: RevisionContent
-    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ..., restored: _Optional[_Union[RevisionContent, _Mapping]] = ...) -> None: ...
+    dns_records: _containers.RepeatedCompositeFieldContainer[PlannedRecords]
+    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ..., restored: _Optional[_Union[RevisionContent, _Mapping]] = ..., dns_records: _Optional[_Iterable[_Union[PlannedRecords, _Mapping]]] = ...) -> None: ...
 
 class RemoveStackRequest(_message.Message):
     __slots__ = ("stack",)
@@ -1147,7 +1149,7 @@ class StoredFailure(_message.Message):
     def __init__(self, task: _Optional[_Union[_objects_pb2.Task, _Mapping]] = ..., lines: _Optional[_Iterable[_Union[LogMessage, _Mapping]]] = ...) -> None: ...
 
 class Domain(_message.Message):
-    __slots__ = ("host", "path", "service_id", "service", "stack", "tls", "state", "reasons", "tasks", "issuer", "not_before", "not_after", "renew_at", "attempt_failed", "requests", "errors", "latency", "traffic", "probing", "chosen_port")
+    __slots__ = ("host", "path", "service_id", "service", "stack", "tls", "state", "reasons", "tasks", "issuer", "not_before", "not_after", "renew_at", "attempt_failed", "requests", "errors", "latency", "traffic", "probing", "chosen_port", "dns_zone", "dns_addresses")
     HOST_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1168,6 +1170,8 @@ class Domain(_message.Message):
     TRAFFIC_FIELD_NUMBER: _ClassVar[int]
     PROBING_FIELD_NUMBER: _ClassVar[int]
     CHOSEN_PORT_FIELD_NUMBER: _ClassVar[int]
+    DNS_ZONE_FIELD_NUMBER: _ClassVar[int]
+    DNS_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     host: str
     path: str
     service_id: str
@@ -1188,7 +1192,9 @@ class Domain(_message.Message):
     traffic: _containers.RepeatedCompositeFieldContainer[_objects_pb2.RouteTraffic]
     probing: bool
     chosen_port: int
-    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., service_id: _Optional[str] = ..., service: _Optional[str] = ..., stack: _Optional[str] = ..., tls: _Optional[str] = ..., state: _Optional[str] = ..., reasons: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., tasks: _Optional[int] = ..., issuer: _Optional[str] = ..., not_before: _Optional[float] = ..., not_after: _Optional[float] = ..., renew_at: _Optional[float] = ..., attempt_failed: _Optional[bool] = ..., requests: _Optional[int] = ..., errors: _Optional[int] = ..., latency: _Optional[float] = ..., traffic: _Optional[_Iterable[_Union[_objects_pb2.RouteTraffic, _Mapping]]] = ..., probing: _Optional[bool] = ..., chosen_port: _Optional[int] = ...) -> None: ...
+    dns_zone: str
+    dns_addresses: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., service_id: _Optional[str] = ..., service: _Optional[str] = ..., stack: _Optional[str] = ..., tls: _Optional[str] = ..., state: _Optional[str] = ..., reasons: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., tasks: _Optional[int] = ..., issuer: _Optional[str] = ..., not_before: _Optional[float] = ..., not_after: _Optional[float] = ..., renew_at: _Optional[float] = ..., attempt_failed: _Optional[bool] = ..., requests: _Optional[int] = ..., errors: _Optional[int] = ..., latency: _Optional[float] = ..., traffic: _Optional[_Iterable[_Union[_objects_pb2.RouteTraffic, _Mapping]]] = ..., probing: _Optional[bool] = ..., chosen_port: _Optional[int] = ..., dns_zone: _Optional[str] = ..., dns_addresses: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class DomainsResponse(_message.Message):
     __slots__ = ("domains",)
@@ -1207,6 +1213,54 @@ class RenewCertificateRequest(_message.Message):
     HOST_FIELD_NUMBER: _ClassVar[int]
     host: str
     def __init__(self, host: _Optional[str] = ...) -> None: ...
+
+class SetUpDnsRequest(_message.Message):
+    __slots__ = ("settings", "secret_data")
+    SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    SECRET_DATA_FIELD_NUMBER: _ClassVar[int]
+    settings: _objects_pb2.DnsSettings
+    secret_data: bytes
+    def __init__(self, settings: _Optional[_Union[_objects_pb2.DnsSettings, _Mapping]] = ..., secret_data: _Optional[bytes] = ...) -> None: ...
+
+class DnsResponse(_message.Message):
+    __slots__ = ("settings", "addresses", "names", "now")
+    SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    NOW_FIELD_NUMBER: _ClassVar[int]
+    settings: _objects_pb2.DnsSettings
+    addresses: _containers.RepeatedCompositeFieldContainer[_objects_pb2.DnsAddress]
+    names: _containers.RepeatedCompositeFieldContainer[_objects_pb2.DnsName]
+    now: float
+    def __init__(self, settings: _Optional[_Union[_objects_pb2.DnsSettings, _Mapping]] = ..., addresses: _Optional[_Iterable[_Union[_objects_pb2.DnsAddress, _Mapping]]] = ..., names: _Optional[_Iterable[_Union[_objects_pb2.DnsName, _Mapping]]] = ..., now: _Optional[float] = ...) -> None: ...
+
+class TakeOverDnsNameRequest(_message.Message):
+    __slots__ = ("host",)
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    host: str
+    def __init__(self, host: _Optional[str] = ...) -> None: ...
+
+class Withdrawal(_message.Message):
+    __slots__ = ("pending", "seconds", "error")
+    PENDING_FIELD_NUMBER: _ClassVar[int]
+    SECONDS_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    pending: bool
+    seconds: float
+    error: str
+    def __init__(self, pending: _Optional[bool] = ..., seconds: _Optional[float] = ..., error: _Optional[str] = ...) -> None: ...
+
+class PlannedRecords(_message.Message):
+    __slots__ = ("host", "addresses", "action", "problem")
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    ACTION_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    host: str
+    addresses: _containers.RepeatedScalarFieldContainer[str]
+    action: str
+    problem: str
+    def __init__(self, host: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ..., action: _Optional[str] = ..., problem: _Optional[str] = ...) -> None: ...
 
 class SessionRequest(_message.Message):
     __slots__ = ("description", "session_id", "data_path_addr", "addr", "join_addr", "api_addr", "going_down", "running_tasks", "boot_id", "clone", "moved_to", "local_addrs")

@@ -966,6 +966,22 @@ class AcmeSettings(_message.Message):
     dns_wait: float
     def __init__(self, directory: _Optional[str] = ..., roots: _Optional[str] = ..., email: _Optional[str] = ..., eab_key_id: _Optional[str] = ..., eab_secret: _Optional[str] = ..., profile: _Optional[str] = ..., dns_command: _Optional[str] = ..., dns_always: _Optional[bool] = ..., dns_wait: _Optional[float] = ...) -> None: ...
 
+class DnsSettings(_message.Message):
+    __slots__ = ("provider", "secret", "zones", "ttl", "private_addresses", "certificates_only")
+    PROVIDER_FIELD_NUMBER: _ClassVar[int]
+    SECRET_FIELD_NUMBER: _ClassVar[int]
+    ZONES_FIELD_NUMBER: _ClassVar[int]
+    TTL_FIELD_NUMBER: _ClassVar[int]
+    PRIVATE_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    CERTIFICATES_ONLY_FIELD_NUMBER: _ClassVar[int]
+    provider: str
+    secret: str
+    zones: _containers.RepeatedScalarFieldContainer[str]
+    ttl: int
+    private_addresses: bool
+    certificates_only: bool
+    def __init__(self, provider: _Optional[str] = ..., secret: _Optional[str] = ..., zones: _Optional[_Iterable[str]] = ..., ttl: _Optional[int] = ..., private_addresses: _Optional[bool] = ..., certificates_only: _Optional[bool] = ...) -> None: ...
+
 class ProxySettings(_message.Message):
     __slots__ = ("trusted_proxies", "proxy_protocol_from")
     TRUSTED_PROXIES_FIELD_NUMBER: _ClassVar[int]
@@ -975,7 +991,7 @@ class ProxySettings(_message.Message):
     def __init__(self, trusted_proxies: _Optional[_Iterable[str]] = ..., proxy_protocol_from: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ClusterSpec(_message.Message):
-    __slots__ = ("name", "labels", "task_history_limit", "stack_history_limit", "heartbeat_period", "heartbeat_grace", "node_cert_expiry", "default_log_driver", "autolock", "rebalance", "default_address_pool", "subnet_size", "data_path_port", "ingress_node_selector", "external_cas", "ui_addr", "ui_cert", "ui_key", "left", "raft", "ca_force_rotate", "acme", "proxy", "ui_domain", "backup", "data_path_encryption", "data_backup")
+    __slots__ = ("name", "labels", "task_history_limit", "stack_history_limit", "heartbeat_period", "heartbeat_grace", "node_cert_expiry", "default_log_driver", "autolock", "rebalance", "default_address_pool", "subnet_size", "data_path_port", "ingress_node_selector", "external_cas", "ui_addr", "ui_cert", "ui_key", "left", "raft", "ca_force_rotate", "acme", "proxy", "ui_domain", "backup", "data_path_encryption", "data_backup", "dns")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1010,6 +1026,7 @@ class ClusterSpec(_message.Message):
     BACKUP_FIELD_NUMBER: _ClassVar[int]
     DATA_PATH_ENCRYPTION_FIELD_NUMBER: _ClassVar[int]
     DATA_BACKUP_FIELD_NUMBER: _ClassVar[int]
+    DNS_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
     task_history_limit: int
@@ -1037,7 +1054,8 @@ class ClusterSpec(_message.Message):
     backup: BackupSpec
     data_path_encryption: str
     data_backup: DataBackupSpec
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task_history_limit: _Optional[int] = ..., stack_history_limit: _Optional[int] = ..., heartbeat_period: _Optional[float] = ..., heartbeat_grace: _Optional[float] = ..., node_cert_expiry: _Optional[float] = ..., default_log_driver: _Optional[_Union[Driver, _Mapping]] = ..., autolock: _Optional[bool] = ..., rebalance: _Optional[str] = ..., default_address_pool: _Optional[_Iterable[str]] = ..., subnet_size: _Optional[int] = ..., data_path_port: _Optional[int] = ..., ingress_node_selector: _Optional[_Iterable[str]] = ..., external_cas: _Optional[_Iterable[_Union[ExternalCA, _Mapping]]] = ..., ui_addr: _Optional[str] = ..., ui_cert: _Optional[str] = ..., ui_key: _Optional[bytes] = ..., left: _Optional[bool] = ..., raft: _Optional[_Union[RaftSettings, _Mapping]] = ..., ca_force_rotate: _Optional[int] = ..., acme: _Optional[_Union[AcmeSettings, _Mapping]] = ..., proxy: _Optional[_Union[ProxySettings, _Mapping]] = ..., ui_domain: _Optional[str] = ..., backup: _Optional[_Union[BackupSpec, _Mapping]] = ..., data_path_encryption: _Optional[str] = ..., data_backup: _Optional[_Union[DataBackupSpec, _Mapping]] = ...) -> None: ...
+    dns: DnsSettings
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task_history_limit: _Optional[int] = ..., stack_history_limit: _Optional[int] = ..., heartbeat_period: _Optional[float] = ..., heartbeat_grace: _Optional[float] = ..., node_cert_expiry: _Optional[float] = ..., default_log_driver: _Optional[_Union[Driver, _Mapping]] = ..., autolock: _Optional[bool] = ..., rebalance: _Optional[str] = ..., default_address_pool: _Optional[_Iterable[str]] = ..., subnet_size: _Optional[int] = ..., data_path_port: _Optional[int] = ..., ingress_node_selector: _Optional[_Iterable[str]] = ..., external_cas: _Optional[_Iterable[_Union[ExternalCA, _Mapping]]] = ..., ui_addr: _Optional[str] = ..., ui_cert: _Optional[str] = ..., ui_key: _Optional[bytes] = ..., left: _Optional[bool] = ..., raft: _Optional[_Union[RaftSettings, _Mapping]] = ..., ca_force_rotate: _Optional[int] = ..., acme: _Optional[_Union[AcmeSettings, _Mapping]] = ..., proxy: _Optional[_Union[ProxySettings, _Mapping]] = ..., ui_domain: _Optional[str] = ..., backup: _Optional[_Union[BackupSpec, _Mapping]] = ..., data_path_encryption: _Optional[str] = ..., data_backup: _Optional[_Union[DataBackupSpec, _Mapping]] = ..., dns: _Optional[_Union[DnsSettings, _Mapping]] = ...) -> None: ...
 
 class Meta(_message.Message):
     __slots__ = ("version", "created_at", "updated_at")
@@ -2739,6 +2757,62 @@ class StoredChunk(_message.Message):
     meta: Meta
     data: bytes
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., data: _Optional[bytes] = ...) -> None: ...
+
+class DnsName(_message.Message):
+    __slots__ = ("id", "meta", "zone", "stack", "wanted", "unused_since", "removing", "take_over", "owned", "ours", "published", "ttl", "reason")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    ZONE_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    WANTED_FIELD_NUMBER: _ClassVar[int]
+    UNUSED_SINCE_FIELD_NUMBER: _ClassVar[int]
+    REMOVING_FIELD_NUMBER: _ClassVar[int]
+    TAKE_OVER_FIELD_NUMBER: _ClassVar[int]
+    OWNED_FIELD_NUMBER: _ClassVar[int]
+    OURS_FIELD_NUMBER: _ClassVar[int]
+    PUBLISHED_FIELD_NUMBER: _ClassVar[int]
+    TTL_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    meta: Meta
+    zone: str
+    stack: str
+    wanted: _containers.RepeatedScalarFieldContainer[str]
+    unused_since: float
+    removing: bool
+    take_over: bool
+    owned: bool
+    ours: _containers.RepeatedScalarFieldContainer[str]
+    published: _containers.RepeatedScalarFieldContainer[str]
+    ttl: int
+    reason: Reason
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., zone: _Optional[str] = ..., stack: _Optional[str] = ..., wanted: _Optional[_Iterable[str]] = ..., unused_since: _Optional[float] = ..., removing: _Optional[bool] = ..., take_over: _Optional[bool] = ..., owned: _Optional[bool] = ..., ours: _Optional[_Iterable[str]] = ..., published: _Optional[_Iterable[str]] = ..., ttl: _Optional[int] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
+
+class DnsAddress(_message.Message):
+    __slots__ = ("id", "meta", "node_id", "probed", "reason", "failures", "failed_at", "must_recover", "returns_at", "leaving_until", "cached_until")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    PROBED_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    FAILURES_FIELD_NUMBER: _ClassVar[int]
+    FAILED_AT_FIELD_NUMBER: _ClassVar[int]
+    MUST_RECOVER_FIELD_NUMBER: _ClassVar[int]
+    RETURNS_AT_FIELD_NUMBER: _ClassVar[int]
+    LEAVING_UNTIL_FIELD_NUMBER: _ClassVar[int]
+    CACHED_UNTIL_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    meta: Meta
+    node_id: str
+    probed: bool
+    reason: Reason
+    failures: int
+    failed_at: float
+    must_recover: bool
+    returns_at: float
+    leaving_until: float
+    cached_until: float
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., node_id: _Optional[str] = ..., probed: _Optional[bool] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., failures: _Optional[int] = ..., failed_at: _Optional[float] = ..., must_recover: _Optional[bool] = ..., returns_at: _Optional[float] = ..., leaving_until: _Optional[float] = ..., cached_until: _Optional[float] = ...) -> None: ...
 
 class StringList(_message.Message):
     __slots__ = ("values",)

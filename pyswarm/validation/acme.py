@@ -11,7 +11,7 @@ from pyswarm.specs import AcmeSettings
 MAX_DNS_WAIT = 3600.0
 
 
-def acme_problems(settings: AcmeSettings) -> Iterator[FieldProblem]:
+def acme_problems(settings: AcmeSettings, *, has_dns_provider: bool = False) -> Iterator[FieldProblem]:
     def problem(name: str, text: str) -> FieldProblem:
         return FieldProblem(("acme", name), text)
 
@@ -25,8 +25,10 @@ def acme_problems(settings: AcmeSettings) -> Iterator[FieldProblem]:
         yield problem("eab_key_id", "external account binding needs both --eab-key-id and --eab-secret")
     if settings.dns_command and (not settings.dns_command.startswith("/") or "\0" in settings.dns_command):
         yield problem("dns_command", "must be the absolute path of a program on the managers")
-    if settings.dns_always and not settings.dns_command:
-        yield problem("dns_always", "DNS-01 challenges need --dns-command")
+    if settings.dns_always and not (settings.dns_command or has_dns_provider):
+        yield problem(
+            "dns_always", "DNS-01 challenges need --dns-command or a DNS provider (`pyswarm domain dns`)"
+        )
     if not 0 <= settings.dns_wait <= MAX_DNS_WAIT:
         yield problem("dns_wait", "must be from 0s to 1h")
 

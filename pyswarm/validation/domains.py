@@ -18,6 +18,8 @@ from pyswarm.status.tasks import JOB_KINDS
 Problems = Iterator[FieldProblem]
 
 HTTP_PORT, HTTPS_PORT = 80, 443
+HEALTH_PATH = "/.well-known/pyswarm/health"
+"""The path at which every proxy answers 200, for any host."""
 UI_LINK_PORT = 2381
 """The managers' port for the proxies' requests to the web UI."""
 UI_SERVICE_ID, UI_SERVICE_NAME = "web-ui", "web UI"
@@ -188,8 +190,13 @@ def proxy_problems(settings: ProxySettings) -> Problems:
         yield FieldProblem(("proxy", *path), text)
 
 
+def is_plain_host(host: str) -> bool:
+    """Return whether the text is a valid host name, and no wildcard."""
+    return not host.startswith("*") and not any(_address(Route(host=host)))
+
+
 def ui_domain_problems(host: str | None) -> Problems:
-    if host and (host.startswith("*") or any(_address(Route(host=host)))):
+    if host and not is_plain_host(host):
         text = "write a name such as ui.example.com, without a scheme, port, path or wildcard"
         yield FieldProblem(("ui_domain",), f"{host[:253]!r} is not a host name: {text}")
 

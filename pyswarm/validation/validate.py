@@ -39,7 +39,7 @@ from pyswarm.specs import (
     VolumeSpec,
 )
 from pyswarm.status.tasks import JOB_KINDS
-from pyswarm.validation import domains, lan_networks, templating
+from pyswarm.validation import dns, domains, lan_networks, templating
 from pyswarm.validation.acme import acme_problems
 from pyswarm.validation.capabilities import canonical
 from pyswarm.validation.constraints import parse_all
@@ -210,6 +210,8 @@ def node(spec: NodeSpec) -> None:
         _refuse(f"node {spec.name!r}", _named(spec.name))
     if any(not key for key in spec.labels):
         _refuse("node", [FieldProblem(("labels",), "a label needs a name")])
+    if (addresses := spec.labels.get(dns.ADDRESS_LABEL, "off")) not in ("off", "nat"):
+        dns.labelled_addresses(addresses)
 
 
 def cluster(spec: ClusterSpec) -> None:
@@ -253,7 +255,9 @@ def _cluster(spec: ClusterSpec) -> Problems:
         yield FieldProblem(("default_log_driver",), text)
     yield from _pools(spec.default_address_pool)
     yield from ui_domain_problems(spec.ui_domain)
-    yield from acme_problems(spec.acme)
+    yield from acme_problems(spec.acme, has_dns_provider=spec.dns is not None)
+    if spec.dns is not None:
+        yield from dns.dns_problems(spec.dns)
     if spec.proxy is not None:
         yield from domains.proxy_problems(spec.proxy)
 

@@ -47,7 +47,8 @@ def features_of(node):
         (
             "0.4.0",
             FIELDS_0_4,
-            OF_NODES - {"CLUSTER_BACKUPS", "IMAGE_BACKUPS", "INHERITED_VOLUMES", "RENAMED_RESTORES"},
+            OF_NODES
+            - {"CLUSTER_BACKUPS", "DNS_RECORDS", "IMAGE_BACKUPS", "INHERITED_VOLUMES", "RENAMED_RESTORES"},
         ),
         ("0.5.0.1", FIELDS_0_4, OF_NODES),
         ("0.10.0", FIELDS_0_4, OF_NODES),
@@ -64,6 +65,7 @@ def test_a_node_has_the_features_of_its_release(version, fields, expected):
 def test_a_node_without_a_description_blocks_no_domain_and_has_nothing_else():
     assert features_of(Node(id="n")) == {
         "CLUSTER_BACKUPS",
+        "DNS_RECORDS",
         "DOMAINS",
         "IMAGE_BACKUPS",
         "INHERITED_VOLUMES",

@@ -1,0 +1,162 @@
+"""`pyswarm domain dns`: connects a DNS provider, and shows the records that the cluster keeps there."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, BinaryIO
+
+import click
+
+from cli.app import connected, show_warning, warn
+from cli.lazy import GoCommand
+from cli.output.domains import explain, wait_until_settled
+from cli.output.table import Layout, formatted, row
+from cli.output.wrap import paragraph
+from cli.parsing.parameters import DURATION
+from pyswarm.api import DnsResponse, SetUpDnsRequest
+from pyswarm.compatibility import Feature
+from pyswarm.errors import Conflict
+from pyswarm.specs import DnsSettings
+from pyswarm.status import dns as described
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+from pyswarm.status.wording import advice
+from pyswarm.validation.dns import MAX_SECRET_BYTES
+from pyswarm.validation.domains import canonical_host
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+ADDRESSES = Layout(columns=("Node", "Address", "State"))
+NAMES = Layout(columns=("Name", "State", "Addresses"))
+
+
+@click.command("dns", cls=GoCommand)
+@click.argument("provider", required=False)
+@click.option(
+    "--zone", "zones", multiple=True, help="Zone that pyswarm may change. Replaces the earlier ones."
+)
+@click.option("--secret", help="Secret with the provider's options, such as auth_token=TOKEN.")
+@click.option(
+    "--secret-file", type=click.File("rb"), help="File from which to create that secret; - is standard input."
+)
+@click.option("--ttl", type=DURATION, help="TTL of the records (default: 60s).")
+@click.option(
+    "--private-addresses/--public-addresses",
+    default=None,
+    help="Which of the nodes' addresses to publish (default: public).",
+)
+@click.option(
+    "--certificates-only/--records",
+    default=None,
+    help="Use the provider only for DNS-01, or keep records too (default).",
+)
+@click.option(
+    "--take-over", metavar="HOST", multiple=True, help="Replace the existing A and AAAA records of a domain."
+)
+@click.option("--off", is_flag=True, help="Disconnect the provider. The records stay as they are.")
+@connected
+async def dns(
+    client: Client, secret_file: BinaryIO | None, take_over: tuple[str, ...], off: bool, **given: Any
+) -> None:
+    """Connect a DNS provider, or show its records.
+
+    pyswarm then points each domain in the zones at the nodes that serve it, removes nodes that fail, and gets wildcard
+    certificates. PROVIDER is a name from dns-lexicon, such as cloudflare, hetzner, powerdns or ddns (RFC 2136).
+
+    Options that you leave out keep their values."""
+    changes = {name: value for name, value in given.items() if value not in (None, ())}
+    if off and (changes or secret_file or take_over):
+        raise click.UsageError("--off takes no other options")
+    try:
+        state = await client.dns()
+    except Feature.DNS_STATUS.refusal:
+        raise Conflict("the managers are too old for `domain dns`: run `pyswarm upgrade` first") from None
+    if off:
+        await client.set_up_dns(SetUpDnsRequest())
+        click.echo("No DNS provider is connected. Existing records stay, and no longer follow the nodes.")
+        return
+    if changes or secret_file:
+        state = await client.set_up_dns(_request(state.settings, changes, secret_file))
+    for host in map(canonical_host, take_over):
+        await _take_over(client, host)
+    if not take_over:
+        await _show(client, state)
+
+
+def _request(
+    current: DnsSettings | None, changes: dict[str, Any], secret_file: BinaryIO | None
+) -> SetUpDnsRequest:
+    if "provider" in changes:
+        changes["provider"] = changes["provider"].lower()
+    if "zones" in changes:
+        changes["zones"] = tuple(
+            canonical_host(z.strip()) for text in changes["zones"] for z in text.split(",")
+        )
+    if "ttl" in changes:
+        changes["ttl"] = int(min(changes["ttl"], 1 << 30))
+    settings = replace(current or DnsSettings(), **changes)
+    if not settings.provider:
+        raise click.UsageError(
+            "name the provider, as in `pyswarm domain dns cloudflare --zone example.com --secret-file FILE`"
+        )
+    new = current is None or current.provider != settings.provider
+    sources = ("secret" in changes) + (secret_file is not None)
+    if sources > 1 or (new and not sources):
+        raise click.UsageError("the provider needs either --secret or --secret-file")
+    data = secret_file.read(MAX_SECRET_BYTES + 1) if secret_file is not None else b""
+    if secret_file is not None and not data:
+        raise click.UsageError("--secret-file is empty: it needs lines such as auth_token=TOKEN")
+    return SetUpDnsRequest(settings=settings, secret_data=data)
+
+
+async def _take_over(client: Client, host: str) -> None:
+    await client.take_over_dns_name(host)
+    found = await wait_until_settled(client, lambda each: each.host == host, pending=described.is_publishing)
+    for domain in found[:1]:
+        if any(why.code in described.NAME_PROBLEMS for why in domain.reasons):
+            explain(domain)
+            click.get_current_context().exit(1)
+        click.echo(f"{host} points at {', '.join(domain.dns_addresses)}")
+
+
+async def _show(client: Client, state: DnsResponse) -> None:
+    if (settings := state.settings) is None:
+        click.echo("No DNS provider is connected: see `pyswarm domain dns --help`.")
+        return
+    kind = "private" if settings.private_addresses else "public"
+    records = (
+        "only for certificates" if settings.certificates_only else f"{kind} addresses, TTL {settings.ttl}s"
+    )
+    click.echo(
+        f"Provider: {settings.provider}, with the secret {settings.secret}\n"
+        f"Zones:    {', '.join(settings.zones)}\n"
+        f"Records:  {records}"
+    )
+    if settings.certificates_only:
+        return
+    nodes = {node.id: node.hostname_or_id for node in await client.nodes()}
+    addresses = [
+        row(Node=nodes.get(each.node_id, ""), Address=each.id, State=described.address_state(each, state))
+        for each in state.addresses
+    ]
+    names = [
+        row(Name=each.id, State=described.name_state(each), Addresses=", ".join(each.published))
+        for each in state.names
+    ]
+    for rows, layout in ((addresses, ADDRESSES), (names, NAMES)):
+        if rows:
+            click.echo(f"\n{formatted(rows, layout, '', False)}", nl=False)
+    if not addresses:
+        missing = reason(Code.DNS_NO_ADDRESS)
+        show_warning(f"{missing}. {advice(missing)}")
+    elif without := sorted(nodes[id] for id in nodes.keys() - {each.node_id for each in state.addresses}):
+        warn(
+            paragraph(
+                f"These nodes have no {kind} address, run no proxy or are excluded: {', '.join(without)}"
+            )
+        )
+    problems = {each.reason.text: advice(each.reason, name=each.id) for each in state.names if each.reason}
+    for text, remedy in problems.items():
+        warn(paragraph(text, rest="  "))
+        warn(paragraph(remedy, "  > ", "    "))

@@ -1,0 +1,43 @@
+"""Keeps a node serving until its addresses have left DNS and resolvers' caches, before it stops."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+
+from cli.machine.status_line import StatusLine
+from pyswarm.api import Withdrawal
+from pyswarm.concurrency import run_concurrently
+from pyswarm.errors import PyswarmError
+
+POLL_INTERVAL = 0.5
+PROVIDER_TIMEOUT = 60.0
+"""Seconds after which the node stops waiting for a provider that has not removed its addresses."""
+
+
+async def wait_until_withdrawn(ask: Callable[[], Awaitable[Withdrawal]], status: StatusLine) -> list[str]:
+    """Poll `ask` until visitors no longer get the node's addresses. Returns a warning if they may still get them.
+
+    Managers that never answer, or are too old to know the request, keep no records that could be waited for."""
+    now = asyncio.get_running_loop().time
+    deadline, state = now() + PROVIDER_TIMEOUT, Withdrawal()
+    try:
+        async with run_concurrently(status.tick()):
+            while (state := await ask()).pending or state.seconds:
+                if state.pending and now() >= deadline:
+                    return [_warning(state.error or "the DNS provider is slow")]
+                status.show(
+                    "Removing the node's addresses from DNS"
+                    if state.pending
+                    else "Serving visitors until DNS caches have dropped the node's addresses"
+                )
+                await asyncio.sleep(POLL_INTERVAL)
+    except PyswarmError as error:
+        return [_warning(str(error))] if state.pending or state.seconds else []
+    finally:
+        status.clear()
+    return []
+
+
+def _warning(cause: str) -> str:
+    return f"DNS may still send visitors to this node ({cause}): see `pyswarm domain dns`"

@@ -1,0 +1,20 @@
+"""Names the secret for a cluster setting whose content a request brings along. Does no I/O."""
+
+from __future__ import annotations
+
+from manager.changes.factory import ObjectFactory
+from manager.state import View
+from pyswarm.objects import Secret
+from pyswarm.specs import SecretSpec
+
+
+def secret_with(view: View, factory: ObjectFactory, data: bytes, current: str, base_name: str) -> SecretSpec:
+    """Return the `current` secret if it has this content, or else a secret to create."""
+    existing = view.by_name(Secret, current)
+    if existing is not None and factory.content(existing) == data:
+        return SecretSpec(name=current, data=data)
+    name, number = base_name, 1
+    while view.by_name(Secret, name) is not None:
+        number += 1
+        name = f"{base_name}-{number}"
+    return SecretSpec(name=name, data=data)

@@ -1,0 +1,108 @@
+"""The Control methods for the DNS provider and its records."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from manager.auth import reserved_secrets
+from manager.changes.factory import ObjectFactory
+from manager.changes.setting_secrets import secret_with
+from manager.control.cluster import cluster_of
+from manager.control.permissions import Permissions
+from manager.controller import Controller
+from manager.dns_records import access_check, provider
+from manager.dns_records.provider import Account, Connect
+from manager.planner import Transaction
+from manager.state import View
+from pyswarm.api import DnsResponse, Empty, SetUpDnsRequest, TakeOverDnsNameRequest
+from pyswarm.clock import Clock
+from pyswarm.compatibility import Feature, supports
+from pyswarm.docker.names import did_you_mean
+from pyswarm.errors import Conflict, NoSuchObject
+from pyswarm.objects import DnsAddress, DnsName, Secret
+from pyswarm.specs import ClusterSpec, SecretSpec
+from pyswarm.transport.rpc import Peer
+from pyswarm.validation import validate
+
+SECRET_NAME = "dns-provider"
+"""The name of a secret that the request creates. It gets a number if it is taken."""
+
+
+@dataclass(frozen=True)
+class DnsService:
+    controller: Controller
+    clock: Clock
+    permissions: Permissions
+    factory: ObjectFactory
+    connect: Connect = provider.connect
+
+    async def status(self, request: Empty, peer: Peer) -> DnsResponse:
+        def read(view: View) -> DnsResponse:
+            access = self.permissions.access(view, peer)
+            names = (name for name in view.all(DnsName) if access.may("viewer", name.stack))
+            return DnsResponse(
+                settings=view.settings.dns,
+                addresses=tuple(sorted(view.all(DnsAddress), key=lambda each: each.id)),
+                names=tuple(sorted(names, key=lambda each: each.id)),
+                now=self.clock.now(),
+            )
+
+        return await self.controller.read_latest(read)
+
+    async def set_up(self, request: SetUpDnsRequest, peer: Peer) -> DnsResponse:
+        spec, secret = await self.controller.read_latest(lambda view: self._setting(view, request))
+        if spec.dns is not None and secret is not None:
+            await access_check.check(Account(spec.dns, secret.data), self.connect)
+
+        def write(tx: Transaction) -> None:
+            spec, secret = self._setting(tx.view, request)
+            if secret is not None and tx.view.by_name(Secret, secret.name) is None:
+                self.factory.secret(tx, secret)
+            tx.put(replace(cluster_of(tx.view), spec=spec))
+
+        await self.controller.submit(self.permissions.authorized(peer, write))
+        return await self.status(Empty(), peer)
+
+    def _setting(self, view: View, request: SetUpDnsRequest) -> tuple[ClusterSpec, SecretSpec | None]:
+        """Return the cluster's settings after the request, and the provider's secret in plain text."""
+        current, secret, settings = view.settings, None, None
+        if request.settings.provider:
+            _check_managers(view)
+            secret = self._secret(view, request)
+            validate.secret(secret)
+            settings = replace(
+                request.settings, secret=secret.name, zones=tuple(sorted({*request.settings.zones}))
+            )
+        spec = replace(current, dns=settings)
+        validate.cluster(spec)
+        reserved_secrets.check_new(view, current, spec)
+        return spec, secret
+
+    def _secret(self, view: View, request: SetUpDnsRequest) -> SecretSpec:
+        if request.secret_data:
+            current = view.settings.dns.secret if view.settings.dns is not None else ""
+            return secret_with(view, self.factory, request.secret_data, current, SECRET_NAME)
+        if (existing := view.by_name(Secret, request.settings.secret)) is None:
+            raise NoSuchObject("secret", request.settings.secret)
+        return replace(existing.spec, data=self.factory.content(existing))
+
+    async def take_over(self, request: TakeOverDnsNameRequest, peer: Peer) -> Empty:
+        def write(tx: Transaction) -> None:
+            names = {name.id: name for name in tx.view.all(DnsName) if not name.unused_since}
+            if request.host not in names:
+                raise NoSuchObject(
+                    "domain in the DNS provider's zones", request.host, did_you_mean(request.host, names)
+                )
+            tx.put(replace(names[request.host], take_over=True))
+
+        await self.controller.submit(self.permissions.authorized(peer, write))
+        return Empty()
+
+
+def _check_managers(view: View) -> None:
+    for node in view.nodes():
+        if node.role == "manager" and not supports(node, Feature.DNS_RECORDS):
+            raise Conflict(
+                f"manager {view.hostname(node.id)} runs pyswarm {node.description.engine_version}, which would not "
+                "keep DNS records while it is the leader: run `pyswarm upgrade` first"
+            )

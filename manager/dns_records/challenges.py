@@ -1,0 +1,123 @@
+"""Publishes the TXT records of DNS-01 challenges through the DNS provider, and waits for the zone's name servers."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncGenerator, Callable, Collection, Sequence
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field
+from typing import Literal
+
+from manager.controller import Controller
+from manager.dns_records import provider, status
+from manager.dns_records.provider import Account, Connect, Provider, ProviderError
+from manager.dns_records.zone import Change, Record
+from manager.routing.dns_names import is_public, zone_of
+from manager.state import View
+from pyswarm.concurrency import within
+from pyswarm.errors import PyswarmError
+from pyswarm.objects import DnsName, Reason
+from pyswarm.status.codes import Code
+from pyswarm.status.dns import record_type
+from pyswarm.status.reasons import reason
+
+log = logging.getLogger(__name__)
+
+RECORDS_WAIT, PROPAGATION_TIMEOUT, POLL = 60.0, 300.0, 1.0
+
+
+class NotPublished(PyswarmError):
+    def __init__(self, why: Reason) -> None:
+        super().__init__(why.text)
+        self.reason = why
+
+
+@dataclass(eq=False)
+class ChallengeRecords:
+    controller: Controller
+    unseal: Callable[[bytes], bytes]
+    connect: Connect = provider.connect
+    _writing: asyncio.Lock = field(init=False, default_factory=asyncio.Lock)
+    """A name and its wildcard share a record set, which some providers can only replace as a whole."""
+
+    @asynccontextmanager
+    async def published(self, name: str, values: Sequence[str], *, must_see: bool) -> AsyncGenerator[None]:
+        """Publish TXT records while the block runs. Raises NotPublished; with `must_see`, also if no name server can be
+        reached. If the block is cancelled, the records stay, because the next leader may be continuing the order."""
+        records = [Record(name, "TXT", value) for value in values]
+        try:
+            async with self._session(name) as (session, zone):
+                await self._write(session, zone, "create", records)
+                seen = await _until_served(session, zone, name, "TXT", lambda found: {*values} <= {*found})
+            if must_see and not seen:
+                raise NotPublished(reason(Code.DNS_SERVERS_UNREACHABLE, zone=zone))
+            yield
+        except Exception:
+            await self._remove(name, records)
+            raise
+        await self._remove(name, records)
+
+    async def wait_for_addresses(self, host: str) -> None:
+        """Wait until the name servers answer for a host that is getting public records. A CA or resolver that asks
+        earlier caches their absence."""
+        if host.startswith("*."):
+            return
+        await within(RECORDS_WAIT, self.controller.until(lambda view: not _is_pending(view, host)))
+        name = await self.controller.read(lambda view: view.get(DnsName, host))
+        if name is None or not any(map(is_public, name.published)):
+            return
+        with suppress(NotPublished):  # the challenge then shows whether it matters
+            async with self._session(name.id) as (session, zone):
+                await session.list(zone)
+                await _until_served(session, zone, name.id, record_type(name.published[0]), bool)
+
+    @asynccontextmanager
+    async def _session(self, name: str) -> AsyncGenerator[tuple[Provider, str]]:
+        account = await self.controller.read(lambda view: Account.of(view, self.unseal))
+        if account is None or not (zone := zone_of(account.settings, name)):
+            raise NotPublished(reason(Code.WILDCARD_NEEDS_DNS))
+        try:
+            async with self.connect(account) as session:
+                yield session, zone
+        except ProviderError as error:
+            raise NotPublished(error.reason(zone)) from None
+
+    async def _write(
+        self, session: Provider, zone: str, action: Literal["create", "delete"], records: Sequence[Record]
+    ) -> None:
+        async with self._writing:
+            listing = await session.list(zone)
+            for record in records:
+                if action == "create" and (blocking := listing.at(record.name, "CNAME", "NS")):
+                    raise NotPublished(reason(Code.DNS_BLOCKED, host=record.name, records=blocking[0]))
+                if (record in listing.at(record.name)) != (action == "create"):
+                    await session.apply(zone, Change(action, record))
+
+    async def _remove(self, name: str, records: Sequence[Record]) -> None:
+        try:
+            async with self._session(name) as (session, zone):
+                await self._write(session, zone, "delete", records)
+        except NotPublished as error:
+            log.warning("could not remove the ACME challenge's TXT record %s: %s", name, error)
+
+
+def _is_pending(view: View, host: str) -> bool:
+    name = view.get(DnsName, host)
+    finding = status.finding(view, name) if name is not None else None
+    return finding is not None and finding[0] == "pending"
+
+
+async def _until_served(
+    session: Provider, zone: str, name: str, type: str, complete: Callable[[Collection[str]], bool]
+) -> bool:
+    """Wait until every name server that answers has the records. Returns False if none answers."""
+    now = asyncio.get_running_loop().time
+    deadline = now() + PROPAGATION_TIMEOUT
+    while answers := await session.served(zone, name, type):
+        if not (behind := sorted(server for server, found in answers.items() if not complete(found))):
+            return True
+        if now() >= deadline:
+            raise NotPublished(reason(Code.DNS_NOT_PROPAGATED, host=name, servers=", ".join(behind)))
+        await asyncio.sleep(POLL)
+    return False

@@ -1,0 +1,62 @@
+"""Asks a zone's name servers directly, because a resolver would cache that a record is missing."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+import dns.exception
+import dns.flags
+import dns.message
+import dns.query
+import dns.rdatatype
+import dns.resolver
+
+from manager.dns_records.zone import ADDRESS_TYPES, Record
+
+_TIMEOUT = 3.0
+_MAX_ADDRESSES = 32
+
+
+def answers(zone: str, listed: Sequence[Record], name: str, type: str) -> Mapping[str, Sequence[str]]:
+    """Return the records from each address of the zone's name servers that gives an authoritative answer."""
+    servers = [(server, ip) for server in _servers(zone, listed) for ip in _addresses(server, listed)][
+        :_MAX_ADDRESSES
+    ]
+    with ThreadPoolExecutor(_MAX_ADDRESSES) as pool:
+        asked = {f"{server} ({ip})": pool.submit(_ask, ip, name, type) for server, ip in servers}
+    return {server: found for server, future in asked.items() if (found := future.result()) is not None}
+
+
+def _servers(zone: str, listed: Sequence[Record]) -> list[str]:
+    names = [record.content for record in listed if (record.name, record.type) == (zone, "NS")]
+    if not names:  # some providers do not list their own
+        with suppress(dns.exception.DNSException):
+            names = [
+                record.to_text() for record in dns.resolver.resolve(f"{zone}.", "NS", lifetime=2 * _TIMEOUT)
+            ]
+    return sorted({name.lower().removesuffix(".") for name in names})
+
+
+def _addresses(server: str, listed: Sequence[Record]) -> list[str]:
+    found = [record.content for record in listed if record.name == server and record.type in ADDRESS_TYPES]
+    if not found:
+        with suppress(OSError):
+            found = [str(each[4][0]) for each in socket.getaddrinfo(f"{server}.", 53, type=socket.SOCK_DGRAM)]
+    return found
+
+
+def _ask(address: str, name: str, type: str) -> list[str] | None:
+    query = dns.message.make_query(name, type, flags=dns.flags.Flag(0))
+    try:
+        response, _ = dns.query.udp_with_fallback(query, address, timeout=_TIMEOUT)
+    except (dns.exception.DNSException, OSError, EOFError):
+        return None
+    if not response.flags & dns.flags.AA:
+        return None
+    wanted = dns.rdatatype.from_text(type)
+    return [
+        each.to_text().strip('"') for rrset in response.answer if rrset.rdtype == wanted for each in rrset
+    ]

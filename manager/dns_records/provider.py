@@ -1,0 +1,137 @@
+"""Calls the DNS provider through a short-lived process, so that the manager never loads its libraries."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import sys
+from asyncio.subprocess import DEVNULL, PIPE, Process
+from collections.abc import AsyncGenerator, Callable, Mapping
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
+from dataclasses import asdict, dataclass, field
+from typing import Any, Protocol
+
+from manager.dns_records.zone import Change, Record, Zone
+from manager.state import View
+from pyswarm.clock import SystemClock
+from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.host import node_proxy
+from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
+from pyswarm.objects import Reason, Secret
+from pyswarm.specs import DnsSettings
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+from pyswarm.validation.dns import provider_options
+
+LIST_TIMEOUT, CALL_TIMEOUT = 60.0, 30.0
+WRITE_DEADLINE = 5.0
+"""Seconds within which the process must begin a change. Later, as after a pause, this manager may no longer lead."""
+_MAX_ANSWER = 32 << 20
+"""The size limit of a zone's listing in bytes, which is about 200,000 records."""
+
+
+class ProviderError(PyswarmError):
+    """The provider has refused a call, or has not answered. The text has no credentials."""
+
+    def reason(self, zone: str) -> Reason:
+        return reason(Code.DNS_PROVIDER_FAILED, zone=zone, detail=self)
+
+
+class NoAnswer(ProviderError):
+    """The session has ended, and it is unknown whether the last call took effect."""
+
+
+class Provider(Protocol):
+    """A session with the DNS provider. Its methods raise ProviderError."""
+
+    async def list(self, zone: str) -> Zone: ...
+
+    async def apply(self, zone: str, change: Change) -> None:
+        """Make a change. Call `list` before, and afterwards to see whether it took effect."""
+        ...
+
+    async def served(self, zone: str, name: str, type: str) -> Mapping[str, frozenset[str]]:
+        """Return the answer of each of the zone's name servers that can be reached. Call `list` before."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class Account:
+    settings: DnsSettings
+    secret: bytes = field(repr=False)
+    """The content of its secret; empty if that does not exist."""
+
+    @classmethod
+    def of(cls, view: View, unseal: Callable[[bytes], bytes]) -> Account | None:
+        if (settings := view.settings.dns) is None:
+            return None
+        secret = view.by_name(Secret, settings.secret)
+        return cls(settings, unseal(secret.spec.data) if secret is not None else b"")
+
+
+Connect = Callable[[Account], AbstractAsyncContextManager[Provider]]
+
+
+@asynccontextmanager
+async def connect(account: Account) -> AsyncGenerator[Provider]:
+    """Start a session. The credentials go through a pipe, and the process's own messages are discarded."""
+    settings = account.settings
+    command = (*DIE_WITH_PARENT, sys.executable, "-m", "manager.dns_records.process")
+    environment = {**os.environ, **node_proxy.current().environment()}
+    async with AsyncExitStack() as stack:
+        try:
+            options = provider_options(settings.provider, account.secret)
+            process = await stack.enter_async_context(
+                spawn(*command, stdin=PIPE, stderr=DEVNULL, env=environment, limit=_MAX_ANSWER, group=True)
+            )
+        except (Invalid, OSError) as error:
+            raise ProviderError(str(error)) from None
+        session = _Session(process)
+        await session.open(settings, options)
+        yield session
+
+
+class _Session:
+    def __init__(self, process: Process) -> None:
+        self._process = process
+        self._adapted = False
+
+    async def open(self, settings: DnsSettings, options: Mapping[str, str]) -> None:
+        self._adapted = await self._call(
+            "open", provider=settings.provider, options=options, ttl=settings.ttl
+        )
+
+    async def list(self, zone: str) -> Zone:
+        records = await self._call("list", LIST_TIMEOUT, zone=zone)
+        return Zone(zone, (Record(**record) for record in records), adapted=self._adapted)
+
+    async def apply(self, zone: str, change: Change) -> None:
+        deadline = SystemClock().now() + WRITE_DEADLINE
+        await self._call(
+            "apply", zone=zone, action=change.action, record=asdict(change.record), deadline=deadline
+        )
+
+    async def served(self, zone: str, name: str, type: str) -> Mapping[str, frozenset[str]]:
+        answers = await self._call("served", zone=zone, name=name, type=type)
+        return {server: frozenset(contents) for server, contents in answers.items()}
+
+    async def _call(
+        self, method: str, seconds: float = CALL_TIMEOUT, **arguments: object
+    ) -> Any:  # `Any`: JSON
+        process = self._process
+        assert process.stdin is not None and process.stdout is not None
+        if process.stdin.is_closing():
+            raise NoAnswer("an earlier call got no answer")
+        try:
+            async with asyncio.timeout(seconds):
+                process.stdin.write(json.dumps({"method": method, **arguments}).encode() + b"\n")
+                answer = json.loads(await process.stdout.readline())
+        except (TimeoutError, ValueError) as error:
+            process.stdin.close()
+            timed_out = isinstance(error, TimeoutError)
+            text = f"no answer within {seconds:g} s" if timed_out else "the process that calls it has failed"
+            raise NoAnswer(text) from None
+        if "error" in answer:
+            raise ProviderError(answer["error"])
+        return answer["result"]

@@ -1,0 +1,157 @@
+"""Compares a name with what its zone has, and chooses the next changes. Does no I/O.
+
+The caller makes one group of changes, lists the zone again and repeats. So every decision rests on what the provider
+has, and not on what it was told."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, replace
+
+from manager.dns_records.zone import ADDRESS_TYPES, Change, Record, Zone
+from pyswarm.objects import DnsName, Reason
+from pyswarm.status.backup_series import descends_from
+from pyswarm.status.codes import Code
+from pyswarm.status.dns import record_type
+from pyswarm.status.reasons import reason
+
+_ALIASES = ("CNAME", "ALIAS", "ANAME")
+_MAX_NAMED = 4
+
+
+@dataclass(frozen=True, slots=True)
+class Writer:
+    """The cluster that writes the records."""
+
+    owner: str
+    """Its backup series. A restored cluster has a new one, which descends from the original's."""
+    addresses: Collection[str]
+    """The addresses of its nodes."""
+    ttl: int
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    name: DnsName
+    """The name with what the listing shows."""
+    groups: Sequence[Sequence[Change]] = ()
+    """The changes that are still needed, in order. Each group is safe even if those before it have failed."""
+
+
+def next_step(name: DnsName, zone: Zone, writer: Writer) -> Step:
+    owners = zone.owners(name.id)
+    predecessors = [owner for owner in owners if descends_from(writer.owner, owner)]
+    others = [owner for owner in owners if owner != writer.owner and owner not in predecessors]
+    marked = writer.owner in owners
+    # Of two clusters that have claimed a name, only one that had seen itself alone keeps it.
+    if others and not (
+        marked and name.owned and not any(descends_from(each, writer.owner) for each in others)
+    ):
+        marker = zone.marker(name.id, writer.owner)
+        refusal = reason(Code.DNS_OTHER_CLUSTER, host=name.id, marker=marker.name)
+        return Step(_refused(name, refusal), [[Change("delete", marker)]] if marked else ())
+    if not marked:
+        return _claim(name, zone, writer, inherited=bool(predecessors))
+    present = zone.at(name.id, *ADDRESS_TYPES)
+    if not name.owned or predecessors or name.take_over:
+        name = replace(name, ours=_sorted(*name.ours, *(record.content for record in present)))
+    step = _maintain(replace(name, owned=True, take_over=False), zone, writer, present)
+    outdated = [Change("delete", zone.marker(name.id, owner)) for owner in predecessors]
+    return replace(step, groups=[group for group in (*step.groups, outdated) if group])
+
+
+def _refused(name: DnsName, refusal: Reason | None) -> DnsName:
+    return replace(name, owned=False, take_over=False, ours=name.wanted, published=(), ttl=0, reason=refusal)
+
+
+def _claim(name: DnsName, zone: Zone, writer: Writer, *, inherited: bool) -> Step:
+    if not inherited:
+        if name.removing or not name.wanted:
+            return Step(_refused(name, None))
+        if refusal := _obstacle(name.id, zone) or _foreign(name, zone, writer):
+            return Step(_refused(name, refusal))
+    claiming = replace(name, owned=False, published=(), reason=None)
+    return Step(claiming, [[Change("create", zone.marker(name.id, writer.owner))]])
+
+
+def _obstacle(host: str, zone: Zone) -> Reason | None:
+    """Return why address records cannot be added to a host, or would not be served."""
+    delegations = (zone.at(each, "NS") for each in (host, *zone.parents(host)) if each != zone.name)
+    if found := zone.at(host, *_ALIASES) or next(filter(None, delegations), None):
+        return reason(Code.DNS_BLOCKED, host=found[0].name, records=_listed(found))
+    if disabled := [record for record in zone.at(host, *ADDRESS_TYPES) if record.disabled]:
+        return reason(Code.DNS_BLOCKED, host=host, records=f"disabled {_listed(disabled)}")
+    return None
+
+
+def _foreign(name: DnsName, zone: Zone, writer: Writer) -> Reason | None:
+    """Return why claiming the name would take visitors from someone else."""
+    existing = zone.at(name.id, *ADDRESS_TYPES)
+    if existing and not zone.adapted:
+        marker = zone.marker(name.id, writer.owner)
+        return reason(
+            Code.DNS_UNKNOWN_SETTINGS,
+            host=name.id,
+            records=_listed(existing),
+            marker=marker.name,
+            content=marker.content,
+        )
+    found = existing or _foreign_wildcard(name.id, zone, writer)
+    if found and not name.take_over:
+        return reason(Code.DNS_FOREIGN_RECORDS, host=found[0].name, records=_listed(found))
+    return None
+
+
+def _foreign_wildcard(host: str, zone: Zone, writer: Writer) -> list[Record]:
+    """Return the records of a wildcard that now sends the host's visitors elsewhere."""
+    for parent in () if zone.at(host) else zone.parents(host):
+        if records := zone.at(wildcard := f"*.{parent}", *ADDRESS_TYPES, *_ALIASES):
+            leads_here = all(record.content in writer.addresses for record in records)
+            return [] if leads_here or writer.owner in zone.owners(wildcard) else records
+    return []
+
+
+def _maintain(name: DnsName, zone: Zone, writer: Writer, present: Sequence[Record]) -> Step:
+    ours = [record for record in present if record.content in name.ours or record.content in writer.addresses]
+    published = _sorted(*(record.content for record in ours))
+    strays = [record for record in present if record not in ours]
+    name = replace(
+        name,
+        ours=_sorted(*published, *name.wanted),
+        published=published,
+        ttl=max((record.ttl for record in ours), default=0),
+        reason=reason(Code.DNS_FOREIGN_RECORDS, host=name.id, records=_listed(strays)) if strays else None,
+    )
+    if name.removing:
+        last = ours or [zone.marker(name.id, writer.owner)]
+        return Step(name, [[Change("delete", record) for record in last]])
+    if obstacle := _obstacle(name.id, zone):
+        return Step(replace(name, reason=obstacle))
+    other_ttl = {record.type: record for record in ours if zone.adapted and record.ttl not in (0, writer.ttl)}
+    missing = [Record(name.id, record_type(ip), ip) for ip in name.wanted if ip not in published]
+    return Step(
+        name,
+        [
+            [Change("set_ttl", record) for record in other_ttl.values()],
+            [Change("create", record) for record in missing],
+            [Change("delete", record) for record in ours if _is_replaced(record, name)],
+        ],
+    )
+
+
+def _is_replaced(record: Record, name: DnsName) -> bool:
+    """Return whether a record is unwanted, and its visitors have another one. An AAAA record replaces no A record,
+    unless the name is to have none."""
+    needs_ipv4 = record.type == "A" and any(record_type(ip) == "A" for ip in name.wanted)
+    return record.content not in name.wanted and any(
+        ip in name.published and (record_type(ip) == "A" or not needs_ipv4) for ip in name.wanted
+    )
+
+
+def _sorted(*addresses: str) -> tuple[str, ...]:
+    return tuple(sorted(set(addresses)))
+
+
+def _listed(records: Iterable[Record]) -> str:
+    texts = sorted(map(str, records))
+    return ", ".join(texts[:_MAX_NAMED]) + (", ..." if len(texts) > _MAX_NAMED else "")

@@ -1,0 +1,158 @@
+"""Writes the planned DNS records to the provider while this manager is the leader, and stores what it finds there."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+
+from manager.controller import Controller
+from manager.dns_records import provider
+from manager.dns_records.pacing import Pacing
+from manager.dns_records.provider import Account, Connect, ProviderError
+from manager.dns_records.steps import Writer
+from manager.dns_records.sync import Outcome, Sync
+from manager.planner import Transaction
+from manager.state import Changed, View
+from pyswarm.clock import Clock
+from pyswarm.concurrency import within
+from pyswarm.errors import Conflict, Unavailable
+from pyswarm.objects import Cluster, DnsAddress, DnsName, Secret
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import same
+from pyswarm.status.rehearsal import is_rehearsal
+
+log = logging.getLogger(__name__)
+
+GATHER = 0.2
+"""Seconds to wait after a change, so that the changes which follow it share its visit."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Work:
+    account: Account
+    writer: Writer
+    zones: Mapping[str, Sequence[DnsName]]
+
+
+@dataclass(eq=False)
+class DnsWorker:
+    controller: Controller
+    clock: Clock
+    unseal: Callable[[bytes], bytes]
+    connect: Connect = provider.connect
+    _changed: asyncio.Event = field(init=False, default_factory=asyncio.Event)
+    _account: Account | None = field(init=False, default=None)
+    _pacing: dict[str, Pacing] = field(init=False, default_factory=dict[str, Pacing])
+
+    async def run(self) -> None:
+        self.controller.observe(self._observe)
+        try:
+            while True:
+                self._changed.clear()
+                work = await self.controller.read(self._work)
+                wait = await self._visit_due_zones(work) if work is not None else math.inf
+                if wait > 0 and await within(None if wait == math.inf else wait, self._changed.wait()):
+                    await asyncio.sleep(GATHER)
+        finally:
+            self.controller.unobserve(self._observe)
+
+    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
+        del revision
+        if any(isinstance(change.obj, (DnsName, Cluster, Secret)) for change in changes):
+            self._changed.set()
+
+    def _work(self, view: View) -> _Work | None:
+        account, cluster = Account.of(view, self.unseal), view.cluster
+        if account is None or cluster is None or is_rehearsal(cluster):
+            return None
+        writer = Writer(cluster.series, {each.id for each in view.all(DnsAddress)}, account.settings.ttl)
+        zones = {
+            zone: [name for name in view.all(DnsName) if name.zone == zone] for zone in account.settings.zones
+        }
+        return _Work(account, writer, zones)
+
+    async def _visit_due_zones(self, work: _Work) -> float:
+        """Returns the seconds until the next zone is due."""
+        now = self.clock.monotonic()
+        if work.account != self._account:
+            self._account, self._pacing = work.account, {zone: Pacing(now) for zone in work.zones}
+        due_at = {zone: self._pacing[zone].due_at(names) for zone, names in work.zones.items()}
+        due = {
+            zone: self._pacing[zone].begin(work.zones[zone], now) for zone in due_at if due_at[zone] <= now
+        }
+        if not due:
+            return min(due_at.values()) - now
+        with suppress(Unavailable, Conflict):  # the names stay due, and a deposed leader's next read fails
+            await self._visit(work, due)
+        return 0.0
+
+    async def _visit(self, work: _Work, due: Mapping[str, Sequence[DnsName]]) -> None:
+        try:
+            async with self.connect(work.account) as session:
+                for zone, names in due.items():
+                    sync = Sync(session, zone, work.writer, partial(self._is_current, work.account))
+                    await self._store(zone, names, await sync.run(names))
+        except ProviderError as error:
+            for zone, names in due.items():
+                failed = [Outcome(replace(name, reason=error.reason(zone)), finished=True) for name in names]
+                await self._store(zone, names, failed)
+
+    async def _is_current(self, account: Account, name: DnsName) -> bool:
+        def unchanged(view: View) -> bool:
+            stored = view.get(DnsName, name.id)
+            return (
+                view.settings.dns == account.settings
+                and stored is not None
+                and (stored.wanted, stored.removing) == (name.wanted, name.removing)
+            )
+
+        return await self.controller.read_latest(unchanged)
+
+    async def _store(self, zone: str, names: Sequence[DnsName], outcomes: Sequence[Outcome]) -> None:
+        def write(tx: Transaction) -> None:
+            for before, outcome in zip(names, outcomes, strict=True):
+                _record(tx, before, outcome)
+
+        await self.controller.submit(write)
+        news = (
+            now.name.reason
+            for was, now in zip(names, outcomes, strict=True)
+            if not same(was.reason, now.name.reason)
+        )
+        for problem in dict.fromkeys(filter(None, news)):
+            log.warning("%s", problem)
+        for outcome in outcomes:
+            if outcome.finished:
+                self._pacing[zone].finished(outcome.name, self.clock.monotonic())
+
+
+def _record(tx: Transaction, before: DnsName, outcome: Outcome) -> None:
+    """Store what a visit has found for a name that was `before` when it began."""
+    found, stored = outcome.name, tx.view.get(DnsName, before.id)
+    if stored is None or stored.zone != found.zone:
+        return
+    for ip in {*stored.published} - {*found.published}:
+        if address := tx.view.get(DnsAddress, ip):
+            ttl = stored.ttl or (tx.view.settings.dns.ttl if tx.view.settings.dns else 0)
+            if address.cached_until < tx.now + ttl:
+                tx.put(replace(address, cached_until=tx.now + ttl))
+    gone = found.removing and stored.removing and outcome.finished and not found.owned
+    if gone and (found.reason is None or found.reason.code != Code.DNS_PROVIDER_FAILED):
+        tx.delete(stored)
+        return
+    changed = replace(
+        stored,
+        take_over=found.take_over if before.take_over else stored.take_over,
+        owned=found.owned,
+        ours=tuple(sorted({*found.ours, *stored.wanted})),
+        published=found.published,
+        ttl=found.ttl,
+        reason=found.reason,
+    )
+    if changed != stored:
+        tx.put(changed)

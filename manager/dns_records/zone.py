@@ -1,0 +1,79 @@
+"""A zone's records as the provider lists them, and the TXT records that say which cluster owns a name. Does no I/O."""
+
+from __future__ import annotations
+
+import hashlib
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import Literal
+
+ADDRESS_TYPES = ("A", "AAAA")
+_OWNER = "heritage=pyswarm,pyswarm/owner="
+_PREFIX = "_pyswarm"
+_MAX_LABEL = 63
+
+
+@dataclass(frozen=True, slots=True)
+class Record:
+    name: str
+    """In lower case, without a final dot."""
+    type: str
+    content: str
+    """An address in its shortest form, or text without quotes."""
+    ttl: int = field(default=0, compare=False)
+    """0 if it is unknown, or the provider chooses it."""
+    disabled: bool = field(default=False, compare=False)
+    """Whether the provider stores the record without serving it."""
+
+    def __str__(self) -> str:
+        return f"{self.type} {self.content}"
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    action: Literal["create", "delete", "set_ttl"]
+    """`set_ttl` gives all records of this name and type the configured TTL."""
+    record: Record
+
+
+class Zone:
+    def __init__(self, name: str, records: Iterable[Record], *, adapted: bool) -> None:
+        """`adapted` says whether pyswarm has an adapter for the provider. Only then can it change TTLs, and keep the
+        provider's own settings on a record."""
+        self.name = name
+        self.adapted = adapted
+        self._records: dict[str, list[Record]] = defaultdict(list)
+        for record in records:
+            self._records[record.name].append(record)
+
+    def at(self, name: str, *types: str) -> list[Record]:
+        """Return a name's records of these types, or all of them."""
+        return [record for record in self._records.get(name, ()) if not types or record.type in types]
+
+    def parents(self, name: str) -> Iterator[str]:
+        """Yield the names above `name`, up to the zone's."""
+        while name != self.name and "." in name:
+            name = name.partition(".")[2]
+            yield name
+
+    def marker(self, host: str, owner: str) -> Record:
+        """Return the ownership record of a host. It stands beside the host: below it, it would hide a wildcard's answer
+        for the host, and at the host it would share a record set with SPF."""
+        label, _, parent = host.partition(".")
+        if host == self.name:
+            name = f"{_PREFIX}.{host}"
+        elif label == "*":
+            name = f"{_PREFIX}-_wildcard.{parent}"
+        elif len(f"{_PREFIX}-{label}") > _MAX_LABEL:
+            name = f"{_PREFIX}-_{hashlib.sha256(label.encode()).hexdigest()[:32]}.{parent}"
+        else:
+            name = f"{_PREFIX}-{label}.{parent}"
+        return Record(name, "TXT", f"{_OWNER}{owner}")
+
+    def owners(self, host: str) -> list[str]:
+        """Return the ids of the clusters that have an ownership record for the host."""
+        records = self.at(self.marker(host, "").name, "TXT")
+        return [
+            record.content.removeprefix(_OWNER) for record in records if record.content.startswith(_OWNER)
+        ]

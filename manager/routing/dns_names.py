@@ -1,0 +1,83 @@
+"""Finds the hosts that belong to the DNS provider's zones, and the addresses at which visitors reach each node. Does no
+I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from ipaddress import ip_address, ip_network
+
+from manager.routing import certificate_sources
+from manager.routing.proxy_nodes import runs_proxy
+from manager.state import View
+from pyswarm.data_path import TUNNEL_RANGE, is_private_address
+from pyswarm.errors import Invalid
+from pyswarm.node_addresses import advertises_nat_address
+from pyswarm.objects import Node
+from pyswarm.specs import STACK_LABEL, DnsSettings
+from pyswarm.validation.dns import ADDRESS_LABEL, labelled_addresses
+
+_SHARED_IPV4, _GLOBAL_IPV6 = ip_network("100.64.0.0/10"), ip_network("2000::/3")
+
+
+def record_settings(view: View) -> DnsSettings | None:
+    """Return the provider's settings if the cluster keeps address records there."""
+    settings = view.settings.dns
+    return settings if settings is not None and not settings.certificates_only else None
+
+
+def zone_of(settings: DnsSettings | None, host: str) -> str:
+    """Return the most specific of the provider's zones that contains the host, or ""."""
+    zones = settings.zones if settings is not None else ()
+    return max((zone for zone in zones if f".{host}".endswith(f".{zone}")), key=len, default="")
+
+
+def hosts(view: View, settings: DnsSettings) -> dict[str, str]:
+    """Return the hosts in the provider's zones that the proxies serve, each with the stack of one of its services."""
+    routes = [
+        *((service, route) for service in view.services_handing_over() for route in service.outgoing_routes),
+        *certificate_sources.routes(view),
+    ]
+    routes.sort(key=lambda each: each[1].path, reverse=True)
+    return {
+        route.host: service.spec.labels.get(STACK_LABEL, "")
+        for service, route in routes
+        if zone_of(settings, route.host)
+    }
+
+
+def is_public(address: str) -> bool:
+    ip = ip_address(address)
+    if ip.version == 6:
+        return ip in _GLOBAL_IPV6
+    return not (is_private_address(address) or ip in _SHARED_IPV4 or ip in TUNNEL_RANGE or ip.is_multicast)
+
+
+def addresses_of(view: View, node: Node, settings: DnsSettings) -> Mapping[str, bool]:
+    """Return the addresses at which visitors reach a node's proxy, each with whether the leader should probe it."""
+    label = node.spec.labels.get(ADDRESS_LABEL, "")
+    if label == "off" or not runs_proxy(view, node):
+        return {}
+    if label == "nat":
+        return dict.fromkeys(_one_per_family([node.addresses.observed], public=True), False)
+    if label:
+        with suppress(Invalid):
+            return dict.fromkeys(labelled_addresses(label), False)
+        return {}
+    public = not settings.private_addresses
+    forwarded = (*node.external_addrs, *((node.status.addr,) if advertises_nat_address(node) else ()))
+    if public and (found := _one_per_family(forwarded, public=True)):
+        return dict.fromkeys(found, False)
+    found = _one_per_family((node.status.addr, node.data_path_addr, *node.addresses.local), public=public)
+    # A machine with a private IPv4 address and public IPv6 is usually behind a router that admits neither.
+    if all(":" in address for address in found) and ":" not in node.status.addr:
+        return {}
+    return dict.fromkeys(found, True)
+
+
+def _one_per_family(addresses: Iterable[str], *, public: bool) -> list[str]:
+    first: dict[int, str] = {}
+    for ip in map(ip_address, filter(None, addresses)):
+        if is_public(str(ip)) == public and not (ip.is_loopback or ip.is_link_local):
+            first.setdefault(ip.version, str(ip))
+    return list(first.values())
