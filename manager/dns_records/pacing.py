@@ -11,24 +11,27 @@ from pyswarm.status.codes import Code
 
 CHECK_PERIOD = 600.0
 """Seconds between checks of names that need no change."""
-FIRST_CHECK = 60.0
-"""Seconds after which a new leader checks again, in case a call of the previous one arrived late."""
+LATE_CHECK = 60.0
+"""Seconds after an election or a failed call at which the names are checked again, in case a call has arrived late."""
 FIRST_RETRY, MAX_RETRY = 5.0, 120.0
 """Seconds before a name is tried again after the provider has failed. The delay doubles."""
 BURST, INTERVAL = 20, 10.0
 """A zone gets this many visits at once, and then one in each INTERVAL."""
 
-Intent = tuple[tuple[str, ...], bool, bool]
+Intent = tuple[float, tuple[str, ...], bool, bool]
 
 
 def intent(name: DnsName) -> Intent:
-    return name.wanted, name.removing, name.take_over
+    return name.meta.created_at, name.wanted, name.removing, name.take_over
 
 
 @dataclass(frozen=True, slots=True)
 class _Visit:
     intent: Intent
-    failures: int
+    problem: str
+    """The code of the name's reason, or ""."""
+    repeats: int
+    """The number of visits in a row before this one that found the same problem."""
     again_at: float
 
 
@@ -36,7 +39,7 @@ class Pacing:
     """One zone's visits during a leader's term. All times are monotonic."""
 
     def __init__(self, now: float) -> None:
-        self._first_check = now + FIRST_CHECK
+        self._late_check = now + LATE_CHECK
         self._paid_until = now
         self._visits: dict[str, _Visit] = {}
 
@@ -46,20 +49,28 @@ class Pacing:
         return max(first, self._paid_until - (BURST - 1) * INTERVAL)
 
     def begin(self, names: Sequence[DnsName], now: float) -> list[DnsName]:
-        """Count a visit, and return the names for it. Those in good order are checked too, which costs no call."""
+        """Count a visit, and return the names for it. Names that are not due share its listing, unless they wait for
+        a retry."""
         self._paid_until = max(self._paid_until, now) + INTERVAL
         self._visits = {name.id: self._visits[name.id] for name in names if name.id in self._visits}
-        return [name for name in names if self._due_at(name) <= now or (name.owned and name.reason is None)]
+        return [
+            name
+            for name in names
+            if (due_at := self._due_at(name)) <= now
+            or (due_at < math.inf and self._visits[name.id].problem != Code.DNS_PROVIDER_FAILED)
+        ]
 
     def finished(self, name: DnsName, now: float) -> None:
-        earlier = self._visits.get(name.id)
-        failures = 0 if name.reason is None else 1 + (earlier.failures if earlier else 0)
-        if name.reason is not None:
-            longest = MAX_RETRY if name.reason.code == Code.DNS_PROVIDER_FAILED else CHECK_PERIOD
-            again_at = now + min(FIRST_RETRY * 2 ** min(failures - 1, 10), longest)
+        earlier, problem = self._visits.get(name.id), name.reason.code if name.reason is not None else ""
+        repeats = earlier.repeats + 1 if earlier is not None and earlier.problem == problem else 0
+        delay = FIRST_RETRY * 2 ** min(repeats, 10) if problem else CHECK_PERIOD
+        if problem == Code.DNS_PROVIDER_FAILED:
+            self._late_check, again_at = now + LATE_CHECK, now + min(delay, MAX_RETRY)
         else:
-            again_at = self._first_check if now < self._first_check else now + CHECK_PERIOD
-        self._visits[name.id] = _Visit(intent(name), failures, again_at)
+            again_at = min(
+                now + min(delay, CHECK_PERIOD), self._late_check if now < self._late_check else math.inf
+            )
+        self._visits[name.id] = _Visit(intent(name), problem, repeats, again_at)
 
     def _due_at(self, name: DnsName) -> float:
         if not (name.wanted or name.removing):

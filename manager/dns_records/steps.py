@@ -53,7 +53,9 @@ def next_step(name: DnsName, zone: Zone, writer: Writer) -> Step:
     if not marked:
         return _claim(name, zone, writer, inherited=bool(predecessors))
     present = zone.at(name.id, *ADDRESS_TYPES)
-    if not name.owned or predecessors or name.take_over:
+    # The cluster's own ownership record hands nothing over: a person may have added an address since it was written.
+    marked_by_hand = name.reason is not None and name.reason.code == Code.DNS_UNKNOWN_SETTINGS
+    if marked_by_hand or predecessors or name.take_over:
         name = replace(name, ours=_sorted(*name.ours, *(record.content for record in present)))
     step = _maintain(replace(name, owned=True, take_over=False), zone, writer, present)
     outdated = [Change("delete", zone.marker(name.id, owner)) for owner in predecessors]
@@ -127,25 +129,30 @@ def _maintain(name: DnsName, zone: Zone, writer: Writer, present: Sequence[Recor
         return Step(name, [[Change("delete", record) for record in last]])
     if obstacle := _obstacle(name.id, zone):
         return Step(replace(name, reason=obstacle))
-    other_ttl = {record.type: record for record in ours if zone.adapted and record.ttl not in (0, writer.ttl)}
+    shared_types = {record.type for record in strays}
+    other_ttl = {
+        record.type: record
+        for record in ours
+        if zone.adapted and record.ttl not in (0, writer.ttl) and record.type not in shared_types
+    }
     missing = [Record(name.id, record_type(ip), ip) for ip in name.wanted if ip not in published]
     return Step(
         name,
         [
             [Change("set_ttl", record) for record in other_ttl.values()],
             [Change("create", record) for record in missing],
-            [Change("delete", record) for record in ours if _is_replaced(record, name)],
+            [Change("delete", record) for record in ours if _is_replaced(record, name, writer)],
         ],
     )
 
 
-def _is_replaced(record: Record, name: DnsName) -> bool:
+def _is_replaced(record: Record, name: DnsName, writer: Writer) -> bool:
     """Return whether a record is unwanted, and its visitors have another one. An AAAA record replaces no A record,
-    unless the name is to have none."""
-    needs_ipv4 = record.type == "A" and any(record_type(ip) == "A" for ip in name.wanted)
-    return record.content not in name.wanted and any(
-        ip in name.published and (record_type(ip) == "A" or not needs_ipv4) for ip in name.wanted
-    )
+    unless the cluster has no IPv4 address."""
+    if record.content in name.wanted:
+        return False
+    needs_ipv4 = record.type == "A" and "A" in map(record_type, (*name.wanted, *writer.addresses))
+    return any(ip in name.published and (record_type(ip) == "A" or not needs_ipv4) for ip in name.wanted)
 
 
 def _sorted(*addresses: str) -> tuple[str, ...]:

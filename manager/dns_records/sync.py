@@ -33,6 +33,8 @@ class Sync:
     writer: Writer
     is_current: Callable[[DnsName], Awaitable[bool]]
     """Confirms, before each change, that this manager still leads and that the name's plan is unchanged."""
+    session_ended: bool = field(init=False, default=False)
+    """Whether a call got no answer, after which the provider's session is of no use."""
     _tried: set[Change] = field(init=False, default_factory=set[Change])
     _errors: dict[str, ProviderError] = field(init=False, default_factory=dict[str, ProviderError])
     _outdated: set[str] = field(init=False, default_factory=set[str])
@@ -43,6 +45,7 @@ class Sync:
             try:
                 listing = await self.provider.list(self.zone)
             except ProviderError as error:
+                self.session_ended = isinstance(error, NoAnswer)
                 return [self._failed(name, self._errors.get(name.id, error)) for name in names]
             steps = [next_step(name, listing, self.writer) for name in names]
             names = [step.name for step in steps]

@@ -83,7 +83,9 @@ class DnsWorker:
             self._account, self._pacing = work.account, {zone: Pacing(now) for zone in work.zones}
         due_at = {zone: self._pacing[zone].due_at(names) for zone, names in work.zones.items()}
         due = {
-            zone: self._pacing[zone].begin(work.zones[zone], now) for zone in due_at if due_at[zone] <= now
+            zone: self._pacing[zone].begin(work.zones[zone], now)
+            for zone in sorted(due_at, key=due_at.__getitem__)
+            if due_at[zone] <= now
         }
         if not due:
             return min(due_at.values()) - now
@@ -97,6 +99,8 @@ class DnsWorker:
                 for zone, names in due.items():
                     sync = Sync(session, zone, work.writer, partial(self._is_current, work.account))
                     await self._store(zone, names, await sync.run(names))
+                    if sync.session_ended:
+                        return  # the other zones stay due, and get a new session
         except ProviderError as error:
             for zone, names in due.items():
                 failed = [Outcome(replace(name, reason=error.reason(zone)), finished=True) for name in names]
@@ -111,7 +115,9 @@ class DnsWorker:
                 and (stored.wanted, stored.removing) == (name.wanted, name.removing)
             )
 
-        return await self.controller.read_latest(unchanged)
+        # A manager that has stalled while the confirmation was on its way may have been deposed since.
+        deadline = self.clock.now() + provider.WRITE_DEADLINE
+        return await self.controller.read_latest(unchanged) and self.clock.now() < deadline
 
     async def _store(self, zone: str, names: Sequence[DnsName], outcomes: Sequence[Outcome]) -> None:
         def write(tx: Transaction) -> None:
@@ -122,7 +128,7 @@ class DnsWorker:
         news = (
             now.name.reason
             for was, now in zip(names, outcomes, strict=True)
-            if not same(was.reason, now.name.reason)
+            if now.finished and not same(was.reason, now.name.reason)
         )
         for problem in dict.fromkeys(filter(None, news)):
             log.warning("%s", problem)
@@ -152,7 +158,7 @@ def _record(tx: Transaction, before: DnsName, outcome: Outcome) -> None:
         ours=tuple(sorted({*found.ours, *stored.wanted})),
         published=found.published,
         ttl=found.ttl,
-        reason=found.reason,
+        reason=found.reason if outcome.finished else stored.reason,
     )
     if changed != stored:
         tx.put(changed)

@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import cache
+from operator import attrgetter
 
 from manager.orchestrator import dns_addresses
 from manager.routing import dns_names
@@ -80,15 +81,21 @@ class DnsReconciler:
     def _names(
         self, view: View, settings: DnsSettings, addresses: Sequence[DnsAddress], now: float
     ) -> dict[str, DnsName]:
+        # Most proxies have the same hosts and most names the same addresses, so each combination is decided once.
+        nodes_by_hosts: dict[frozenset[str], frozenset[str]] = {}
+        for node_id, report in self._reports.items():
+            hosts = frozenset(map(attrgetter("host"), report.routes))
+            nodes_by_hosts[hosts] = nodes_by_hosts.get(hosts, frozenset[str]()) | {node_id}
+
         @cache
-        def served_by(node_id: str) -> Collection[str]:
-            return {route.host for route in self._reports.get(node_id, ProxyReport()).routes}
+        def choose(previous: tuple[str, ...], *serving: frozenset[str]) -> tuple[str, ...]:
+            return chosen(previous, addresses, frozenset[str]().union(*serving).__contains__)
 
         names: dict[str, DnsName] = {}
         for host, stack in dns_names.hosts(view, settings).items():
             zone, stored = dns_names.zone_of(settings, host), view.get(DnsName, host)
             name = stored if stored is not None and stored.zone == zone else DnsName(id=host, zone=zone)
-            wanted = chosen(name.wanted, addresses, lambda node_id, host=host: host in served_by(node_id))
+            wanted = choose(name.wanted, *(nodes for hosts, nodes in nodes_by_hosts.items() if host in hosts))
             ours = tuple(sorted({*name.ours, *wanted}))
             names[host] = replace(
                 name, stack=stack, wanted=wanted, ours=ours, unused_since=0.0, removing=False
@@ -121,7 +128,7 @@ def chosen(
         return working or [each.id for each in usable if serves(each.node_id)]
 
     ipv4 = [each for each in addresses if record_type(each.id) == "A"]
-    found = best(ipv4) or [each.id for each in ipv4 if each.id in previous]
+    found = best(ipv4) or [ip for ip in previous if ipv4 and record_type(ip) == "A"]
     found += [ip for ip in best(addresses) if record_type(ip) == "AAAA"]
     found.sort(key=lambda ip: (ip not in previous, ip))
     limited = (
