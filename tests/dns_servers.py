@@ -66,6 +66,11 @@ class DnsServer(ABC):
 @dataclass
 class Knot(DnsServer):
     socket: Path
+    log: Path
+
+    def was_updated(self) -> bool:
+        """Return whether it has received an RFC 2136 update."""
+        return "DDNS" in self.log.read_text()
 
     def control(self, *commands: str) -> str:
         """Run commands of knotc."""
@@ -164,7 +169,7 @@ zone:
     journal-content: none
 """)
         secret = f"auth_token=hmac-sha256:pyswarm:{key}\nddns_server={address}\n"
-        server = Knot("ddns", secret, zone, Path(run, "knot.sock"))
+        server = Knot("ddns", secret, zone, Path(run, "knot.sock"), folder / "knotd.log")
         command = ["knotd", "-c", str(folder / "knot.conf")]
         with _running(command, folder, enter, lambda log: "] loaded" in log and server.socket.exists()):
             yield server

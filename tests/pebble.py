@@ -72,9 +72,10 @@ def pebble(
     enter: Sequence[str] = (),
     settings: Mapping[str, object] = {},
     environment: Mapping[str, str] = {},
+    name_server: str = "127.0.0.1:8053",
 ) -> Generator[Pebble]:
-    """Run the CA at `address`, which every name resolves to at first. `enter` is the command that enters its
-    namespace."""
+    """Run the CA at `address`, which every name resolves to at first, unless it asks another `name_server`. `enter`
+    is the command that enters its namespace."""
     assert shutil.which("pebble"), "install pebble: scripts/install-deps.sh --dev"
     routes = subprocess.run(
         [*enter, "ip", "route", "show", "default"], check=True, capture_output=True
@@ -99,7 +100,7 @@ def pebble(
     (folder / "pebble.json").write_text(json.dumps({"pebble": config}))
     names = ["pebble-challtestsrv", "-dns01=127.0.0.1:8053", f"-management={address}:8055", "-defaultIPv6="]
     names += [f"-defaultIPv4={address}", "-http01=", "-https01=", "-tlsalpn01="]
-    server = ["pebble", "-config", str(folder / "pebble.json"), "-dnsserver", "127.0.0.1:8053"]
+    server = ["pebble", "-config", str(folder / "pebble.json"), "-dnsserver", name_server]
     quick = {"PEBBLE_VA_NOSLEEP": "1", "PEBBLE_AUTHZREUSE": "0", "PEBBLE_WFE_NONCEREJECT": "0"}
     with ExitStack() as stack:
         processes = []

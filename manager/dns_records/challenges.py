@@ -60,17 +60,22 @@ class ChallengeRecords:
 
     async def wait_for_addresses(self, host: str) -> None:
         """Wait until the name servers answer for a host that is getting public records. A CA or resolver that asks
-        earlier caches their absence."""
+        earlier caches their absence, or the addresses that they replace."""
         if host.startswith("*."):
             return
         await within(RECORDS_WAIT, self.controller.until(lambda view: not _is_pending(view, host)))
         name = await self.controller.read(lambda view: view.get(DnsName, host))
         if name is None or not any(map(is_public, name.published)):
             return
+
+        def leads_here(found: Collection[str]) -> bool:
+            # Without a TTL of its own, a name may be behind the provider's proxy, whose addresses are served instead.
+            return bool({*found} & {*name.published} if name.ttl else found)
+
         with suppress(NotPublished):  # the challenge then shows whether it matters
             async with self._session(name.id) as (session, zone):
                 await session.list(zone)
-                await _until_served(session, zone, name.id, record_type(name.published[0]), bool)
+                await _until_served(session, zone, name.id, record_type(name.published[0]), leads_here)
 
     @asynccontextmanager
     async def _session(self, name: str) -> AsyncGenerator[tuple[Provider, str]]:
@@ -114,10 +119,11 @@ async def _until_served(
     """Wait until every name server that answers has the records. Returns False if none answers."""
     now = asyncio.get_running_loop().time
     deadline = now() + PROPAGATION_TIMEOUT
-    while answers := await session.served(zone, name, type):
+    answers: dict[str, Collection[str]] = {}
+    while True:
+        answers |= await session.served(zone, name, type)  # a server that is behind may miss a query
         if not (behind := sorted(server for server, found in answers.items() if not complete(found))):
-            return True
+            return bool(answers)
         if now() >= deadline:
             raise NotPublished(reason(Code.DNS_NOT_PROPAGATED, host=name, servers=", ".join(behind)))
         await asyncio.sleep(POLL)
-    return False

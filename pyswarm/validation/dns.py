@@ -13,7 +13,9 @@ from pyswarm.validation.domains import is_plain_host
 ADDRESS_LABEL = "pyswarm.dns"
 """The node label that overrides which addresses of a node are published: `off`, `nat`, or a list of addresses."""
 MAX_ZONES, MAX_TTL, MAX_SECRET_BYTES = 50, 86_400, 64 * 1024
-_OPTION = re.compile(r"(?:export\s+|--)?([A-Za-z][A-Za-z0-9_-]*)\s*(?:=|:\s)\s*(.+)")
+_OPTION = re.compile(r"(?:export\s+|--)?([A-Za-z][A-Za-z0-9_-]*)\s*(?:=|:\s)\s*(.*)")
+_TOKEN = re.compile(r"(?!(?i:.*auth[_-]token[=:]))[^\s=]{16,}=*")
+_TSIG_KEY = re.compile(r"hmac-[\w.-]+:[^:\s]+:[^:\s]+")
 
 
 def dns_problems(settings: DnsSettings) -> Iterator[FieldProblem]:
@@ -33,8 +35,8 @@ def dns_problems(settings: DnsSettings) -> Iterator[FieldProblem]:
 
 def provider_options(provider: str, data: bytes) -> Mapping[str, str]:
     """Parse the secret's lines, such as `auth_token=VALUE`. Lexicon's flags (`--auth-token=`), variables
-    (`LEXICON_PROVIDER_AUTH_TOKEN=`) and YAML keys work too, and so does a token alone. Raises Invalid, without quoting
-    the secret."""
+    (`LEXICON_PROVIDER_AUTH_TOKEN=`) and YAML keys work too, and so does a token alone, or a TSIG key on a line
+    of its own. Raises Invalid, without quoting the secret."""
     if len(data) > MAX_SECRET_BYTES:
         raise Invalid(f"the DNS provider's secret has more than {MAX_SECRET_BYTES} bytes")
     try:
@@ -44,19 +46,29 @@ def provider_options(provider: str, data: bytes) -> Mapping[str, str]:
     lines = {
         number: line
         for number, line in enumerate(map(str.strip, text.splitlines()), 1)
-        if line and not line.startswith("#")
+        if line not in ("", "---", f"{provider}:") and not line.startswith("#")
     }
     if not lines:
         raise Invalid("the DNS provider's secret is empty: it needs lines such as auth_token=TOKEN")
     options: dict[str, str] = {}
     for number, line in lines.items():
-        if len(lines) == 1 and re.fullmatch(r"[^\s=]{16,}=*", line):
-            return {"auth_token": line}
-        if not (found := _OPTION.fullmatch(line)):
+        if _TSIG_KEY.fullmatch(bare := _value(line)) or (len(lines) == 1 and _TOKEN.fullmatch(bare)):
+            name, value = "auth_token", bare
+        elif found := _OPTION.fullmatch(line):
+            name, value = found[1].lower().replace("-", "_"), _value(found[2])
+        else:
             raise Invalid(f"line {number} of the DNS provider's secret is not NAME=VALUE")
-        name, value = found[1].lower().replace("-", "_").removeprefix(f"lexicon_{provider}_"), found[2]
-        options[name] = value[1:-1] if len(value) > 1 and value[0] == value[-1] in "\"'" else value
+        if not value:
+            raise Invalid(f"line {number} of the DNS provider's secret has no value")
+        options[name.removeprefix(f"lexicon_{provider}_")] = value
     return options
+
+
+def _value(text: str) -> str:
+    """Remove a value's quotes, and a comment after it."""
+    if quoted := re.fullmatch(r"""(["'])(.*?)\1(?:\s+#.*)?""", text):
+        return quoted[2]
+    return re.split(r"\s#", text)[0].rstrip()
 
 
 def labelled_addresses(value: str) -> list[str]:

@@ -5,9 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import ctypes
 import json
-import os
 import subprocess
 import sys
 import time
@@ -27,38 +25,32 @@ from manager.certificates import pem, schedule, status
 from manager.certificates.acme_client import AcmeClient
 from manager.certificates.served import proxy_challenges
 from manager.dispatcher.proxy_table import ProxyTracker, unsealed
+from manager.dns_records import challenges as challenge_records
+from manager.dns_records import provider
 from node_agent.proxy.service import Proxy
 from pyswarm.clock import rfc3339
 from pyswarm.concurrency import run_concurrently
 from pyswarm.host import node_proxy
-from pyswarm.objects import Certificate, CertificateSource, Issuer
-from pyswarm.specs import AcmeSettings, Route
+from pyswarm.objects import Certificate, CertificateSource, Cluster, DnsAddress, DnsName, Issuer
+from pyswarm.specs import AcmeSettings, ClusterSpec, DnsSettings, Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.transport import pki
+from tests.dns_servers import ZONE, Knot, Row, knot
 from tests.memory_store import MemoryStore
+from tests.no_route_out import only_loopback
 from tests.pebble import Pebble, pebble
 from tests.unit.certificate_leader import NODE, Certifying, certifying, cluster, secret, site
 from tests.unit.leader import SEAL, unseal
 
 pytestmark = pytest.mark.root
 HOST = "shop.example.com"
-_CLONE_NEWNET = 0x40000000
 
 
 @pytest.fixture(autouse=True)
-def no_route_out(monkeypatch: pytest.MonkeyPatch) -> Generator[None]:
-    """Move this thread to a new network namespace. Threads and processes that it starts inherit the namespace."""
-    for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
-        monkeypatch.delenv(name)
-    libc = ctypes.CDLL(None)
-    with open("/proc/thread-self/ns/net") as original:
-        assert libc.unshare(_CLONE_NEWNET) == 0
-        try:
-            subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-            yield
-        finally:
-            assert libc.setns(original.fileno(), _CLONE_NEWNET) == 0
+def no_route_out() -> Generator[None]:
+    with only_loopback():
+        yield
 
 
 @pytest.fixture
@@ -75,7 +67,7 @@ def settings(ca: Pebble, **more) -> AcmeSettings:
 async def serving(port: int, handler) -> AsyncGenerator[None]:
     runner = web.ServerRunner(web.Server(handler))
     await runner.setup()
-    await web.TCPSite(runner, "127.0.0.1", port).start()
+    await web.TCPSite(runner, "0.0.0.0", port).start()
     try:
         yield
     finally:
@@ -318,6 +310,114 @@ async def test_a_wildcard_is_proved_through_the_dns_command(ca: Pebble, tmp_path
         for name in ("example.com", HOST)
         for action in ("present", "cleanup")
     ]
+
+
+@pytest.fixture
+def name_server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, no_route_out: None) -> Generator[Knot]:
+    monkeypatch.setattr(challenge_records, "POLL", 0.05)
+    monkeypatch.setattr(provider, "WRITE_DEADLINE", 300.0)  # a busy machine must not count as stalled
+    with knot(tmp_path / "ns1") as running:
+        yield running
+
+
+@pytest.fixture
+def lagging(tmp_path: Path, name_server: Knot) -> Generator[Knot]:
+    """A second name server, at 127.0.0.2, that gets only the records which the test copies."""
+    name_server.add(Row(ZONE, "NS", f"ns2.{ZONE}."), Row(f"ns2.{ZONE}", "A", "127.0.0.2"))
+    with knot(tmp_path / "ns2", address="127.0.0.2") as running:
+        yield running
+
+
+@pytest.fixture
+def look_ups(monkeypatch: pytest.MonkeyPatch) -> asyncio.Queue:
+    """Gets the answers each time that the leader has asked the name servers."""
+    queue, served = asyncio.Queue(), provider._Session.served
+
+    async def observed(*arguments):
+        queue.put_nowait(answers := await served(*arguments))
+        return answers
+
+    monkeypatch.setattr(provider._Session, "served", observed)
+    return queue
+
+
+def with_provider(acme: AcmeSettings, server: Knot) -> list:
+    dns = DnsSettings(provider=server.provider, secret="dns", zones=(ZONE,))
+    return [Cluster(id="c1", spec=ClusterSpec(acme=acme, dns=dns)), secret("dns", server.secret.encode())]
+
+
+async def test_a_wildcard_and_its_base_name_wait_for_every_name_server(
+    tmp_path: Path, name_server: Knot, lagging: Knot, look_ups: asyncio.Queue
+) -> None:
+    name = f"_acme-challenge.{ZONE}"
+    name_server.add(Row(name, "TXT", '"of another client"', 60))
+    before = name_server.dump()
+    with pebble(tmp_path, name_server="127.0.0.2:53") as ca:
+        async with certifying([*with_provider(settings(ca), name_server), site(ZONE, f"*.{ZONE}")]) as leader:
+            while len((await look_ups.get())[f"ns1.{ZONE} (127.0.0.1)"]) < 3:
+                pass
+            lagging.add(*(name_server.dump() - before))
+            verify(await leader.settled(ZONE), ca, ZONE)
+            verify(await leader.settled(f"*.{ZONE}"), ca)
+        assert ca.orders() == 2
+    assert name_server.dump() == before and name_server.was_updated()
+
+
+async def test_a_challenge_that_the_name_servers_do_not_show_fails_and_is_removed(
+    tmp_path: Path, name_server: Knot, lagging: Knot, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(challenge_records, "PROPAGATION_TIMEOUT", 0.0)
+    wildcard, before = f"*.{ZONE}", name_server.dump()
+    with pebble(tmp_path, name_server="127.0.0.1:53") as ca:
+        async with certifying([*with_provider(settings(ca), name_server), site(wildcard)]) as leader:
+            failure = (await leader.settled(wildcard)).reason
+    assert (failure.code, failure.argument("servers")) == (Code.DNS_NOT_PROPAGATED, f"ns2.{ZONE} (127.0.0.2)")
+    assert name_server.dump() == before
+
+
+async def test_unreachable_name_servers_need_a_fixed_wait(tmp_path: Path, name_server: Knot) -> None:
+    name_server.control(f"zone-begin {ZONE}", f"zone-unset {ZONE} ns1 A", f"zone-commit {ZONE}")
+    name_server.add(Row(f"ns1.{ZONE}", "A", "192.0.2.53"))
+    wildcard, before = f"*.{ZONE}", name_server.dump()
+    with pebble(tmp_path, name_server="127.0.0.1:53") as ca:
+        async with certifying([*with_provider(settings(ca), name_server), site(wildcard)]) as leader:
+            assert (await leader.settled(wildcard)).reason.code == Code.DNS_SERVERS_UNREACHABLE
+            assert name_server.dump() == before
+            await leader.put(with_provider(settings(ca, dns_wait=0.01), name_server)[0])
+            verify(await leader.settled(wildcard), ca)
+    assert name_server.dump() == before
+
+
+async def test_the_dns_command_takes_precedence_over_the_provider(
+    ca: Pebble, tmp_path: Path, name_server: Knot
+) -> None:
+    (command := tmp_path / "dns").write_text(_DNS_COMMAND)
+    command.chmod(0o755)
+    objects = with_provider(settings(ca, dns_command=str(command)), name_server)
+    async with certifying([*objects, site(f"*.{ZONE}")]) as leader:
+        verify(await leader.settled(f"*.{ZONE}"), ca)
+    assert not name_server.was_updated()
+
+
+async def test_the_http_challenge_waits_until_the_name_servers_have_the_new_address(
+    tmp_path: Path, name_server: Knot, lagging: Knot, look_ups: asyncio.Queue
+) -> None:
+    address = "203.0.113.1"
+    await asyncio.to_thread(subprocess.run, ["ip", "address", "add", address, "dev", "lo"], check=True)
+    lagging.add(Row(f"*.{ZONE}", "A", "198.51.100.9"))
+    name = DnsName(id=HOST, zone=ZONE, wanted=(address,))
+    with pebble(tmp_path, name_server="127.0.0.2:53") as ca:
+        objects = with_provider(settings(ca), name_server)
+        async with leading(*objects, DnsAddress(id=address), name, site(HOST)) as leader:
+            await leader.until(HOST, lambda each: each.order)
+            name_server.add(Row(HOST, "A", address))
+            await leader.put(replace(name, owned=True, published=(address,), ttl=60))
+            for _ in range(2):
+                await asyncio.wait_for(look_ups.get(), 60)
+            assert ca.orders() == 0
+            lagging.add(Row(HOST, "A", address))
+            verify(await leader.settled(HOST), ca)
+    assert not name_server.was_updated()
 
 
 async def test_the_cas_early_renewal_request_and_rate_limit_are_respected() -> None:
