@@ -155,7 +155,8 @@ async def planned(
     given = replace(specs, services=tuple(pinned)), current, prune, versions
     plan = await planner(*given) if planner else plan_stack(*given)
     retried = {name for name, each in services.items() if each.retry}
-    return Planned(with_retries(plan, retried), answer.warnings, refused)
+    plan = replace(with_retries(plan, retried), dns_records=answer.dns_records)
+    return Planned(plan, answer.warnings, refused)
 
 
 async def waited_for(managers: Managers, request: DeployRequest, answer: DeployResponse) -> tuple[str, ...]:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal
 
 from compose.convert import StackSpecs
-from pyswarm.api import DeployRequest, DeployResponse
+from pyswarm.api import DeployRequest, DeployResponse, PlannedRecords
 from pyswarm.errors import Invalid
 from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.specs import (
@@ -30,6 +30,7 @@ from pyswarm.specs import (
     domain_secrets,
     with_container,
 )
+from pyswarm.status.dns import by_type
 from pyswarm.transport.message import own_fields
 from pyswarm.validation.mount_options import without_passwords
 from pyswarm.workloads import ONE_OFF, workload_of
@@ -128,6 +129,8 @@ class StackPlan:
     """The dependencies among the stack's desired objects, as (dependent, dependency) pairs of `kind/name`."""
     changes: tuple[Change, ...] = field(default=(), repr=False)
     """All changes, including unchanged objects, in wave order."""
+    dns_records: tuple[PlannedRecords, ...] = ()
+    """The records at the cluster's DNS provider. They follow from the services, and so do not count as changes."""
 
     @property
     def empty(self) -> bool:
@@ -563,8 +566,28 @@ def render_text(plan: StackPlan, *, unchanged: bool = False) -> str:
         lines.append(f"{_SIGNS[change.action]} {change.kind} {change.name}{reason}")
         for item in change.fields:
             lines.append(f"    {item.path}: {_text(item.old)} -> {_text(item.new)}")
+    for records in plan.dns_records:
+        action, reason = _dns_action(records)
+        if action != "unchanged" or unchanged:
+            lines.append(f"{_SIGNS[action]} dns {records.host}{f' ({reason})' if reason else ''}")
+            lines += [f"    {text}" for text in by_type(records.addresses) if action != "keep"]
     lines.append(summary(plan.stack, dict(plan.counts().items())))
     return "\n".join(lines) + "\n"
+
+
+def _dns_action(records: PlannedRecords) -> tuple[Action, str]:
+    """Return what happens to a host's records, and the reason to show beside it."""
+    if records.problem:
+        return "keep", records.problem
+    if records.action == "remove":
+        return "remove", "after five TTLs"
+    return "create" if records.action == "create" else "unchanged", ""
+
+
+def _dns_json(records: PlannedRecords) -> dict[str, object]:
+    action, reason = _dns_action(records)
+    addresses = () if action == "keep" else records.addresses
+    return {"action": action, "name": records.host, "reason": reason, "addresses": addresses}
 
 
 def _text(value: object) -> str:
@@ -574,7 +597,8 @@ def _text(value: object) -> str:
 
 
 def render_json(plan: StackPlan) -> str:
-    """Render the plan as JSON: `{"stack", "waves": [[{"action", "kind", "name", "fields", ...}]], "counts"}`."""
+    """Render the plan as JSON: `{"stack", "waves": [[{"action", "kind", "name", "fields", ...}]], "counts"}`.
+    A plan with DNS records also has `"dns_records": [{"action", "name", "reason", "addresses"}]`."""
     waves = [
         [
             {
@@ -590,7 +614,8 @@ def render_json(plan: StackPlan) -> str:
         ]
         for wave in plan.waves
     ]
-    return json.dumps({"stack": plan.stack, "waves": waves, "counts": plan.counts()}, indent=2) + "\n"
+    dns = {"dns_records": [*map(_dns_json, plan.dns_records)]} if plan.dns_records else {}
+    return json.dumps({"stack": plan.stack, "waves": waves, "counts": plan.counts(), **dns}, indent=2) + "\n"
 
 
 def render_dot(plan: StackPlan) -> str:

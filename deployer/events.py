@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 
 if TYPE_CHECKING:
-    from pyswarm.api import DeployAction
+    from pyswarm.api import DeployAction, PlannedRecords
     from pyswarm.status.convergence.progress import Progress
 
 
@@ -71,6 +71,7 @@ class Applied:
 
     stack: str
     actions: Sequence[DeployAction]
+    dns_records: Sequence[PlannedRecords] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -48,7 +48,7 @@ class Rollout:
         """Report the deploy's changes, unless they still wait for `pre_deploy` commands."""
         if response.stack_revision is not None and response.stack_revision.state == "pre_deploy":
             return
-        self.on_event(events.Applied(stack, response.actions))
+        self.on_event(events.Applied(stack, response.actions, response.dns_records))
         if all(action.action == "unchanged" for action in response.actions):
             return
         with suppress(PyswarmError):  # the deploy has been accepted, even if the nodes cannot be listed

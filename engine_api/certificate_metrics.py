@@ -8,7 +8,7 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 
 from pyswarm.api import Domain
 from pyswarm.status.codes import Code
-from pyswarm.status.domains import needs_attention
+from pyswarm.status.domains import is_unhealthy
 
 
 def certificate_families(domains: Sequence[Domain]) -> Iterator[Metric]:
@@ -18,7 +18,7 @@ def certificate_families(domains: Sequence[Domain]) -> Iterator[Metric]:
         labels=("host", "path", "reason"),
     )
     for domain in domains:
-        has_problem = needs_attention(domain)
+        has_problem = is_unhealthy(domain)
         unhealthy.add_metric(
             (domain.host, domain.path, domain.reasons[0].code if has_problem else ""), has_problem
         )

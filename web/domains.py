@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from aiohttp import web
 
 from pyswarm.api import Domain
+from pyswarm.status import dns
 from pyswarm.status import domains as described
 from pyswarm.validation.domains import UI_SERVICE_ID
 from web import dismissal
@@ -35,6 +36,8 @@ def _domain(domain: Domain, now: float) -> Mapping[str, object]:
         "web_ui": domain.service_id == UI_SERVICE_ID,
         "certificate": described.certificate(domain),
         "expires": described.expiry(domain, now),
+        "dns_state": dns.domain_state(domain),
+        "dns_addresses": domain.dns_addresses,
         "needs_attention": described.needs_attention(domain),
         "problem": described.problem(domain),
         "remedy": described.remedy(domain, now),

@@ -559,6 +559,7 @@ def _cluster_lines(cluster: Cluster) -> list[str]:
         f" Autolock Managers: {'true' if spec.autolock else 'false'}",
         *([f" Trusted Proxies: {' '.join(trusted)}"] if trusted else []),
         *([f" PROXY Protocol From: {' '.join(balancers)}"] if balancers else []),
+        *([f" DNS Provider: {spec.dns.provider} ({', '.join(spec.dns.zones)})"] if spec.dns else []),
     ]
 
 

@@ -15,6 +15,7 @@ from cli.output.table import Layout, formatted, row
 from cli.parsing.parameters import DURATION
 from pyswarm.clock import rfc3339
 from pyswarm.objects import Secret
+from pyswarm.status import dns
 from pyswarm.status import domains as described
 from pyswarm.validation.domains import canonical_host
 
@@ -24,8 +25,26 @@ if TYPE_CHECKING:
 
 LAYOUT = Layout(
     columns=("URL", "Service", "State", "Tasks", "Certificate", "Expires"),
-    others=("Host", "Path", "Stack", "TLS", "Issuer", "ExpiresAt", "Error", "Requests", "Errors"),
+    others=(
+        "Host",
+        "Path",
+        "Stack",
+        "TLS",
+        "Issuer",
+        "ExpiresAt",
+        "Error",
+        "Requests",
+        "Errors",
+        "DNS",
+        "DNSZone",
+        "DNSAddresses",
+    ),
+    headers={"DNSZone": "DNS ZONE", "DNSAddresses": "DNS ADDRESSES"},
     quiet="URL",
+)
+DNS_LAYOUT = replace(
+    LAYOUT.with_columns("URL", "Service", "State", "Tasks", "DNS", "Certificate", "Expires"),
+    secondary=("Certificate", "Tasks", "Expires"),
 )
 
 
@@ -64,13 +83,16 @@ async def list_domains(client: Client, format: str, quiet: bool) -> None:
             Error=described.problem(each),
             Requests=each.requests,
             Errors=each.errors,
+            DNS=dns.domain_state(each),
+            DNSZone=each.dns_zone,
+            DNSAddresses=",".join(each.dns_addresses),
         )
         for each in found
     ]
-    click.echo(formatted(shown, LAYOUT, format, quiet), nl=False)
+    layout = DNS_LAYOUT if any(each.dns_zone for each in found) else LAYOUT
+    click.echo(formatted(shown, layout, format, quiet), nl=False)
     if not format and not quiet:
-        for failing in filter(described.needs_attention, found):
-            explain(failing)
+        explain(*filter(described.needs_attention, found))
 
 
 @domain.command()

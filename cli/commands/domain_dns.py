@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, BinaryIO
 
 import click
 
-from cli.app import connected, show_warning, warn
+from cli.app import connected, warn
 from cli.lazy import GoCommand
 from cli.output.domains import explain, wait_until_settled
 from cli.output.table import Layout, formatted, row
@@ -20,15 +21,20 @@ from pyswarm.specs import DnsSettings
 from pyswarm.status import dns as described
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.status.rehearsal import is_rehearsal
 from pyswarm.status.wording import advice
 from pyswarm.validation.dns import MAX_SECRET_BYTES
 from pyswarm.validation.domains import canonical_host
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
+    from pyswarm.objects import Reason
 
 ADDRESSES = Layout(columns=("Node", "Address", "State"))
 NAMES = Layout(columns=("Name", "State", "Addresses"))
+WAIT = 20.0
+"""Seconds for which the command waits for the first visit to the provider with new settings."""
+_POLL = 0.2
 
 
 @click.command("dns", cls=GoCommand)
@@ -68,6 +74,8 @@ async def dns(
     changes = {name: value for name, value in given.items() if value not in (None, ())}
     if off and (changes or secret_file or take_over):
         raise click.UsageError("--off takes no other options")
+    if take_over and (changes or secret_file):
+        raise click.UsageError("use --take-over on its own, after changing the settings")
     try:
         state = await client.dns()
     except Feature.DNS_STATUS.refusal:
@@ -76,12 +84,14 @@ async def dns(
         await client.set_up_dns(SetUpDnsRequest())
         click.echo("No DNS provider is connected. Existing records stay, and no longer follow the nodes.")
         return
+    paused = is_rehearsal((await client.info()).cluster)
     if changes or secret_file:
         state = await client.set_up_dns(_request(state.settings, changes, secret_file))
+        state = state if paused else await _settled(client)
     for host in map(canonical_host, take_over):
         await _take_over(client, host)
     if not take_over:
-        await _show(client, state)
+        await _show(client, state, paused=paused)
 
 
 def _request(
@@ -110,6 +120,18 @@ def _request(
     return SetUpDnsRequest(settings=settings, secret_data=data)
 
 
+async def _settled(client: Client) -> DnsResponse:
+    """Return the state once each name has its records or a conflict. An error may be that of the old settings."""
+    now = asyncio.get_running_loop().time
+    end = now() + WAIT
+    while True:
+        state = await client.dns()
+        states = set(map(described.name_state, state.names))
+        if not state.addresses or states.isdisjoint(("pending", "failed")) or now() >= end:
+            return state
+        await asyncio.sleep(_POLL)
+
+
 async def _take_over(client: Client, host: str) -> None:
     await client.take_over_dns_name(host)
     found = await wait_until_settled(client, lambda each: each.host == host, pending=described.is_publishing)
@@ -120,7 +142,7 @@ async def _take_over(client: Client, host: str) -> None:
         click.echo(f"{host} points at {', '.join(domain.dns_addresses)}")
 
 
-async def _show(client: Client, state: DnsResponse) -> None:
+async def _show(client: Client, state: DnsResponse, *, paused: bool) -> None:
     if (settings := state.settings) is None:
         click.echo("No DNS provider is connected: see `pyswarm domain dns --help`.")
         return
@@ -133,7 +155,9 @@ async def _show(client: Client, state: DnsResponse) -> None:
         f"Zones:    {', '.join(settings.zones)}\n"
         f"Records:  {records}"
     )
-    if settings.certificates_only:
+    if paused:  # the stored names and addresses are those of the original cluster
+        _warn_of(reason(Code.DNS_PAUSED))
+    if paused or settings.certificates_only:
         return
     nodes = {node.id: node.hostname_or_id for node in await client.nodes()}
     addresses = [
@@ -148,15 +172,20 @@ async def _show(client: Client, state: DnsResponse) -> None:
         if rows:
             click.echo(f"\n{formatted(rows, layout, '', False)}", nl=False)
     if not addresses:
-        missing = reason(Code.DNS_NO_ADDRESS)
-        show_warning(f"{missing}. {advice(missing)}")
+        _warn_of(reason(Code.DNS_NO_ADDRESS))
     elif without := sorted(nodes[id] for id in nodes.keys() - {each.node_id for each in state.addresses}):
         warn(
             paragraph(
                 f"These nodes have no {kind} address, run no proxy or are excluded: {', '.join(without)}"
             )
         )
-    problems = {each.reason.text: advice(each.reason, name=each.id) for each in state.names if each.reason}
-    for text, remedy in problems.items():
-        warn(paragraph(text, rest="  "))
-        warn(paragraph(remedy, "  > ", "    "))
+    problems = ((described.name_problem(name), name.id) for name in state.names)
+    for problem, host in {why.text: (why, host) for why, host in problems if why}.values():
+        _warn_of(problem, host)
+    for address in described.unreachable_addresses(state):
+        warn(paragraph(f"{address.id}: {advice(address.reason)}", rest="  "))
+
+
+def _warn_of(problem: Reason, host: str = "") -> None:
+    warn(paragraph(f"warning: {problem}", rest="  "))
+    warn(paragraph(advice(problem, name=host), "  > ", "    "))

@@ -25,9 +25,11 @@ from pyswarm.objects import Cluster, Finding, Node, NodeState
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.remote.protection import fetch_protection
-from pyswarm.status import domains, rehearsal
+from pyswarm.remote.status import fetch_dns
+from pyswarm.status import dns, domains, rehearsal
 from pyswarm.status.domains import has_domains
 from pyswarm.status.encryption import plain_text_finding
+from pyswarm.status.wording import advice
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -184,6 +186,7 @@ async def _check_nodes(app: App, client: Client, names: Sequence[str], fix: bool
         **found,
         "between the nodes": (*cluster_findings(nodes), *filter(None, [plain_text]), *paths),
         **await _check_domains(app, client),
+        **await _check_dns(client),
         **_check_rehearsal(cluster),
     }
 
@@ -201,6 +204,19 @@ async def _check_domains(app: App, client: Client) -> Report:
                 severe=each.state == "failed",
             )
             for each in filter(domains.needs_attention, await client.domains())
+        ]
+    }
+
+
+async def _check_dns(client: Client) -> Report:
+    """Return the problems of the DNS records that no domain shows; an empty report if the cluster keeps none."""
+    if (state := await fetch_dns(client, await client.info())) is None:
+        return {}
+    failed = (name for name in state.names if name.unused_since and dns.name_state(name) == "failed")
+    return {
+        "DNS records": [
+            Finding(check=each.id, text=str(each.reason), remedy=advice(each.reason))
+            for each in (*dns.unreachable_addresses(state), *failed)
         ]
     }
 

@@ -16,6 +16,7 @@ from cli.output.wrap import paragraph
 from deployer import events
 from pyswarm.concurrency import run_concurrently
 from pyswarm.status.convergence.wait import closing_lines, notes
+from pyswarm.status.dns import records_line
 from pyswarm.status.unresolved_images import unresolved_image
 from pyswarm.validation.stacks import action_line
 
@@ -84,8 +85,8 @@ class _Display:
                 self._progress(f"Running the pre_deploy command of {service}")
             case events.PreDeployOutput(line):
                 self._progress(f"  {line}")
-            case events.Applied(_, actions):
-                for line in filter(None, map(action_line, actions)):
+            case events.Applied(_, actions, dns_records):
+                for line in filter(None, (*map(action_line, actions), *map(records_line, dns_records))):
                     click.echo(line)
             case events.Converging(services, monitor):
                 self._drop_explained_warnings(services)

@@ -10,7 +10,9 @@ import click
 
 from cli.app import current_app, warn
 from cli.output.wrap import paragraph
+from pyswarm.status import dns
 from pyswarm.status import domains as described
+from pyswarm.status.codes import Code
 
 if TYPE_CHECKING:
     from pyswarm.api import Domain
@@ -22,14 +24,24 @@ WAIT = 60.0
 _POLL = 0.1
 
 
-def explain(domain: Domain) -> None:
-    """Print why a domain is not ready, and what to do."""
-    warn(paragraph(f"{domain.address}: {described.problem(domain)}", rest="  "))
-    if remedy := described.remedy(domain, current_app().now()):
-        warn(paragraph(remedy, "  > ", "    "))
+def explain(*domains: Domain) -> None:
+    """Print why the domains are not ready, and what to do. Those with the same DNS problem share one explanation."""
+    now, addresses = current_app().now(), dict[tuple[str, str, str], list[str]]()
+    for domain in domains:
+        group = "" if dns.domain_problem(domain) else domain.url + domain.service
+        key = group, described.problem(domain), described.remedy(domain, now)
+        addresses.setdefault(key, []).append(domain.address)
+    for (group, problem, remedy), affected in addresses.items():
+        subject = ", ".join(affected)
+        names_itself = not group and problem.startswith(f"{subject} ")
+        warn(paragraph(problem if names_itself else f"{subject}: {problem}", rest="  "))
+        if remedy:
+            warn(paragraph(remedy, "  > ", "    "))
 
 
 def _is_pending(domain: Domain) -> bool:
+    if domain.tls == "acme" and dns.is_blocked(domain):  # its certificate may never come
+        return domain.probing or any(why.code == Code.PROXY_PENDING for why in domain.reasons)
     return domain.state == "pending" or domain.probing
 
 
@@ -69,9 +81,10 @@ async def show_addresses(
 
 def explain_all(domains: Sequence[Domain], *, waited: bool, hints: bool = True) -> None:
     """Print the domains' problems and, with `hints`, the choices that the cluster has made for them."""
+    explain(
+        *(each for each in domains if described.needs_attention(each) or (waited and each.state == "pending"))
+    )
     for domain in domains:
-        if described.needs_attention(domain) or (waited and domain.state == "pending"):
-            explain(domain)
         if hints and waited and domain.chosen_port:
             port = domain.chosen_port
             warn(paragraph(f"{domain.address} uses the container's port {port}. Set `port` to change that."))
@@ -85,7 +98,7 @@ def explain_all(domains: Sequence[Domain], *, waited: bool, hints: bool = True) 
 
 
 def is_served(domain: Domain) -> bool:
-    return domain.state in ("ready", "warning")
+    return domain.state in ("ready", "warning") and dns.may_resolve(domain)
 
 
 def sentence(service: str, address: str, served: bool) -> str:

@@ -89,6 +89,8 @@ def _refuse_in_use(view: View, obj: Secret | Config | Volume | Network) -> None:
         backup = view.settings.backup
         if backup is not None and backup.to and backup.secret == obj.spec.name:
             raise InUse(f"secret {obj.spec.name} is in use by the backups of the cluster's state")
+        if view.settings.dns is not None and view.settings.dns.secret == obj.spec.name:
+            raise InUse(f"secret {obj.spec.name} is in use by the DNS provider: see `pyswarm domain dns`")
         needed = (v for v in view.volumes() if backup_secret(view, v) == obj and writers(view, v.spec.name))
         if names := ", ".join(volume.spec.name for volume in needed):
             raise InUse(

@@ -17,7 +17,6 @@ from manager.control.pinning import ImagePinning
 from manager.control.writes import dry_run, when_free
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
-from manager.dns_records import status as dns_status
 from manager.git import sources as git_sources
 from manager.planner import Transaction
 from manager.releases import deploys, order
@@ -79,8 +78,6 @@ class DeployService:
             s.auto_update or s.domains for s in request.services
         ):
             response = replace(response, warnings=(*response.warnings, rehearsal.WARNING))
-        hosts = {route.host for spec in request.services for route in spec.domains}
-        response = replace(response, dns_records=tuple(dns_status.planned(tx.view, request.stack, hosts)))
         return git_sources.with_note(tx.view, request.stack, response)
 
     async def abandon_deploy(self, request: AbandonDeployRequest, peer: Peer) -> Empty:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from manager.auth import reserved_secrets
+from manager.changes import removal
 from manager.changes.factory import ObjectFactory
 from manager.changes.setting_secrets import secret_with
 from manager.control.cluster import cluster_of
@@ -18,14 +20,17 @@ from pyswarm.api import DnsResponse, Empty, SetUpDnsRequest, TakeOverDnsNameRequ
 from pyswarm.clock import Clock
 from pyswarm.compatibility import Feature, supports
 from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import Conflict, NoSuchObject
+from pyswarm.errors import Conflict, InUse, NoSuchObject
 from pyswarm.objects import DnsAddress, DnsName, Secret
 from pyswarm.specs import ClusterSpec, SecretSpec
+from pyswarm.status import rehearsal
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
 
 SECRET_NAME = "dns-provider"
 """The name of a secret that the request creates. It gets a number if it is taken."""
+CREATED_LABEL = "pyswarm.dns-provider"
+"""Marks such a secret. It is removed with its setting, because it would no longer be reserved for administrators."""
 
 
 @dataclass(frozen=True)
@@ -39,7 +44,10 @@ class DnsService:
     async def status(self, request: Empty, peer: Peer) -> DnsResponse:
         def read(view: View) -> DnsResponse:
             access = self.permissions.access(view, peer)
-            names = (name for name in view.all(DnsName) if access.may("viewer", name.stack))
+            hosts = {route.host for s in view.services_with_domains() if access.sees(s) for route in s.routes}
+            names = (
+                name for name in view.all(DnsName) if name.id in hosts or access.may("viewer", name.stack)
+            )
             return DnsResponse(
                 settings=view.settings.dns,
                 addresses=tuple(sorted(view.all(DnsAddress), key=lambda each: each.id)),
@@ -57,8 +65,11 @@ class DnsService:
         def write(tx: Transaction) -> None:
             spec, secret = self._setting(tx.view, request)
             if secret is not None and tx.view.by_name(Secret, secret.name) is None:
-                self.factory.secret(tx, secret)
+                self.factory.secret(tx, replace(secret, labels={CREATED_LABEL: "true"}))
+            previous = tx.view.settings.dns
             tx.put(replace(cluster_of(tx.view), spec=spec))
+            if previous is not None:
+                _remove_if_unused(tx, tx.view.by_name(Secret, previous.secret))
 
         await self.controller.submit(self.permissions.authorized(peer, write))
         return await self.status(Empty(), peer)
@@ -88,6 +99,8 @@ class DnsService:
 
     async def take_over(self, request: TakeOverDnsNameRequest, peer: Peer) -> Empty:
         def write(tx: Transaction) -> None:
+            if rehearsal.is_rehearsal(tx.view.cluster):
+                raise Conflict(rehearsal.WARNING)
             names = {name.id: name for name in tx.view.all(DnsName) if not name.unused_since}
             if request.host not in names:
                 raise NoSuchObject(
@@ -97,6 +110,12 @@ class DnsService:
 
         await self.controller.submit(self.permissions.authorized(peer, write))
         return Empty()
+
+
+def _remove_if_unused(tx: Transaction, secret: Secret | None) -> None:
+    if secret is not None and CREATED_LABEL in secret.spec.labels:
+        with suppress(InUse):
+            removal.remove(tx, "secret", secret.id, force=False)
 
 
 def _check_managers(view: View) -> None:

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterable, Iterator
 
 from manager.orchestrator.dns_names import chosen
 from manager.routing import dns_names
 from manager.state import View
 from pyswarm.api import DomainState, PlannedRecords
 from pyswarm.objects import DnsAddress, DnsName, Reason
+from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
+from pyswarm.status.dns import name_problem
 from pyswarm.status.reasons import reason
 from pyswarm.status.rehearsal import is_rehearsal
 
@@ -18,8 +20,8 @@ def finding(view: View, name: DnsName) -> tuple[DomainState, Reason] | None:
     """Return what keeps a name from having its records. Records of the user's own may still lead visitors to it."""
     if obstacle := _obstacle(view):
         return "warning", obstacle
-    if name.reason is not None and (not name.take_over or name.reason.code == Code.DNS_PROVIDER_FAILED):
-        return "warning", name.reason
+    if problem := name_problem(name):
+        return "warning", problem
     if name.take_over or not name.published:
         return "pending", reason(Code.DNS_PENDING)
     return None
@@ -31,7 +33,7 @@ def _obstacle(view: View) -> Reason | None:
     return reason(Code.DNS_NO_ADDRESS) if next(view.all(DnsAddress), None) is None else None
 
 
-def planned(view: View, stack: str, stack_hosts: Collection[str]) -> Iterator[PlannedRecords]:
+def planned(view: View, stack: str, services: Iterable[ServiceSpec]) -> Iterator[PlannedRecords]:
     """Yield the records for a deploy whose changes are staged in `view`."""
     if (settings := dns_names.record_settings(view)) is None:
         return
@@ -42,14 +44,19 @@ def planned(view: View, stack: str, stack_hosts: Collection[str]) -> Iterator[Pl
         )
         for each in view.all(DnsAddress)
     ]
-    for host in sorted(served.keys() & stack_hosts):
-        name = view.get(DnsName, host) or DnsName(id=host)
+    for host in sorted(served.keys() & {route.host for spec in services for route in spec.domains}):
+        stored = view.get(DnsName, host)
+        name = stored or DnsName(id=host)
+        is_new = stored is None or (name.unused_since and not name.published)
         yield PlannedRecords(
             host=host,
-            addresses=name.wanted or chosen((), expected, lambda node_id: True),
-            action="keep" if name.published else "create",
-            problem=str(obstacle or name.reason or ""),
+            addresses=chosen(name.wanted, expected, lambda node_id: True) if is_new else name.wanted,
+            action="create" if is_new else "keep",
+            problem=str(obstacle or name_problem(name) or ""),
         )
-    for name in view.all(DnsName):
+    for name in sorted(view.all(DnsName), key=lambda each: each.id):
         if name.stack == stack and name.published and name.id not in served and not name.unused_since:
-            yield PlannedRecords(host=name.id, addresses=name.published, action="remove")
+            problem = reason(Code.DNS_PAUSED) if is_rehearsal(view.cluster) else ""
+            yield PlannedRecords(
+                host=name.id, addresses=name.published, action="remove", problem=str(problem)
+            )

@@ -28,13 +28,15 @@ def wants(channel: Channel, notice: Notice) -> bool:
 
 def post(tx: Transaction, notice: Notice, channels: Iterable[Channel] | None = None) -> None:
     """Queue the message for each of the `channels` (by default, all) whose filters it passes."""
+    candidates = tx.view.all(Channel) if channels is None else channels
+    queue(tx, notice, (channel for channel in candidates if wants(channel, notice)))
+
+
+def queue(tx: Transaction, notice: Notice, channels: Iterable[Channel]) -> None:
+    """Queue the message for each of the `channels`, whatever its filters."""
     body = notice.body if len(notice.body) <= MAX_BODY else f"{notice.body[:MAX_BODY]}..."
     title = " ".join(notice.title.split())[:MAX_TITLE]
-    for channel in list(tx.view.all(Channel) if channels is None else channels):
-        if wants(channel, notice):
-            waiting = (
-                *channel.outbox,
-                replace(notice, id=tx.view.new_id(), at=tx.now, title=title, body=body),
-            )
-            dropped = channel.dropped + max(0, len(waiting) - MAX_WAITING)
-            tx.put(replace(channel, outbox=waiting[-MAX_WAITING:], dropped=dropped))
+    for channel in list(channels):
+        waiting = (*channel.outbox, replace(notice, id=tx.view.new_id(), at=tx.now, title=title, body=body))
+        dropped = channel.dropped + max(0, len(waiting) - MAX_WAITING)
+        tx.put(replace(channel, outbox=waiting[-MAX_WAITING:], dropped=dropped))

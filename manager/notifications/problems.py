@@ -14,6 +14,7 @@ from manager.state import View
 from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL
 from pyswarm.api import Domain, StateBackup
 from pyswarm.objects import (
+    DnsName,
     GitSource,
     ImageWatch,
     Node,
@@ -28,7 +29,7 @@ from pyswarm.objects import (
 )
 from pyswarm.objects.nodes import CLONE_CHECK
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status import context_expiry, diagnosis, domains, health, left_data
+from pyswarm.status import context_expiry, diagnosis, dns, domains, health, left_data
 from pyswarm.status.codes import Code
 from pyswarm.status.diagnosis import Answer, Cluster
 from pyswarm.status.peer_paths import PathMap
@@ -48,6 +49,7 @@ from pyswarm.status.tasks import (
 )
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import failures, late, with_settings
+from pyswarm.status.wording import advice
 from pyswarm.workloads import REPORTS_CRASHES
 
 CRASH_LOOP_THRESHOLD = 3
@@ -88,6 +90,8 @@ class Problem:
     None, the problem is reported neither as new nor as resolved."""
     log_task_id: str = ""
     """The id of a task whose last log lines belong in the message."""
+    other_stacks: tuple[Notice, ...] = ()
+    """If the problem affects several stacks, the notices for channels whose stack filter rejects `notice`."""
 
 
 def find(
@@ -109,6 +113,7 @@ def find(
         *_cluster_backup_problems(view, state_backup, now),
         *_empty_starts(cluster),
         *_domain_problems(view, reports, cluster),
+        *_dns_problems(view),
         *_update_problems(view),
         *_missed_runs(view, cluster),
         *_long_holds(view, cluster),
@@ -354,6 +359,25 @@ def _unreachable_domains(routes: Sequence[Domain], cluster: Cluster) -> Iterator
         elif domain.probing or domain.state in ("pending", "idle"):
             problems.setdefault(key, Problem(key))
     yield from problems.values()
+
+
+def _dns_problems(view: View) -> Iterator[Problem]:
+    """Yield one problem for each name's conflict, and one for each zone at which the provider fails."""
+    failures_by_zone: dict[str, dict[str, Notice]] = {}
+    for name in sorted(view.all(DnsName), key=lambda each: each.id):
+        key, state = f"dns/name/{name.id}", dns.name_state(name)
+        body = f"{name.reason}\n{advice(name.reason, name=name.id)}"
+        notice = Notice(topic="certificate", stack=name.stack, body=body)
+        if state == "conflict" and not name.unused_since:
+            yield Problem(key, replace(notice, title=f"The DNS records of {name.id} are in conflict"))
+        elif state in ("failed", "pending"):  # a conflict may still exist
+            yield Problem(key)
+        if state == "failed":
+            notice = replace(notice, title=f"The DNS provider fails for zone {name.zone}")
+            failures_by_zone.setdefault(name.zone, {}).setdefault(name.stack, notice)
+    for zone, by_stack in failures_by_zone.items():
+        first, *others = by_stack.values()
+        yield Problem(f"dns/zone/{zone}", first, other_stacks=tuple(others))
 
 
 def _update_problems(view: View) -> Iterator[Problem]:

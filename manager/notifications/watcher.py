@@ -103,22 +103,18 @@ class Watcher:
         }
         self._gone = {id: self._gone.get(id, now) for id in incidents if id not in present}
         for id, (since, problem) in self._seen.items():
-            notice = problem.notice
-            if (
-                notice
-                and now - since >= OPEN_AFTER
-                and await self.controller.read(partial(_not_notified, id, notice))
-            ):
-                excerpt = (
-                    deploys.log_excerpt(await self.last_lines(problem.log_task_id))
-                    if problem.log_task_id
-                    else ""
-                )
-                notice = replace(notice, body=f"{notice.body}\n{excerpt}".strip())
-                await self.controller.submit(partial(_open, id, notice, now - since))
+            if problem.notice is not None and now - since >= OPEN_AFTER:
+                for notice in (problem.notice, *problem.other_stacks):
+                    await self._report(id, notice, problem.log_task_id, now - since)
         for id, since in self._gone.items():
             if now - since >= RESOLVE_AFTER:
                 await self.controller.submit(partial(_resolve, id, now - since))
+
+    async def _report(self, id: str, notice: Notice, log_task_id: str, duration: float) -> None:
+        if await self.controller.read(partial(_not_notified, id, notice)):
+            excerpt = deploys.log_excerpt(await self.last_lines(log_task_id)) if log_task_id else ""
+            notice = replace(notice, body=f"{notice.body}\n{excerpt}".strip())
+            await self.controller.submit(partial(_open, id, notice, duration))
 
 
 def report_manager_return(tx: Transaction, node_id: str) -> None:
@@ -173,5 +169,5 @@ def _resolve(id: str, gone_for: float, tx: Transaction) -> None:
         title=f"Resolved: {opened.title}",
         body=f"The problem ended after {duration}.",
     )
-    outbox.post(tx, notice, (each for each in tx.view.all(Channel) if each.id in incident.channels))
+    outbox.queue(tx, notice, (each for each in tx.view.all(Channel) if each.id in incident.channels))
     tx.delete(incident)

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from manager.auth.rbac import Access, stack_of
 from manager.changes import leftovers, stacks
 from manager.changes.factory import ObjectFactory
+from manager.dns_records import status as dns_status
 from manager.orchestrator.config_gc import versions
 from manager.planner import Transaction
 from manager.releases import content as contents
@@ -92,7 +93,8 @@ def _stage(tx: Transaction, factory: ObjectFactory, request: DeployRequest, befo
     content, response = _deployed(tx.view, factory, request, response)
     commands = pre_deploy.due(tx.changes[mark:], content.services)
     response = _with_warnings(response, _check_leftovers(request, before, commands))
-    return _Staged(mark, response, content, commands)
+    records = tuple(dns_status.planned(tx.view, request.stack, request.services))
+    return _Staged(mark, replace(response, dns_records=records), content, commands)
 
 
 def _try_keeping_all_scaling(

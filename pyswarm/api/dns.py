@@ -51,6 +51,6 @@ class PlannedRecords(Message):
     host: str
     addresses: tuple[str, ...] = ()
     action: str = "create"
-    """`create`, `keep` or `remove`."""
+    """`create`, `remove`, or `keep` for a host that the cluster has already."""
     problem: str = ""
     """Why the host will not get them, if that is known without asking the provider."""

@@ -11,11 +11,12 @@ from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.diagnosis import Cluster
 from pyswarm.status.domains import has_domains
+from pyswarm.status.rehearsal import is_rehearsal
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import with_settings
 
 if TYPE_CHECKING:
-    from pyswarm.api import Domain, InfoResponse
+    from pyswarm.api import DnsResponse, Domain, InfoResponse
     from pyswarm.client import Client
 
 T = TypeVar("T")
@@ -62,7 +63,15 @@ async def fetch_cluster(
         repositories=repositories,
         revisions=revisions[-1:] if stack else revisions,
         paths=paths,
+        dns=None if stack else await fetch_dns(client, info),
     )
+
+
+async def fetch_dns(client: Client, info: InfoResponse) -> DnsResponse | None:
+    """Return the state of the DNS records, or None if the cluster keeps none at present."""
+    if info.cluster is None or info.cluster.spec.dns is None or is_rehearsal(info.cluster):
+        return None
+    return await client.dns()
 
 
 async def _optional(fetch: Callable[[], Awaitable[Sequence[T]]]) -> Sequence[T]:

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from pyswarm.anonymous_volumes import mounts_of
-from pyswarm.api import Domain
+from pyswarm.api import DnsResponse, Domain
 from pyswarm.docker import human
 from pyswarm.objects import (
     GitSource,
@@ -28,7 +28,7 @@ from pyswarm.objects import (
     volume_name,
 )
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status import domains, health, left_data
+from pyswarm.status import dns, domains, health, left_data
 from pyswarm.status.codes import Code
 from pyswarm.status.convergence.causes import obstacles
 from pyswarm.status.convergence.progress import Progress
@@ -97,6 +97,8 @@ class Cluster:
     revisions: Sequence[StackRevision] = ()
     """The newest revision of each stack."""
     paths: PathMap = field(default_factory=lambda: PathMap({}, {}))
+    dns: DnsResponse | None = None
+    """The state of the DNS records; None if the cluster keeps none, or they were not fetched."""
 
     def host(self, node_id: str) -> str:
         node = self.known.node(node_id)
@@ -389,14 +391,25 @@ def node(found: Node, cluster: Cluster) -> Answer:
         sentences.append(f"It takes no new tasks: its availability is {found.spec.availability}.")
         todo.append(f"To use it again, run `pyswarm node update --availability active {ref}`.")
     outages = cluster.paths.outages_of(found.id)
-    well = state.healthy and not outages
+    unreachable = [each for each in dns.unreachable_addresses(cluster.dns) if each.node_id == found.id]
+    well = state.healthy and not outages and not unreachable
+    position = 0 if unreachable else len(sentences) + 1
     sentences.append(f"{'Healthy: it' if well else 'It'} has {_count(len(tasks), 'task')}.")
+    sentences[position:position] = _dns_addresses(found, cluster.dns)
+    todo.append(advice(*(each.reason for each in unreachable)))
     if cluster.paths.tunnels:
         sentences += map(_sentence, (*cluster.paths.lines(found.id), *cluster.paths.speed_notes(found.id)))
     if outages:
         sentences.insert(0, f"Its containers cannot reach those on {_count(len(outages), 'other node')}.")
         todo += dict.fromkeys(outage.remedy for outage in outages)
     return Answer(about=name, well=well, said=tuple(sentences), todo=tuple(filter(None, todo)), health=state)
+
+
+def _dns_addresses(found: Node, state: DnsResponse | None) -> list[str]:
+    if state is None or not state.names:
+        return []
+    own = (address for address in state.addresses if address.node_id == found.id)
+    return [f"DNS address {address.id}: {dns.address_state(address, state)}." for address in own]
 
 
 # ---------------------------------------------------------------------------------------------- stacks
@@ -478,6 +491,8 @@ def domain(found: Domain, cluster: Cluster) -> Answer:
         sentences.append(
             f"Its certificate ({domains.certificate(found)}) expires {domains.expiry(found, cluster.now)}."
         )
+    if found.dns_addresses:
+        sentences.append(f"Its DNS records point at {', '.join(found.dns_addresses)}.")
     todo = tuple(filter(None, (domains.remedy(found, cluster.now),)))
     return Answer(
         about=found.address, well=not domains.needs_attention(found), said=tuple(sentences), todo=todo

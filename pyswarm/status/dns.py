@@ -2,19 +2,42 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 
-from pyswarm.api import DnsResponse, Domain, Withdrawal
-from pyswarm.objects import DnsAddress, DnsName
+from pyswarm.api import DnsResponse, Domain, PlannedRecords, Withdrawal
+from pyswarm.objects import DnsAddress, DnsName, Reason
 from pyswarm.status.codes import Code
 
 CONFLICTS = (Code.DNS_FOREIGN_RECORDS, Code.DNS_UNKNOWN_SETTINGS, Code.DNS_OTHER_CLUSTER, Code.DNS_BLOCKED)
 NAME_PROBLEMS = (*CONFLICTS, Code.DNS_PENDING, Code.DNS_PAUSED, Code.DNS_NO_ADDRESS, Code.DNS_PROVIDER_FAILED)
 """The reasons for which a name lacks the records that it should have."""
+_STATES: Mapping[str, str] = {
+    **dict.fromkeys(CONFLICTS, "conflict"),
+    Code.DNS_PENDING: "pending",
+    Code.DNS_PAUSED: "paused",
+    Code.DNS_NO_ADDRESS: "no address",
+    Code.DNS_PROVIDER_FAILED: "failed",
+}
 
 
 def record_type(address: str) -> str:
     return "AAAA" if ":" in address else "A"
+
+
+def by_type(addresses: Sequence[str]) -> list[str]:
+    """Return a text for each type of record, such as `A 192.0.2.1, 192.0.2.2`."""
+    groups = {kind: [ip for ip in addresses if record_type(ip) == kind] for kind in ("A", "AAAA")}
+    return [f"{kind} {', '.join(group)}" for kind, group in groups.items() if group]
+
+
+def records_line(records: PlannedRecords) -> str:
+    """Return a deploy's line for a host's records, or "" if they do not change. Its outcome explains a problem."""
+    if records.problem or records.action == "keep":
+        return ""
+    if records.action == "remove":
+        return f"Removing DNS records for {records.host} after five TTLs"
+    addresses = f" ({', '.join(records.addresses)})" if records.addresses else ""
+    return f"Creating DNS records for {records.host}{addresses}"
 
 
 def withdrawal(
@@ -35,7 +58,7 @@ def address_state(address: DnsAddress, state: DnsResponse) -> str:
     listed = any(address.id in name.published for name in state.names)
     if address.reason is None:
         return "published" if listed else "ready"
-    if address.reason.code == Code.PROXY_PENDING:
+    if address.reason.code == Code.PROXY_PENDING and not listed:
         return "waiting for its proxy" if state.names else "waiting for a domain"
     text = address.reason.text
     if address.returns_at:
@@ -46,12 +69,48 @@ def address_state(address: DnsAddress, state: DnsResponse) -> str:
     return f"withdrawn: {text}" + (f" (cached for {cached:.0f} s)" if cached >= 1 else "")
 
 
+def unreachable_addresses(state: DnsResponse | None) -> list[DnsAddress]:
+    """Return the addresses that fail their probes although nothing else is wrong with their nodes."""
+    addresses = state.addresses if state is not None else ()
+    return [each for each in addresses if each.reason and each.reason.code == Code.DNS_NO_ANSWER]
+
+
+def name_problem(name: DnsName) -> Reason | None:
+    """Return the name's provider error or conflict. A conflict that is being taken over no longer counts."""
+    return None if name.take_over and name.reason and name.reason.code in CONFLICTS else name.reason
+
+
 def name_state(name: DnsName) -> str:
-    if name.reason is not None:
-        return "failed" if name.reason.code == Code.DNS_PROVIDER_FAILED else "conflict"
+    if problem := name_problem(name):
+        return _STATES.get(problem.code, "failed")
     if name.unused_since:
         return "unused"
-    return "current" if name.published and name.published == name.wanted else "pending"
+    return (
+        "published" if name.published and name.published == name.wanted and not name.take_over else "pending"
+    )
+
+
+def domain_problem(domain: Domain) -> Reason | None:
+    """Return why a domain lacks the records that it should have."""
+    return next((why for why in domain.reasons if domain.dns_zone and why.code in NAME_PROBLEMS), None)
+
+
+def domain_state(domain: Domain) -> str:
+    """Return the state of a domain's records in a word or two; "" if the cluster does not keep them."""
+    if problem := domain_problem(domain):
+        return _STATES[problem.code]
+    return "published" if domain.dns_zone else ""
+
+
+def is_blocked(domain: Domain) -> bool:
+    """Return whether a conflict or the provider's error keeps a domain from getting its first address."""
+    return not domain.dns_addresses and domain_state(domain) in ("conflict", "failed")
+
+
+def may_resolve(domain: Domain) -> bool:
+    """Return whether DNS may lead visitors to the domain. Records that the user has made can do so too."""
+    problem = None if domain.dns_addresses else domain_problem(domain)
+    return problem is None or problem.code not in (Code.DNS_PROVIDER_FAILED, Code.DNS_OTHER_CLUSTER)
 
 
 def is_publishing(domain: Domain) -> bool:

@@ -8,11 +8,19 @@ from collections.abc import Iterable
 from pyswarm.api import Domain
 from pyswarm.docker import human
 from pyswarm.objects import Cluster, Service
+from pyswarm.status import dns
+from pyswarm.status.codes import Code
 from pyswarm.status.wording import advice
+
+_WRONG_RECORDS = (Code.DOMAIN_NOT_RESOLVED, Code.DOMAIN_RESOLVES_ELSEWHERE)
+
+
+def is_unhealthy(domain: Domain) -> bool:
+    return domain.state in ("warning", "failed")
 
 
 def needs_attention(domain: Domain) -> bool:
-    return domain.state in ("warning", "failed")
+    return is_unhealthy(domain) or dns.is_blocked(domain)
 
 
 def certificate(domain: Domain) -> str:
@@ -29,16 +37,20 @@ def expiry(domain: Domain, now: float) -> str:
 
 def problem(domain: Domain) -> str:
     """Return why the domain is not ready; "" if it is."""
-    return "; ".join(each.text for each in domain.reasons)
+    return "; ".join(dict.fromkeys(each.text for each in domain.reasons))
 
 
 def remedy(domain: Domain, now: float) -> str:
     """Return what to do about a domain that needs attention, and when the cluster tries again by itself."""
-    sentences = [advice(*domain.reasons, name=domain.host)]
+    records = dns.domain_problem(domain)
+    others = [why for why in domain.reasons if why != records]
+    if dns.is_blocked(domain):  # the advice to edit the records by hand would contradict that for `records`
+        others = [why for why in others if not any(map(why.find, _WRONG_RECORDS))]
+    sentences = [advice(records, name=domain.host), advice(*others, name=domain.host)]
     if domain.tls == "acme" and domain.attempt_failed and domain.renew_at > now:
         when = _relative(domain.renew_at, now)
         sentences.append(f"The next attempt is {when}; `pyswarm domain renew {domain.host}` starts it now.")
-    return " ".join(filter(None, sentences))
+    return " ".join(filter(None, dict.fromkeys(sentences)))
 
 
 def utc(timestamp: float) -> str:

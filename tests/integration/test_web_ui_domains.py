@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import json
 import os
+import re
+from urllib.parse import urljoin
 
 from playwright.sync_api import expect
 
+from manager.dns_records.zone import Record
 from tests.e2e.browser import accessibility_violations, open_web_ui
+from tests.unit import dns_cluster
 from tests.unit.certificate_leader import NODE
 from tests.unit.cli_manager import CliManager
 from tests.unit.sample_domains import OBJECTS, REPORT
@@ -35,5 +40,31 @@ def test_domains_show_their_certificates_traffic_and_problems(tmp_path_factory) 
             shop.get_by_role("button", name="Renew certificate").click()
             page.get_by_role("dialog").get_by_role("button", name="Renew").click()
             expect(shop).to_contain_text("waiting for its certificate")
+            page.set_viewport_size({"width": 360, "height": 740})
+            assert page.locator("html").evaluate("html => html.scrollWidth") <= 360
+
+
+def test_dns_records_show_in_the_plan_and_the_table(tmp_path_factory) -> None:
+    with dns_cluster.running(tmp_path_factory.mktemp("manager")) as manager:
+        manager(*dns_cluster.CONNECT, input=dns_cluster.TOKEN)
+        manager.provider.records.add(Record("old.example.com", "CNAME", "<b>elsewhere</b>"))
+        web = dns_cluster.site("shop.example.com", "old.example.com", "shop.example.org")
+        with open_web_ui(
+            {"PYSWARM_RUN_DIR": str(manager.run_dir)}, tmp_path_factory.mktemp("browser")
+        ) as page:
+            page.goto(urljoin(page.url, "/deploy"))
+            page.get_by_label("Stack", exact=True).fill("shop")
+            page.get_by_label("compose.yml").fill(json.dumps({"services": {"web": web}}))
+            page.get_by_role("button", name="Preview changes").click()
+            planned = page.locator(".change").filter(has_text="create DNS records for shop.example.com")
+            expect(planned).to_contain_text("203.0.113.1, 203.0.113.2")
+            page.get_by_role("button", name="Deploy shop").click()
+            dns_cluster.stored(manager, "shop.example.com", lambda name: len(name.published) == 2)
+            page.goto(urljoin(page.url, "/domains"))
+            expect(page.locator("[data-label=DNS]")).to_have_text(
+                ["conflict", re.compile("published.*203.0.113.1.*203.0.113.2"), "not managed"]
+            )
+            expect(page.locator(".problem")).to_contain_text("is in the way (CNAME <b>elsewhere</b>)")
+            assert not accessibility_violations(page)
             page.set_viewport_size({"width": 360, "height": 740})
             assert page.locator("html").evaluate("html => html.scrollWidth") <= 360

@@ -12,16 +12,18 @@ export function summary(plan) {
 
 /** A plan's changes, in the order in which they are made. */
 export function waves(plan) {
-  const found = plan.waves.map((wave) => wave.filter((each) => each.action !== "unchanged")).filter((wave) => wave.length);
+  const records = (plan.dns_records ?? []).map((each) => ({ ...each, kind: "DNS records for", fields: [] }));
+  const found = [...plan.waves, records].map((wave) => wave.filter((each) => each.action !== "unchanged")).filter((wave) => wave.length);
   return h("ol", { class: "waves" }, found.map((wave, i) => h("li", { key: `wave ${i}` }, h("h3", {}, i ? "Then" : "First"), h("ul", {}, wave.map(change)))));
 }
 
-function change({ action, kind, name, reason, fields }) {
+function change({ action, kind, name, reason, fields, addresses = [] }) {
   const [sign, state] = SIGNS[action];
   return h(
     "li",
     { class: `change ${state}`, key: `${kind}/${name}` },
     h("p", {}, h("span", { class: "sign", "aria-hidden": "true" }, sign), h("span", { class: "muted" }, `${action} ${kind} `), h("strong", { class: "break" }, name)),
+    addresses.length > 0 && h("p", { class: "small break" }, addresses.join(", ")),
     reason && h("p", { class: "muted small" }, reason),
     fields.length > 0 && h("dl", {}, fields.map((field) => [h("dt", {}, field.path), h("dd", {}, field.old !== null && h("del", {}, formatValue(field.old)), field.new !== null && h("ins", {}, formatValue(field.new)))])),
   );

@@ -17,7 +17,6 @@ const STATES = {
   warning: { tone: "busy", label: "Warning" },
   failed: { tone: "bad", label: "Failed" },
 };
-const COLUMNS = ["Domain", "State", "Service", "Certificate", "Traffic"];
 
 customElements.define(
   "view-domains",
@@ -45,8 +44,10 @@ function problem(domain) {
 }
 
 function list(found) {
-  const head = h("tr", {}, COLUMNS.map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")));
-  return h("section", { class: "card", key: "list", "aria-label": "Domains" }, h("table", { class: "list folds" }, h("thead", {}, head), h("tbody", {}, found.map(row))));
+  const withDns = found.some((each) => each.dns_state);
+  const columns = ["Domain", "State", "Service", ...(withDns ? ["DNS"] : []), "Certificate", "Traffic"];
+  const head = h("tr", {}, columns.map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")));
+  return h("section", { class: "card", key: "list", "aria-label": "Domains" }, h("table", { class: "list folds" }, h("thead", {}, head), h("tbody", {}, found.map((each) => row(each, withDns)))));
 }
 
 /** A wildcard has no page of its own. */
@@ -54,7 +55,7 @@ function domainLink(url) {
   return url.includes("*") ? h("span", {}, url) : h("a", { href: url, target: "_blank", rel: "noreferrer" }, url);
 }
 
-function row(domain) {
+function row(domain, withDns) {
   const note = (text) => text && h("p", { class: "small muted" }, text);
   const renewable = may("operator") && ["acme", "cluster"].includes(domain.tls);
   return h(
@@ -63,6 +64,7 @@ function row(domain) {
     h("td", { class: "break" }, domainLink(domain.url)),
     h("td", { "data-label": "State" }, h("div", {}, badge(STATES[domain.state] ?? STATES.pending), !domain.needs_attention && note(domain.problem))),
     h("td", { "data-label": "Service", class: "break" }, h("div", {}, domain.web_ui ? domain.service : h("a", { href: `/services/${encodeURIComponent(domain.service)}` }, domain.service), note(plural(domain.tasks, domain.web_ui ? "manager" : "healthy task")))),
+    withDns && h("td", { "data-label": "DNS", class: "break" }, h("div", {}, domain.dns_state || "not managed", domain.dns_addresses.map(note))),
     h("td", { "data-label": "Certificate" }, h("div", {}, domain.certificate, note(domain.expires && `Expiry ${domain.expires}`))),
     h("td", { "data-label": "Traffic" }, h("div", {}, plural(domain.requests, "request"), note(domain.requests > 0 && `${plural(domain.errors, "server error")}, ${Math.round(domain.latency * 1000)} ms on average`))),
     h("td", { class: "end" }, renewable && h("button", { class: "round", title: "Renew certificate", "aria-label": `Renew certificate: ${domain.address}`, onclick: () => renew(domain) }, icon("restart"))),
