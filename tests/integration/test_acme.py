@@ -64,10 +64,10 @@ def settings(ca: Pebble, **more) -> AcmeSettings:
 
 
 @asynccontextmanager
-async def serving(port: int, handler) -> AsyncGenerator[None]:
+async def serving(port: int, handler, address: str = "127.0.0.1") -> AsyncGenerator[None]:
     runner = web.ServerRunner(web.Server(handler))
     await runner.setup()
-    await web.TCPSite(runner, "0.0.0.0", port).start()
+    await web.TCPSite(runner, address, port).start()
     try:
         yield
     finally:
@@ -75,7 +75,9 @@ async def serving(port: int, handler) -> AsyncGenerator[None]:
 
 
 @asynccontextmanager
-async def leading(*objects, store: MemoryStore | None = None) -> AsyncGenerator[Certifying]:
+async def leading(
+    *objects, store: MemoryStore | None = None, address: str = "127.0.0.1"
+) -> AsyncGenerator[Certifying]:
     """A leader whose challenges are answered on port 80."""
 
     async def answer(request: web.BaseRequest) -> web.Response:
@@ -83,7 +85,7 @@ async def leading(*objects, store: MemoryStore | None = None) -> AsyncGenerator[
         token = request.path.removeprefix("/.well-known/acme-challenge/")
         return web.Response(text=answers[token]) if token in answers else web.Response(status=404)
 
-    async with serving(80, answer), certifying(objects, store) as leader:
+    async with serving(80, answer, address), certifying(objects, store) as leader:
         yield leader
 
 
@@ -408,7 +410,7 @@ async def test_the_http_challenge_waits_until_the_name_servers_have_the_new_addr
     name = DnsName(id=HOST, zone=ZONE, wanted=(address,))
     with pebble(tmp_path, name_server="127.0.0.2:53") as ca:
         objects = with_provider(settings(ca), name_server)
-        async with leading(*objects, DnsAddress(id=address), name, site(HOST)) as leader:
+        async with leading(*objects, DnsAddress(id=address), name, site(HOST), address=address) as leader:
             await leader.until(HOST, lambda each: each.order)
             name_server.add(Row(HOST, "A", address))
             await leader.put(replace(name, owned=True, published=(address,), ttl=60))
