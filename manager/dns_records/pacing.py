@@ -18,11 +18,15 @@ FIRST_RETRY, MAX_RETRY = 5.0, 120.0
 BURST, INTERVAL = 20, 10.0
 """A zone gets this many visits at once, and then one in each INTERVAL."""
 
-Intent = tuple[float, tuple[str, ...], bool, bool]
+Intent = tuple[float, tuple[str, ...], bool, bool, bool]
 
 
 def intent(name: DnsName) -> Intent:
-    return name.meta.created_at, name.wanted, name.removing, name.take_over
+    return name.meta.created_at, name.wanted, bool(name.unused_since), name.removing, name.take_over
+
+
+def _removals(name: DnsName) -> list[tuple[str, str]]:
+    return [(name.id, ip) for ip in name.ours if ip not in name.wanted]
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,10 +42,16 @@ class _Visit:
 class Pacing:
     """One zone's visits during a leader's term. All times are monotonic."""
 
-    def __init__(self, now: float) -> None:
+    def __init__(self, now: float, names: Iterable[DnsName]) -> None:
         self._late_check = now + LATE_CHECK
+        self._doubts = {removal: self._late_check for name in names for removal in _removals(name)}
         self._paid_until = now
         self._visits: dict[str, _Visit] = {}
+
+    def in_doubt(self, now: float) -> frozenset[tuple[str, str]]:
+        """Return the hosts and addresses whose removal may still be on its way to the provider."""
+        self._doubts = {removal: until for removal, until in self._doubts.items() if now < until}
+        return frozenset(self._doubts)
 
     def due_at(self, names: Iterable[DnsName]) -> float:
         """Return the time of the next visit; infinity if there is nothing to visit for."""
@@ -66,6 +76,7 @@ class Pacing:
         delay = FIRST_RETRY * 2 ** min(repeats, 10) if problem else CHECK_PERIOD
         if problem == Code.DNS_PROVIDER_FAILED:
             self._late_check, again_at = now + LATE_CHECK, now + min(delay, MAX_RETRY)
+            self._doubts |= dict.fromkeys(_removals(name), self._late_check)
         else:
             again_at = min(
                 now + min(delay, CHECK_PERIOD), self._late_check if now < self._late_check else math.inf

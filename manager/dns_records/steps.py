@@ -28,6 +28,8 @@ class Writer:
     addresses: Collection[str]
     """The addresses of its nodes."""
     ttl: int
+    in_doubt: Collection[tuple[str, str]] = ()
+    """The hosts and addresses that a late request may still remove. Such a record replaces no other."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,11 +69,10 @@ def _refused(name: DnsName, refusal: Reason | None) -> DnsName:
 
 
 def _claim(name: DnsName, zone: Zone, writer: Writer, *, inherited: bool) -> Step:
-    if not inherited:
-        if name.removing or not name.wanted:
-            return Step(_refused(name, None))
-        if refusal := _obstacle(name.id, zone) or _foreign(name, zone, writer):
-            return Step(_refused(name, refusal))
+    if name.unused_since or not name.wanted:
+        return Step(_refused(name, None))
+    if not inherited and (refusal := _obstacle(name.id, zone) or _foreign(name, zone, writer)):
+        return Step(_refused(name, refusal))
     claiming = replace(name, owned=False, published=(), reason=None)
     return Step(claiming, [[Change("create", zone.marker(name.id, writer.owner))]])
 
@@ -152,7 +153,8 @@ def _is_replaced(record: Record, name: DnsName, writer: Writer) -> bool:
     if record.content in name.wanted:
         return False
     needs_ipv4 = record.type == "A" and "A" in map(record_type, (*name.wanted, *writer.addresses))
-    return any(ip in name.published and (record_type(ip) == "A" or not needs_ipv4) for ip in name.wanted)
+    certain = (ip for ip in name.wanted if ip in name.published and (name.id, ip) not in writer.in_doubt)
+    return any(record_type(ip) == "A" or not needs_ipv4 for ip in certain)
 
 
 def _sorted(*addresses: str) -> tuple[str, ...]:

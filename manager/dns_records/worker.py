@@ -6,7 +6,6 @@ import asyncio
 import logging
 import math
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -18,6 +17,7 @@ from manager.dns_records.steps import Writer
 from manager.dns_records.sync import Outcome, Sync
 from manager.planner import Transaction
 from manager.state import Changed, View
+from manager.store import Deposed
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Unavailable
@@ -29,7 +29,7 @@ from pyswarm.status.rehearsal import is_rehearsal
 log = logging.getLogger(__name__)
 
 GATHER = 0.2
-"""Seconds to wait after a change, so that the changes which follow it share its visit."""
+"""Seconds to wait before a visit, so that the changes which follow the first one share it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,8 @@ class DnsWorker:
                 self._changed.clear()
                 work = await self.controller.read(self._work)
                 wait = await self._visit_due_zones(work) if work is not None else math.inf
-                if wait > 0 and await within(None if wait == math.inf else wait, self._changed.wait()):
+                if wait > 0:
+                    await within(None if wait == math.inf else wait, self._changed.wait())
                     await asyncio.sleep(GATHER)
         finally:
             self.controller.unobserve(self._observe)
@@ -80,7 +81,8 @@ class DnsWorker:
         """Returns the seconds until the next zone is due."""
         now = self.clock.monotonic()
         if work.account != self._account:
-            self._account, self._pacing = work.account, {zone: Pacing(now) for zone in work.zones}
+            self._account = work.account
+            self._pacing = {zone: Pacing(now, names) for zone, names in work.zones.items()}
         due_at = {zone: self._pacing[zone].due_at(names) for zone, names in work.zones.items()}
         due = {
             zone: self._pacing[zone].begin(work.zones[zone], now)
@@ -89,15 +91,22 @@ class DnsWorker:
         }
         if not due:
             return min(due_at.values()) - now
-        with suppress(Unavailable, Conflict):  # the names stay due, and a deposed leader's next read fails
+        try:
             await self._visit(work, due)
+        except Deposed:
+            raise
+        except (Unavailable, Conflict) as error:
+            log.debug("the DNS names stay due: %s", error)
         return 0.0
 
     async def _visit(self, work: _Work, due: Mapping[str, Sequence[DnsName]]) -> None:
         try:
             async with self.connect(work.account) as session:
                 for zone, names in due.items():
-                    sync = Sync(session, zone, work.writer, partial(self._is_current, work.account))
+                    writer = replace(
+                        work.writer, in_doubt=self._pacing[zone].in_doubt(self.clock.monotonic())
+                    )
+                    sync = Sync(session, zone, writer, partial(self._is_current, work.account))
                     await self._store(zone, names, await sync.run(names))
                     if sync.session_ended:
                         return  # the other zones stay due, and get a new session
