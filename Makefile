@@ -208,10 +208,11 @@ docs: .venv/installed-dev ## Regenerate the reference pages from the code
 readme-picture: deps-dev .venv/installed-dev
 	$(BIN)/python scripts/readme_picture.py $(ARGS)
 
-sim: .venv/installed-dev ## Simulate clusters and releases under random commands and faults (SEEDS=100000 for a long run)
+sim: .venv/installed-dev ## Simulate clusters, releases and DNS records under random commands and faults (SEEDS=100000 for a long run)
 	$(BIN)/python -m tests.sim --seeds $(or $(SEEDS),2000)
 	$(BIN)/python -m tests.sim.stacks --seeds $(or $(SEEDS),2000)
 	$(BIN)/python -m tests.sim.releases --seeds $(or $(SEEDS),2000)
+	$(BIN)/python -m tests.sim.dns --seeds $(or $(SEEDS),2000)
 
 .venv/installed-fuzz: .venv/installed
 	@$(BIN)/python -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[fuzz]'

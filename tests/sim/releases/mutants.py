@@ -6,9 +6,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable
-from dataclasses import dataclass, replace
-from unittest.mock import patch
+from dataclasses import replace
 
 from deployer.rollout import Rollout
 from pyswarm.objects import StackRevision
@@ -16,24 +14,7 @@ from pyswarm.remote import releases
 from pyswarm.status.repositories import commit_status
 from pyswarm.status.revisions import current
 from tests.sim.releases.history import play
-from tests.sim.releases.invariants import Invariant
-
-
-@dataclass(frozen=True, slots=True)
-class Mutant:
-    invariant: Invariant
-    target: str
-    replacement: object
-    seed: int
-
-    def find_seed(self, seeds: Iterable[int]) -> int | None:
-        """Return the first seed whose history violates the invariant with this fault, and passes without it."""
-        for seed in seeds:
-            with patch(self.target, self.replacement):
-                error = play(seed).error
-            if str(error).startswith(f"{self.invariant}:") and play(seed).error is None:
-                return seed
-        return None
+from tests.sim.seeded_mutants import Mutant, print_seeds
 
 
 async def _ignore_outcome(rollout: Rollout, revision: StackRevision, *_: object) -> None:
@@ -80,14 +61,5 @@ MUTANTS = {
 }
 
 
-def main() -> int:
-    survivors = 0
-    for name, mutant in MUTANTS.items():
-        seed = mutant.find_seed((mutant.seed, *range(2000)))
-        survivors += seed is None
-        print(f"{name:52}  {'SURVIVES' if seed is None else seed}", flush=True)
-    return 1 if survivors else 0
-
-
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(print_seeds(MUTANTS, play))

@@ -28,7 +28,7 @@ def test_histories_that_once_failed(seed: int) -> None:
 @pytest.mark.parametrize("name", MUTANTS)
 def test_a_restored_fault_violates_its_invariant(name: str) -> None:
     mutant = MUTANTS[name]
-    assert mutant.find_seed([mutant.seed]) is not None, (
+    assert mutant.find_seed(play, [mutant.seed]) is not None, (
         "`python -m tests.sim.releases.mutants` prints new seeds"
     )
 

@@ -1,0 +1,33 @@
+"""Random histories of DNS records, and a check that each invariant finds faults. `make sim` runs more."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.sim.dns.history import play
+from tests.sim.dns.mutants import MUTANTS
+from tests.suites import parameters
+
+
+@pytest.mark.parametrize("name", MUTANTS)
+def test_a_fault_violates_its_invariant(name: str) -> None:
+    mutant = MUTANTS[name]
+    assert mutant.find_seed(play, [mutant.seed]) is not None, (
+        "`python -m tests.sim.dns.mutants` prints new seeds"
+    )
+
+
+def test_a_seed_determines_its_history() -> None:
+    first, second = play(3), play(3)
+    assert first.commits > 10
+    assert (first.log, first.commits) == (second.log, second.commits)
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize(
+    "seeds", parameters((range(10), range(10, 200)), extended=(range(10, 200),)), ids=str
+)
+def test_many_histories(seeds: range) -> None:
+    for seed in seeds:
+        outcome = play(seed)
+        assert outcome.error is None, outcome.failure_report()
