@@ -232,6 +232,16 @@ class World:
         calls = self.provider.calls[cluster.name, "list"] - before
         require("calls", calls <= 12, f"a failing provider got {calls} calls in two minutes")
 
+    async def late_removal(self, cluster: SimCluster) -> None:
+        """Let an address replace all others while its own removal is still on the way."""
+        self.provider.delay_next_write = True
+        for active in (cluster.machines[1], cluster.machines[0]):
+            for machine in cluster.machines:
+                machine.drained = machine is not active
+            await asyncio.sleep(10.0)
+        await asyncio.sleep(100.0)
+        self._check_converged()
+
     async def failover(self, cluster: SimCluster) -> None:
         cluster.machines[0].state = "dead"
         if self.rng.random() < 0.5:
@@ -258,7 +268,7 @@ ACTIONS: dict[Callable[[World, SimCluster], None], int] = {
     World.edit_by_hand: 3,
     World.toggle_outage: 2,
 }
-TRIALS = (World.idle, World.flap, World.outage, World.failover)
+TRIALS = (World.idle, World.flap, World.outage, World.late_removal, World.failover)
 
 
 @contextmanager

@@ -28,10 +28,10 @@ MUTANTS = {
         "reachability",
         "manager.dns_records.steps._is_replaced",
         lambda record, name, _: record.content not in name.wanted,
-        seed=5,
+        seed=13,
     ),
     "a removal that got no answer is not expected to arrive": Mutant(
-        "reachability", "manager.dns_records.pacing.Pacing.in_doubt", lambda *_: frozenset(), seed=0
+        "reachability", "manager.dns_records.pacing.Pacing.in_doubt", lambda *_: frozenset(), seed=58
     ),
     "a leader that stalls during its confirmation still writes": Mutant(
         "authority", "manager.dns_records.provider.WRITE_DEADLINE", math.inf, seed=2
@@ -43,16 +43,16 @@ MUTANTS = {
         "ownership", "manager.dns_records.steps.descends_from", lambda one, other: one != other, seed=0
     ),
     "a flapping node returns at once": Mutant(
-        "calls", "manager.orchestrator.dns_addresses.STABLE", 0.0, seed=0
+        "calls", "manager.orchestrator.dns_addresses.STABLE", 0.0, seed=3
     ),
     "a failing provider is called again at once": Mutant(
-        "calls", "manager.dns_records.pacing.FIRST_RETRY", 0.0, seed=2
+        "calls", "manager.dns_records.pacing.FIRST_RETRY", 0.0, seed=3
     ),
     "an error repeats the token": Mutant(
         "credentials", "manager.dns_records.provider.ProviderError.__str__", lambda _: TOKEN.decode(), seed=0
     ),
     "a dead node stays in the records": Mutant(
-        "convergence", "manager.orchestrator.dns_addresses._failure", lambda *_: None, seed=4
+        "convergence", "manager.orchestrator.dns_addresses._failure", lambda *_: None, seed=0
     ),
 }
 

@@ -31,6 +31,7 @@ class MemoryProvider:
     records: Records = field(default_factory=dict)
     down: bool = False
     fault_rate: float = 0.0
+    delay_next_write: bool = False
     calls: Counter[tuple[str, str]] = field(default_factory=Counter)
     """By cluster, and `list` or `write`."""
     writes: list[tuple[Term | None, Record]] = field(default_factory=list)
@@ -79,7 +80,7 @@ class _Session:
         await self._answer(fault)
 
     async def _arrive_late(self, change: Change, served: bool) -> None:
-        await asyncio.sleep(self.provider.rng.uniform(1.0, MAX_DELAY))
+        await asyncio.sleep(self.provider.rng.choice((1.0, 20.0, 40.0, MAX_DELAY)))
         self._arrive(change, served, late=True)
 
     def _arrive(self, change: Change, served: bool, *, late: bool = False) -> None:
@@ -107,6 +108,8 @@ class _Session:
         provider.calls[self.term.cluster.name, kind] += 1
         await asyncio.sleep(rng.uniform(0.02, 0.3))
         fault = rng.choice(FAULTS) if rng.random() < provider.fault_rate else ""
+        if kind == "write" and provider.delay_next_write:
+            fault, provider.delay_next_write = "late", False
         if fault:
             provider.record(f"{self.term}: {kind}: {fault}")
             provider.exercised.add(f"provider: {fault}")

@@ -56,7 +56,7 @@ class Site(Rounds):
 
     def __init__(self, *addresses, hosts=(HOST,), settings=SETTINGS):
         self.nodes = [node(f"n{number}", addr=ip) for number, ip in enumerate(addresses)]
-        self.reports = {each.id: report(*hosts) for each in self.nodes}
+        self.reports = dict.fromkeys((each.id for each in self.nodes), report(*hosts))
         self.answers = dict.fromkeys(addresses, True)
         super().__init__(DnsReconciler(self.reports, self.answers))
         self.put(Cluster(id="c", spec=ClusterSpec(dns=settings)), web(*hosts), *self.nodes)
