@@ -365,6 +365,7 @@ async def test_a_wildcard_and_its_base_name_wait_for_every_name_server(
     assert name_server.dump() == before and name_server.was_updated()
 
 
+@pytest.mark.extended
 async def test_a_challenge_that_the_name_servers_do_not_show_fails_and_is_removed(
     tmp_path: Path, name_server: Knot, lagging: Knot, monkeypatch: pytest.MonkeyPatch
 ) -> None:

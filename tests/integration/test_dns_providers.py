@@ -42,6 +42,7 @@ SERVERS = {
     "hetzner": partial(stand_in, Hetzner),
     "godaddy": partial(stand_in, GoDaddy),
 }
+ADAPTED = ("ddns", "powerdns", "cloudflare", "hetzner")
 SHOP, OLD = f"shop.{ZONE}", "198.51.100.9"
 ONE, TWO, THREE, SIX = "203.0.113.1", "203.0.113.2", "203.0.113.3", "2001:db8::1"
 
@@ -65,9 +66,7 @@ def server(
 
 
 def at(*names: str):
-    return pytest.mark.parametrize(
-        "server", names or ("ddns", "powerdns", "cloudflare", "hetzner"), indirect=True
-    )
+    return pytest.mark.parametrize("server", names or ADAPTED, indirect=True)
 
 
 def account(server: DnsServer, secret: str = "", **settings) -> Account:
@@ -129,8 +128,8 @@ async def test_names_are_published_fail_over_and_leave_the_zone_as_it_was(server
 @pytest.mark.parametrize(
     ("server", "size"),
     [
-        *(("ddns", 1), ("powerdns", 1), ("hetzner", 120), ("cloudflare", 2500)),
-        *(pytest.param(name, 2500, marks=pytest.mark.extended) for name in ("ddns", "powerdns", "hetzner")),
+        *(("ddns", 1), ("powerdns", 1), ("hetzner", 120), ("cloudflare", 1100)),
+        *(pytest.param(name, 2500, marks=pytest.mark.extended) for name in ADAPTED),
     ],
     indirect=["server"],
 )
