@@ -120,7 +120,9 @@ async def test_names_are_published_fail_over_and_leave_the_zone_as_it_was(server
     async with connect(account(server, ttl=120)) as session:
         names = await visit(session, *names, ttl=120)
         assert [addresses(server, each.id) for each in names] == [{(TWO, 120), (THREE, 120)}] * 3
-        names = await visit(session, *(replace(each, removing=True) for each in names), ttl=120)
+        names = await visit(
+            session, *(replace(each, unused_since=1.0, removing=True) for each in names), ttl=120
+        )
     assert [(each.reason, each.owned) for each in names] == [(None, False)] * 3
     assert server.dump() == before
 
