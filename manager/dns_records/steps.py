@@ -69,7 +69,7 @@ def _refused(name: DnsName, refusal: Reason | None) -> DnsName:
 
 
 def _claim(name: DnsName, zone: Zone, writer: Writer, *, inherited: bool) -> Step:
-    if name.unused_since or not name.wanted:
+    if name.removing or name.unused_since or not name.wanted:
         return Step(_refused(name, None))
     if not inherited and (refusal := _obstacle(name.id, zone) or _foreign(name, zone, writer)):
         return Step(_refused(name, refusal))
