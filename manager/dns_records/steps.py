@@ -45,13 +45,14 @@ def next_step(name: DnsName, zone: Zone, writer: Writer) -> Step:
     predecessors = [owner for owner in owners if descends_from(writer.owner, owner)]
     others = [owner for owner in owners if owner != writer.owner and owner not in predecessors]
     marked = writer.owner in owners
+    succeeded = any(descends_from(owner, writer.owner) for owner in others)
     # Of two clusters that have claimed a name, only one that had seen itself alone keeps it.
-    if others and not (
-        marked and name.owned and not any(descends_from(each, writer.owner) for each in others)
-    ):
+    if succeeded or (others and not (marked and name.owned)):
         marker = zone.marker(name.id, writer.owner)
         refusal = reason(Code.DNS_OTHER_CLUSTER, host=name.id, marker=marker.name)
-        return Step(_refused(name, refusal), [[Change("delete", marker)]] if marked else ())
+        # A successor removes the ownership record itself, because it shows that the addresses are inherited.
+        withdraws = marked and not succeeded
+        return Step(_refused(name, refusal), [[Change("delete", marker)]] if withdraws else ())
     if not marked:
         return _claim(name, zone, writer, inherited=bool(predecessors))
     present = zone.at(name.id, *ADDRESS_TYPES)

@@ -62,10 +62,19 @@ class _Session:
     async def list(self, zone: str) -> Zone:
         fault = await self._send("list")
         invariants.hand_over(self.provider.records, self.term.cluster, self.requested)
+        self._own_restored_records()
         self._listed, self._writes_listed = dict(self.provider.records), len(self.provider.writes)
         listing = Zone(ZONE, self._listed, adapted=True)
         await self._answer(fault)
         return listing
+
+    def _own_restored_records(self) -> None:
+        """A cluster cannot tell a failed removal from a record that a person has restored before the next listing."""
+        cluster, records = self.term.cluster, self.provider.records
+        unconfirmed = {(name.id, ip) for name in cluster.names() for ip in name.ours}
+        for writer, record in self.provider.writes:
+            if writer in cluster.terms and record in records and (record.name, record.content) in unconfirmed:
+                records[record].owners.add(cluster.name)
 
     async def apply(self, zone: str, change: Change) -> None:
         require("calls", change not in self._sent, f"{change} is repeated in one visit")

@@ -17,6 +17,12 @@ def test_a_fault_violates_its_invariant(name: str) -> None:
     )
 
 
+def test_an_original_that_yields_leaves_its_addresses_to_the_restored_cluster() -> None:
+    outcome = play(306)
+    assert outcome.error is None, outcome.failure_report()
+    assert "a restored cluster took over" in outcome.exercised
+
+
 def test_a_seed_determines_its_history() -> None:
     first, second = play(3), play(3)
     assert first.commits > 10

@@ -79,7 +79,7 @@ CONFLICTS = {
     "another cluster": (TAKE_OVER, [OTHER, ip(FOREIGN)], Code.DNS_OTHER_CLUSTER, []),
     "a sibling restore": ({}, [marker("c+z")], Code.DNS_OTHER_CLUSTER, []),
     "the second of two claimants": ({}, [OTHER, MINE], Code.DNS_OTHER_CLUSTER, [("delete", MINE)]),
-    "succeeded": (OWNED, [MINE, HEIR, ip(B)], Code.DNS_OTHER_CLUSTER, [("delete", MINE)]),
+    "succeeded": (OWNED, [MINE, HEIR, ip(B)], Code.DNS_OTHER_CLUSTER, []),
 }
 
 
