@@ -11,20 +11,25 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PyswarmError
 
 POLL_INTERVAL = 0.5
-PROVIDER_TIMEOUT = 60.0
-"""Seconds after which the node stops waiting for a provider that has not removed its addresses."""
+TIMEOUT = 60.0
+"""Seconds after which the node stops waiting for a provider that has not removed its addresses, or for managers
+that no longer answer."""
 
 
 async def wait_until_withdrawn(ask: Callable[[], Awaitable[Withdrawal]], status: StatusLine) -> list[str]:
     """Poll `ask` until visitors no longer get the node's addresses. Returns a warning if they may still get them.
 
     Managers that never answer, or are too old to know the request, keep no records that could be waited for."""
+    try:
+        state = await ask()
+    except PyswarmError:
+        return []
     now = asyncio.get_running_loop().time
-    deadline, state = now() + PROVIDER_TIMEOUT, Withdrawal()
+    started_at = answered_at = now()
     try:
         async with run_concurrently(status.tick()):
-            while (state := await ask()).pending or state.seconds:
-                if state.pending and now() >= deadline:
+            while state.pending or state.seconds:
+                if state.pending and now() >= started_at + TIMEOUT:
                     return [_warning(state.error or "the DNS provider is slow")]
                 status.show(
                     "Removing the node's addresses from DNS"
@@ -32,8 +37,11 @@ async def wait_until_withdrawn(ask: Callable[[], Awaitable[Withdrawal]], status:
                     else "Serving visitors until DNS caches have dropped the node's addresses"
                 )
                 await asyncio.sleep(POLL_INTERVAL)
-    except PyswarmError as error:
-        return [_warning(str(error))] if state.pending or state.seconds else []
+                try:
+                    state, answered_at = await ask(), now()
+                except PyswarmError as error:
+                    if now() >= (started_at if state.pending else answered_at) + TIMEOUT:
+                        return [_warning(str(error))]
     finally:
         status.clear()
     return []

@@ -88,11 +88,9 @@ def leave(
             check_volumes(ask, status, manager=manager, force=force, abandon=abandon, purge=purge)
         )
     announce([*needed, *(_volume_warnings(state) if purge else ())])
-    dns = (
-        []
-        if clone
-        else asyncio.run(wait_until_withdrawn(partial(_call_leader, config, methods.WITHDRAW), status))
-    )
+    dns: list[str] = []
+    if not clone and any((config.run / "agent" / "proxy").glob("*.pid")):  # only a proxy has visitors
+        dns = asyncio.run(wait_until_withdrawn(partial(_call_leader, config, methods.WITHDRAW), status))
     warnings: list[str] = []
     if config.role == "manager" and not clone and not nodeconfig.registration_problem(config).lasting:
         config = _resign(config, warnings)

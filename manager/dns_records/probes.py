@@ -4,15 +4,14 @@ reports: a firewall, a proxy that hangs, and a dead machine before its heartbeat
 from __future__ import annotations
 
 import asyncio
-import errno
 import ssl
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import closing
 from dataclasses import dataclass, field
 from functools import cache
 
 from manager.controller import Controller
 from manager.state import View
+from pyswarm.host.addresses import source_towards
 from pyswarm.objects import DnsAddress, DnsName, ProxyReport
 from pyswarm.validation.domains import HEALTH_PATH, HTTP_PORT, HTTPS_PORT
 
@@ -21,13 +20,15 @@ MAX_RATE = 20
 """The most addresses that are probed per second."""
 FAILURES = 2
 """The number of failed probes in a row after which an address counts as not answering."""
-_NO_ROUTE = (errno.ENETUNREACH, errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 
 
 async def answers(address: str) -> bool:
     """Return whether a proxy answers on one of its ports, or this machine cannot tell, as without IPv6."""
-    return await _answers_on(address, HTTP_PORT, None) or await _answers_on(
-        address, HTTPS_PORT, _unverified()
+    # A connection's error does not tell a missing route here from a router that reports the address as unreachable.
+    return (
+        not source_towards([address])
+        or await _answers_on(address, HTTP_PORT, None)
+        or await _answers_on(address, HTTPS_PORT, _unverified())
     )
 
 
@@ -35,11 +36,13 @@ async def _answers_on(address: str, port: int, tls: ssl.SSLContext | None) -> bo
     try:
         async with asyncio.timeout(TIMEOUT / 2):
             reader, writer = await asyncio.open_connection(address, port, ssl=tls)
-            with closing(writer):
+            try:
                 writer.write(f"GET {HEALTH_PATH} HTTP/1.0\r\n\r\n".encode())
-                return (await reader.read(12)).endswith(b" 200")
-    except OSError as error:
-        return error.errno in _NO_ROUTE
+                return (await reader.readexactly(len("HTTP/1.1 200"))).endswith(b" 200")
+            finally:
+                writer.transport.abort()  # close() would wait for a proxy that hangs to end the TLS session
+    except (OSError, EOFError):
+        return False
 
 
 @cache
