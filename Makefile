@@ -154,6 +154,10 @@ test-stateful: deps-dev .venv/installed-dev
 test-encryption: deps-dev .venv/installed-dev
 	$(BIN)/python -m pytest -s tests/e2e/test_encryption_switch.py $(ARGS)
 
+# Keep DNS records at Knot and at PowerDNS while nodes fail, drain, upgrade and leave (as root)
+test-dns: deps-dev .venv/installed-dev
+	$(BIN)/python -m pytest -s tests/e2e/test_dns.py $(ARGS)
+
 # Run the image, build and runtime tests with Debian 12's packages and Python (as root)
 test-debian12: deps-machines .venv/installed-dev
 	$(BIN)/python -m tests.machines.distribution 12 $(ARGS)

@@ -34,17 +34,18 @@ class LabCluster(Cluster):
         *,
         disk: int | None = None,
         memory: int | None = None,
+        subnet: str = "",
     ) -> None:
         """`letter` selects the lab's name and subnet (see `tests.lane.lab`). Each test module uses a different
         letter."""
-        name, subnet = lane.lab(letter)
+        name, private_subnet = lane.lab(letter)
         self.directory = Path(tempfile.mkdtemp(prefix="pslab-", dir="/var/tmp"))
         self.lab = Lab.up(
             name=name,
             directory=self.directory / "lab",
             managers=managers,
             workers=workers,
-            subnet=subnet,
+            subnet=subnet or private_subnet,
             join=False,
             private_dirs=private_dirs,
             disk=disk,

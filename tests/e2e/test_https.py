@@ -20,7 +20,7 @@ import pytest
 
 from cli.machine.lab import Machine
 from pyswarm.host import supervisor
-from tests import git_server
+from tests import dns_servers, git_server
 from tests.e2e import ui_domain
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import SERVE, LabCluster
@@ -252,3 +252,30 @@ def test_a_bad_canary_is_rolled_back_and_a_good_one_is_promoted(swarm: LabCluste
     until(
         lambda: {get(swarm.first, host, root)[1] for _ in range(8)} == {"v3"}, "only the new version answers"
     )
+
+
+def test_a_dns_provider_gets_private_records_and_challenges_and_loses_a_drained_node(
+    swarm: LabCluster,
+) -> None:
+    host, machines = "intranet.example.org", swarm.lab.machines
+    beside = {"address": machines[1].address, "enter": machines[1].argv(["env"])}
+    with (
+        dns_servers.knot(swarm.directory / "knot", zone="example.org", **beside) as zone,
+        pebble(swarm.directory / "second-ca", name_server=f"{machines[1].address}:53", **beside) as ca,
+    ):
+        foreign = zone.dump()
+        swarm.cli(
+            "domain", "acme", "--directory", ca.directory, "--cacert", str(ca.cacert), "--dns-command", ""
+        )
+        connect = ("domain", "dns", zone.provider, "--zone", zone.zone, "--secret-file", "-")
+        swarm.cli(*connect, "--private-addresses", "--ttl", "1s", input=zone.secret)
+        assert deploy(swarm, "intranet", host, flags=["--detach"]).returncode == 0
+        assert len(serials(swarm, host, ca.root())) == 1
+        addresses = {machine.address for machine in machines}
+        until(lambda: zone.contents(host, "A") == addresses, "every node is published", 240)
+
+        swarm.cli("node", "update", "--availability", "drain", "--wait", machines[2].name)
+        addresses.remove(machines[2].address)
+        until(lambda: zone.contents(host, "A") == addresses, "only the drained node is withdrawn", 240)
+        swarm.cli("domain", "dns", "--off")
+        assert foreign <= zone.dump()
