@@ -198,7 +198,7 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         traffic=tuple(traffic),
         chosen_port=_chosen_port(view, service, route),
         dns_zone=name.zone if name else "",
-        dns_addresses=name.published if name else (),
+        dns_addresses=dns_status.published(view, name) if name else (),
     )
     if record is None:
         return domain

@@ -22,9 +22,14 @@ def finding(view: View, name: DnsName) -> tuple[DomainState, Reason] | None:
         return "warning", obstacle
     if problem := name_problem(name):
         return "warning", problem
-    if name.take_over or not name.published:
+    if name.take_over or not (name.published or name.alias_of):
         return "pending", reason(Code.DNS_PENDING)
     return None
+
+
+def published(view: View, name: DnsName) -> tuple[str, ...]:
+    """Return the addresses that the cluster has published for a name, or for the one that it is an alias of."""
+    return (view.get(DnsName, name.alias_of) or name).published
 
 
 def _obstacle(view: View) -> Reason | None:

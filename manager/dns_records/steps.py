@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
+from itertools import takewhile
 
 from manager.dns_records.zone import ADDRESS_TYPES, Change, Record, Zone
 from pyswarm.objects import DnsName, Reason
@@ -41,7 +42,7 @@ class Step:
 
 
 def next_step(name: DnsName, zone: Zone, writer: Writer) -> Step:
-    owners = zone.owners(name.id)
+    name, owners = replace(name, alias_of=""), zone.owners(name.id)
     predecessors = [owner for owner in owners if descends_from(writer.owner, owner)]
     others = [owner for owner in owners if owner != writer.owner and owner not in predecessors]
     marked = writer.owner in owners
@@ -72,6 +73,9 @@ def _refused(name: DnsName, refusal: Reason | None) -> DnsName:
 def _claim(name: DnsName, zone: Zone, writer: Writer, *, inherited: bool) -> Step:
     if name.removing or name.unused_since or not name.wanted:
         return Step(_refused(name, None))
+    for alias in zone.at(name.id, "CNAME"):
+        if writer.owner in zone.owners(target := alias.content.lower().removesuffix(".")):
+            return Step(replace(_refused(name, None), alias_of=target))
     if not inherited and (refusal := _obstacle(name.id, zone) or _foreign(name, zone, writer)):
         return Step(_refused(name, refusal))
     claiming = replace(name, owned=False, published=(), reason=None)
@@ -80,9 +84,11 @@ def _claim(name: DnsName, zone: Zone, writer: Writer, *, inherited: bool) -> Ste
 
 def _obstacle(host: str, zone: Zone) -> Reason | None:
     """Return why address records cannot be added to a host, or would not be served."""
-    delegations = (zone.at(each, "NS") for each in (host, *zone.parents(host)) if each != zone.name)
-    if found := zone.at(host, *_ALIASES) or next(filter(None, delegations), None):
-        return reason(Code.DNS_BLOCKED, host=found[0].name, records=_listed(found))
+    for each in (host, *zone.parents(host)):
+        if each != zone.name and zone.at(each, "NS"):
+            return reason(Code.DNS_DELEGATED, zone=each)
+    if aliases := zone.at(host, *_ALIASES):
+        return reason(Code.DNS_BLOCKED, host=host, records=_listed(aliases))
     if disabled := [record for record in zone.at(host, *ADDRESS_TYPES) if record.disabled]:
         return reason(Code.DNS_BLOCKED, host=host, records=f"disabled {_listed(disabled)}")
     return None
@@ -100,19 +106,29 @@ def _foreign(name: DnsName, zone: Zone, writer: Writer) -> Reason | None:
             marker=marker.name,
             content=marker.content,
         )
-    found = existing or _foreign_wildcard(name.id, zone, writer)
-    if found and not name.take_over:
-        return reason(Code.DNS_FOREIGN_RECORDS, host=found[0].name, records=_listed(found))
-    return None
+    if name.take_over:
+        return None
+    if existing:
+        return reason(Code.DNS_FOREIGN_RECORDS, host=name.id, records=_listed(existing))
+    return _hidden_wildcard(name.id, zone, writer)
 
 
-def _foreign_wildcard(host: str, zone: Zone, writer: Writer) -> list[Record]:
-    """Return the records of a wildcard that now sends the host's visitors elsewhere."""
-    for parent in () if zone.at(host) else zone.parents(host):
-        if records := zone.at(wildcard := f"*.{parent}", *ADDRESS_TYPES, *_ALIASES):
-            leads_here = all(record.content in writer.addresses for record in records)
-            return [] if leads_here or writer.owner in zone.owners(wildcard) else records
-    return []
+def _hidden_wildcard(host: str, zone: Zone, writer: Writer) -> Reason | None:
+    """Return what a new name would take from a wildcard. A wildcard answers only for names that do not exist, and a
+    record makes all names above it exist (RFC 4592). So the name's neighbours can lose their answers too."""
+    created = list(takewhile(lambda each: not zone.exists(each), (host, *zone.parents(host))))
+    if not created:
+        return None
+    wildcard = f"*.{created[-1].partition('.')[2]}"
+    lost = zone.at(wildcard)
+    if created == [host]:  # it gets addresses of its own
+        owned = writer.owner in zone.owners(wildcard)
+        lost = [r for r in lost if not (r.type in ADDRESS_TYPES and (owned or r.content in writer.addresses))]
+    return (
+        reason(Code.DNS_HIDES_WILDCARD, host=created[-1], wildcard=wildcard, records=_listed(lost))
+        if lost
+        else None
+    )
 
 
 def _maintain(name: DnsName, zone: Zone, writer: Writer, present: Sequence[Record]) -> Step:

@@ -167,6 +167,7 @@ def _record(tx: Transaction, before: DnsName, outcome: Outcome) -> None:
         ours=tuple(sorted({*found.ours, *stored.wanted})),
         published=found.published,
         ttl=found.ttl,
+        alias_of=found.alias_of,
         reason=found.reason if outcome.finished else stored.reason,
     )
     if changed != stored:

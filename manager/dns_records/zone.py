@@ -46,6 +46,12 @@ class Zone:
         self._records: dict[str, list[Record]] = defaultdict(list)
         for record in records:
             self._records[record.name].append(record)
+        lasting = [each for each in self._records if not each.startswith("_acme-challenge.")]
+        self._existing = {name, *lasting, *(parent for each in lasting for parent in self.parents(each))}
+
+    def exists(self, name: str) -> bool:
+        """Return whether the name, or one below it, has records other than a challenge's."""
+        return name in self._existing
 
     def at(self, name: str, *types: str) -> list[Record]:
         """Return a name's records of these types, or all of them."""

@@ -36,6 +36,8 @@ class DnsName(Message):
     """Their TTL at the provider, in seconds; 0 if unknown."""
     reason: Reason | None = None
     """What went wrong at the last visit to the provider."""
+    alias_of: str = ""
+    """The owned name that the user's CNAME makes this one an alias of. It then needs no records."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -215,6 +215,8 @@ class Code(StrEnum):
     DNS_UNKNOWN_SETTINGS = auto()
     DNS_OTHER_CLUSTER = auto()
     DNS_BLOCKED = auto()
+    DNS_DELEGATED = auto()
+    DNS_HIDES_WILDCARD = auto()
 
     # Why an address is left out of the DNS records.
     DNS_NODE_DOWN = auto()

@@ -8,7 +8,14 @@ from pyswarm.api import DnsResponse, Domain, PlannedRecords, Withdrawal
 from pyswarm.objects import DnsAddress, DnsName, Reason
 from pyswarm.status.codes import Code
 
-CONFLICTS = (Code.DNS_FOREIGN_RECORDS, Code.DNS_UNKNOWN_SETTINGS, Code.DNS_OTHER_CLUSTER, Code.DNS_BLOCKED)
+CONFLICTS = (
+    Code.DNS_FOREIGN_RECORDS,
+    Code.DNS_UNKNOWN_SETTINGS,
+    Code.DNS_OTHER_CLUSTER,
+    Code.DNS_BLOCKED,
+    Code.DNS_DELEGATED,
+    Code.DNS_HIDES_WILDCARD,
+)
 NAME_PROBLEMS = (*CONFLICTS, Code.DNS_PENDING, Code.DNS_PAUSED, Code.DNS_NO_ADDRESS, Code.DNS_PROVIDER_FAILED)
 """The reasons for which a name lacks the records that it should have."""
 _STATES: Mapping[str, str] = {
@@ -85,6 +92,8 @@ def name_state(name: DnsName) -> str:
         return _STATES.get(problem.code, "failed")
     if name.unused_since:
         return "unused"
+    if name.alias_of:
+        return f"alias of {name.alias_of}"
     return (
         "published" if name.published and name.published == name.wanted and not name.take_over else "pending"
     )

@@ -274,6 +274,9 @@ TEXT: dict[str, Template] = {
     "own settings on them",
     Code.DNS_OTHER_CLUSTER: "the DNS records of {host} belong to another pyswarm cluster",
     Code.DNS_BLOCKED: "{host} has a DNS record that is in the way ({records})",
+    Code.DNS_DELEGATED: "{zone} is delegated to other name servers",
+    Code.DNS_HIDES_WILDCARD: "with its DNS records, {wildcard} ({records}) would no longer answer for {host} and the "
+    "names below it",
     Code.DNS_NODE_DOWN: "its node is down",
     Code.DNS_NODE_DRAINED: "its node is drained",
     Code.DNS_NODE_LEAVING: "its node is leaving",
@@ -479,6 +482,10 @@ ADVICE: Mapping[str, Template] = {
     "`pyswarm domain dns --take-over '{name}'`.",
     Code.DNS_BLOCKED: "Remove it at the DNS provider. To keep the name working meanwhile, replace it there with an A "
     "record, and then run `pyswarm domain dns --take-over '{name}'`.",
+    Code.DNS_DELEGATED: "Add the records at those name servers. If the same provider has {zone}, add that zone to "
+    "`pyswarm domain dns --zone`.",
+    Code.DNS_HIDES_WILDCARD: "Give those names the records that they still need. To go ahead, run "
+    "`pyswarm domain dns --take-over '{name}'`.",
     Code.DNS_NO_ANSWER: "Open TCP ports 80 and 443 in the node's firewall.",
     Code.DNS_COMMAND_FAILED: "Check that {command} exists and works on every manager.",
     Code.CA_UNREACHABLE: "Check that the managers can reach the CA, and its URL in `pyswarm domain acme`.",

@@ -2759,7 +2759,7 @@ class StoredChunk(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., data: _Optional[bytes] = ...) -> None: ...
 
 class DnsName(_message.Message):
-    __slots__ = ("id", "meta", "zone", "stack", "wanted", "unused_since", "removing", "take_over", "owned", "ours", "published", "ttl", "reason")
+    __slots__ = ("id", "meta", "zone", "stack", "wanted", "unused_since", "removing", "take_over", "owned", "ours", "published", "ttl", "reason", "alias_of")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     ZONE_FIELD_NUMBER: _ClassVar[int]
@@ -2773,6 +2773,7 @@ class DnsName(_message.Message):
     PUBLISHED_FIELD_NUMBER: _ClassVar[int]
     TTL_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    ALIAS_OF_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     zone: str
@@ -2786,7 +2787,8 @@ class DnsName(_message.Message):
     published: _containers.RepeatedScalarFieldContainer[str]
     ttl: int
     reason: Reason
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., zone: _Optional[str] = ..., stack: _Optional[str] = ..., wanted: _Optional[_Iterable[str]] = ..., unused_since: _Optional[float] = ..., removing: _Optional[bool] = ..., take_over: _Optional[bool] = ..., owned: _Optional[bool] = ..., ours: _Optional[_Iterable[str]] = ..., published: _Optional[_Iterable[str]] = ..., ttl: _Optional[int] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
+    alias_of: str
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., zone: _Optional[str] = ..., stack: _Optional[str] = ..., wanted: _Optional[_Iterable[str]] = ..., unused_since: _Optional[float] = ..., removing: _Optional[bool] = ..., take_over: _Optional[bool] = ..., owned: _Optional[bool] = ..., ours: _Optional[_Iterable[str]] = ..., published: _Optional[_Iterable[str]] = ..., ttl: _Optional[int] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., alias_of: _Optional[str] = ...) -> None: ...
 
 class DnsAddress(_message.Message):
     __slots__ = ("id", "meta", "node_id", "probed", "reason", "failures", "failed_at", "must_recover", "returns_at", "leaving_until", "cached_until")
