@@ -133,6 +133,7 @@ async def _settled(client: Client) -> DnsResponse:
 
 
 async def _take_over(client: Client, host: str) -> None:
+    conflict = next((name.reason for name in (await client.dns()).names if name.id == host), None)
     await client.take_over_dns_name(host)
     found = await wait_until_settled(client, lambda each: each.host == host, pending=described.is_publishing)
     for domain in found[:1]:
@@ -140,6 +141,8 @@ async def _take_over(client: Client, host: str) -> None:
             explain(domain)
             click.get_current_context().exit(1)
         click.echo(f"{host} points at {', '.join(domain.dns_addresses)}")
+        if conflict is not None and conflict.code == Code.DNS_FOREIGN_RECORDS:
+            warn(f"It had these records: {conflict.argument('records')}")
 
 
 async def _show(client: Client, state: DnsResponse, *, paused: bool) -> None:

@@ -31,11 +31,7 @@ async def wait_until_withdrawn(ask: Callable[[], Awaitable[Withdrawal]], status:
             while state.pending or state.seconds:
                 if state.pending and now() >= started_at + TIMEOUT:
                     return [_warning(state.error or "the DNS provider is slow")]
-                status.show(
-                    "Removing the node's addresses from DNS"
-                    if state.pending
-                    else "Serving visitors until DNS caches have dropped the node's addresses"
-                )
+                status.show(_step(state))
                 await asyncio.sleep(POLL_INTERVAL)
                 try:
                     state, answered_at = await ask(), now()
@@ -45,6 +41,12 @@ async def wait_until_withdrawn(ask: Callable[[], Awaitable[Withdrawal]], status:
     finally:
         status.clear()
     return []
+
+
+def _step(state: Withdrawal) -> str:
+    if not state.pending:
+        return "Serving visitors until DNS caches have dropped the node's addresses"
+    return f"Retrying, because {state.error}" if state.error else "Removing the node's addresses from DNS"
 
 
 def _warning(cause: str) -> str:

@@ -214,7 +214,7 @@ async def _check_dns(client: Client) -> Report:
         return {}
     failed = (name for name in state.names if name.unused_since and dns.name_state(name) == "failed")
     return {
-        "DNS records": [
+        "DNS probes and unused names": [
             Finding(check=each.id, text=str(each.reason), remedy=advice(each.reason))
             for each in (*dns.unreachable_addresses(state), *failed)
         ]

@@ -95,7 +95,9 @@ class ChallengeRecords:
             listing = await session.list(zone)
             for record in records:
                 if action == "create" and (blocking := listing.at(record.name, "CNAME", "NS")):
-                    raise NotPublished(reason(Code.DNS_BLOCKED, host=record.name, records=blocking[0]))
+                    raise NotPublished(
+                        reason(Code.DNS_CHALLENGE_DELEGATED, host=record.name, records=blocking[0])
+                    )
                 if (record in listing.at(record.name)) != (action == "create"):
                     await session.apply(zone, Change(action, record))
 

@@ -16,7 +16,8 @@ from pyswarm.status.codes import Code
 from pyswarm.status.dns import record_type
 from pyswarm.status.reasons import reason
 
-_ALIASES = ("CNAME", "ALIAS", "ANAME")
+_ALIASES = ("CNAME", "ALIAS", "ANAME", "LUA")
+"""The types that give a name its addresses in another way."""
 _MAX_NAMED = 4
 
 
@@ -85,8 +86,9 @@ def _claim(name: DnsName, zone: Zone, writer: Writer, *, inherited: bool) -> Ste
 def _obstacle(host: str, zone: Zone) -> Reason | None:
     """Return why address records cannot be added to a host, or would not be served."""
     for each in (host, *zone.parents(host)):
-        if each != zone.name and zone.at(each, "NS"):
-            return reason(Code.DNS_DELEGATED, zone=each)
+        redirects = zone.at(each, "DNAME") if each != host else []
+        if found := redirects or (zone.at(each, "NS") if each != zone.name else []):
+            return reason(Code.DNS_DELEGATED, zone=each, records=_listed(found))
     if aliases := zone.at(host, *_ALIASES):
         return reason(Code.DNS_BLOCKED, host=host, records=_listed(aliases))
     if disabled := [record for record in zone.at(host, *ADDRESS_TYPES) if record.disabled]:
@@ -106,6 +108,10 @@ def _foreign(name: DnsName, zone: Zone, writer: Writer) -> Reason | None:
             marker=marker.name,
             content=marker.content,
         )
+    if any(record.content not in writer.addresses for record in existing) and (
+        users := zone.users_of(name.id)
+    ):
+        return reason(Code.DNS_NAME_IN_USE, host=name.id, records=_listed(users))
     if name.take_over:
         return None
     if existing:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 ADDRESS_TYPES = ("A", "AAAA")
+_REFERRING = ("MX", "NS", "SRV")
 _OWNER = "heritage=pyswarm,pyswarm/owner="
 _PREFIX = "_pyswarm"
 _MAX_LABEL = 63
@@ -46,8 +47,18 @@ class Zone:
         self._records: dict[str, list[Record]] = defaultdict(list)
         for record in records:
             self._records[record.name].append(record)
+        self._users: dict[str, list[Record]] = defaultdict(list)
+        for record in (
+            each for listed in self._records.values() for each in listed if each.type in _REFERRING
+        ):
+            target = record.content.lower().rpartition(" ")[2].replace("@", name)
+            self._users[target.removesuffix(".") if "." in target else f"{target}.{name}"].append(record)
         lasting = [each for each in self._records if not each.startswith("_acme-challenge.")]
         self._existing = {name, *lasting, *(parent for each in lasting for parent in self.parents(each))}
+
+    def users_of(self, name: str) -> list[Record]:
+        """Return the records that send mail, DNS queries or another protocol to the name's addresses."""
+        return self._users.get(name, [])
 
     def exists(self, name: str) -> bool:
         """Return whether the name, or one below it, has records other than a challenge's."""

@@ -203,6 +203,7 @@ class Code(StrEnum):
     DOMAIN_RESOLVES_ELSEWHERE = auto()
     WILDCARD_NEEDS_DNS = auto()
     DNS_COMMAND_FAILED = auto()
+    DNS_CHALLENGE_DELEGATED = auto()
     DNS_NOT_PROPAGATED = auto()
     DNS_SERVERS_UNREACHABLE = auto()
 
@@ -216,6 +217,7 @@ class Code(StrEnum):
     DNS_OTHER_CLUSTER = auto()
     DNS_BLOCKED = auto()
     DNS_DELEGATED = auto()
+    DNS_NAME_IN_USE = auto()
     DNS_HIDES_WILDCARD = auto()
 
     # Why an address is left out of the DNS records.

@@ -14,6 +14,7 @@ CONFLICTS = (
     Code.DNS_OTHER_CLUSTER,
     Code.DNS_BLOCKED,
     Code.DNS_DELEGATED,
+    Code.DNS_NAME_IN_USE,
     Code.DNS_HIDES_WILDCARD,
 )
 NAME_PROBLEMS = (*CONFLICTS, Code.DNS_PENDING, Code.DNS_PAUSED, Code.DNS_NO_ADDRESS, Code.DNS_PROVIDER_FAILED)
@@ -56,7 +57,9 @@ def withdrawal(
     return Withdrawal(
         pending=bool(stale),
         seconds=max([0.0, *(each.cached_until - now for each in own.values())]),
-        error=next((name.reason.text for name in stale if name.reason is not None), ""),
+        error=next(
+            (name.reason.text for name in stale if name.reason and name.reason.code not in CONFLICTS), ""
+        ),
     )
 
 
@@ -71,7 +74,8 @@ def address_state(address: DnsAddress, state: DnsResponse) -> str:
     if address.returns_at:
         text = f"it works again, and returns in {max(address.returns_at - state.now, 0):.0f} s"
     if listed:
-        return f"still published, although {text}"
+        error = withdrawal(address.node_id, state.addresses, state.names, state.now).error
+        return f"still published, although {text}" + (f" ({error})" if error else "")
     cached = address.cached_until - state.now
     return f"withdrawn: {text}" + (f" (cached for {cached:.0f} s)" if cached >= 1 else "")
 
@@ -83,8 +87,9 @@ def unreachable_addresses(state: DnsResponse | None) -> list[DnsAddress]:
 
 
 def name_problem(name: DnsName) -> Reason | None:
-    """Return the name's provider error or conflict. A conflict that is being taken over no longer counts."""
-    return None if name.take_over and name.reason and name.reason.code in CONFLICTS else name.reason
+    """Return the name's provider error or conflict. A conflict ends once the name is taken over or unused."""
+    ended = name.take_over or name.unused_since
+    return None if ended and name.reason and name.reason.code in CONFLICTS else name.reason
 
 
 def name_state(name: DnsName) -> str:

@@ -262,6 +262,7 @@ TEXT: dict[str, Template] = {
     Code.DOMAIN_RESOLVES_ELSEWHERE: "{host} resolves to an address that is not a node of this cluster ({address})",
     Code.WILDCARD_NEEDS_DNS: "a wildcard certificate needs a DNS-01 challenge, and no DNS provider or command is set",
     Code.DNS_COMMAND_FAILED: "the DNS command {command} failed: {detail}",
+    Code.DNS_CHALLENGE_DELEGATED: "{host} leads to another name or zone ({records})",
     Code.DNS_NOT_PROPAGATED: "the record {host} has not reached the name servers {servers}",
     Code.DNS_SERVERS_UNREACHABLE: "no name server of zone {zone} answers the leader",
     # DNS records.
@@ -274,7 +275,8 @@ TEXT: dict[str, Template] = {
     "own settings on them",
     Code.DNS_OTHER_CLUSTER: "the DNS records of {host} belong to another pyswarm cluster",
     Code.DNS_BLOCKED: "{host} has a DNS record that is in the way ({records})",
-    Code.DNS_DELEGATED: "{zone} is delegated to other name servers",
+    Code.DNS_DELEGATED: "the names in {zone} are served elsewhere ({records})",
+    Code.DNS_NAME_IN_USE: "{host} leads to another server, which is needed for more than the web ({records})",
     Code.DNS_HIDES_WILDCARD: "with its DNS records, {wildcard} ({records}) would no longer answer for {host} and the "
     "names below it",
     Code.DNS_NODE_DOWN: "its node is down",
@@ -474,7 +476,8 @@ ADVICE: Mapping[str, Template] = {
     Code.DNS_PAUSED: f"{rehearsal.REMEDY}.",
     Code.DNS_NO_ADDRESS: "Name a node's public address with `pyswarm node update --label-add pyswarm.dns=IP NODE`. "
     "In a private network, use `pyswarm domain dns --private-addresses`.",
-    Code.DNS_PROVIDER_FAILED: "pyswarm keeps trying. For new credentials, run `pyswarm domain dns --secret-file FILE`.",
+    Code.DNS_PROVIDER_FAILED: "pyswarm keeps trying. If the credentials or the provider's address have changed, run "
+    "`pyswarm domain dns --secret-file FILE`.",
     Code.DNS_FOREIGN_RECORDS: "To point {name} only at this cluster, run `pyswarm domain dns --take-over '{name}'`.",
     Code.DNS_UNKNOWN_SETTINGS: "If they are plain records, hand them over by adding the TXT record {marker} with the "
     "text `{content}`.",
@@ -482,8 +485,12 @@ ADVICE: Mapping[str, Template] = {
     "`pyswarm domain dns --take-over '{name}'`.",
     Code.DNS_BLOCKED: "Remove it at the DNS provider. To keep the name working meanwhile, replace it there with an A "
     "record, and then run `pyswarm domain dns --take-over '{name}'`.",
-    Code.DNS_DELEGATED: "Add the records at those name servers. If the same provider has {zone}, add that zone to "
+    Code.DNS_DELEGATED: "Add the records there. If the same provider has that zone, add it to "
     "`pyswarm domain dns --zone`.",
+    Code.DNS_NAME_IN_USE: "Give that server a name of its own, and point those records at it. Then run "
+    "`pyswarm domain dns --take-over '{name}'`.",
+    Code.DNS_CHALLENGE_DELEGATED: "pyswarm does not follow it. Remove it if no other program needs it, or use "
+    "`pyswarm domain acme --dns-command PATH`.",
     Code.DNS_HIDES_WILDCARD: "Give those names the records that they still need. To go ahead, run "
     "`pyswarm domain dns --take-over '{name}'`.",
     Code.DNS_NO_ANSWER: "Open TCP ports 80 and 443 in the node's firewall.",

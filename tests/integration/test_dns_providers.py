@@ -4,7 +4,9 @@ Hetzner. All run in a network namespace that has only loopback."""
 from __future__ import annotations
 
 import re
+import sqlite3
 from collections.abc import Generator
+from contextlib import closing, nullcontext
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -183,6 +185,19 @@ async def test_a_disabled_record_blocks_its_name(server) -> None:
     async with connect(account(server)) as session:
         [shop] = await visit(session, name(SHOP, ONE, take_over=True))
     assert (shop.reason.code, server.dump()) == (Code.DNS_BLOCKED, before)
+
+
+@pytest.mark.parametrize("raises_serial", [False, True])
+@at("powerdns")
+async def test_a_zone_with_secondaries_must_raise_its_serial(server, raises_serial: bool) -> None:
+    with closing(sqlite3.connect(server.database)) as db, db:
+        db.execute("UPDATE domains SET type = 'MASTER'")
+        if raises_serial:
+            db.execute(
+                "INSERT INTO domainmetadata (domain_id, kind, content) VALUES (1, 'SOA-EDIT-API', 'DEFAULT')"
+            )
+    with nullcontext() if raises_serial else pytest.raises(Invalid, match="SOA-EDIT-API"):
+        await access_check.check(account(server, f"{server.secret}pdns_disable_notify=true"))
 
 
 @pytest.mark.parametrize("action", ["transfer", "update"])

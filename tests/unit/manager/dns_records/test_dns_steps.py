@@ -49,6 +49,7 @@ CHANGES = {
     "nor above an existing name": ({}, [ip(FOREIGN, WILDCARD), ip(FOREIGN, f"db.{HOST}")], CLAIM),
     "an alias of an owned name": ({}, [Record(HOST, "CNAME", f"{ZONE}."), marker("c+x", ZONE)], []),
     "take-over marks": (TAKE_OVER, [ip(FOREIGN)], CLAIM),
+    "mail that already comes here": (TAKE_OVER, [ip(B), Record(ZONE, "MX", f"10 {HOST}.")], CLAIM),
     "take-over adds": (TAKE_OVER, [MINE, ip(FOREIGN)], [("create", ip(A))]),
     "take-over removes": (TAKE_OVER, [MINE, ip(A), ip(FOREIGN)], [("delete", ip(FOREIGN))]),
     "marked by hand as advised": (
@@ -85,6 +86,15 @@ CONFLICTS = {
     "a stray at removal": (REMOVING, [MINE, ip(FOREIGN)], Code.DNS_FOREIGN_RECORDS, [("delete", MINE)]),
     "a CNAME": (TAKE_OVER, [Record(HOST, "CNAME", "x.net")], Code.DNS_BLOCKED, []),
     "a delegation": (TAKE_OVER, [Record(HOST, "NS", "x.net")], Code.DNS_DELEGATED, []),
+    "below a DNAME": ({"id": f"x.{HOST}"}, [Record(HOST, "DNAME", "x.net")], Code.DNS_DELEGATED, []),
+    "a computed address": (TAKE_OVER, [Record(HOST, "LUA", "A '192.0.2.1'")], Code.DNS_BLOCKED, []),
+    "the mail server": (
+        TAKE_OVER,
+        [ip(FOREIGN), Record(ZONE, "MX", f"10 {HOST}.")],
+        Code.DNS_NAME_IN_USE,
+        [],
+    ),
+    "a name server": (TAKE_OVER, [ip(FOREIGN), Record(ZONE, "NS", "shop")], Code.DNS_NAME_IN_USE, []),
     "a disabled record": (TAKE_OVER, [ip(FOREIGN, disabled=True)], Code.DNS_BLOCKED, []),
     "another cluster": (TAKE_OVER, [OTHER, ip(FOREIGN)], Code.DNS_OTHER_CLUSTER, []),
     "a sibling restore": ({}, [marker("c+z")], Code.DNS_OTHER_CLUSTER, []),
