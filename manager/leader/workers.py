@@ -61,7 +61,7 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
         **writers,
         "certificates": CertificateWorker(controller, clock, proxies, factory.seal, factory.unseal).run,
         "DNS records": DnsWorker(controller, clock, factory.unseal).run,
-        "address probes": AddressProber(controller, proxies, parts.reports.addresses).run,
+        "address probes": unless_rehearsal(AddressProber(controller, proxies, parts.reports.addresses).run),
         "releases": parts.supervisor.run,
         "git": parts.follower.run,
         "image updates": unless_rehearsal(ImageUpdater(controller, factory, clock, parts.images).run),
