@@ -178,16 +178,16 @@ class PowerDns(Adapter):
         option = "pdns_disable_notify"  # lexicon looks for it under another name
         if catalog.flag(option, self.provider._get_provider_option(option) or "false"):
             self.provider.disable_slave_notify = True
+
+    def _rrsets(self) -> list[Listed]:
+        self.provider._zone_data = None
         zone = self.provider.zone_data()
         if zone["kind"] in ("Master", "Primary") and not zone.get("soa_edit_api"):
             raise Refused(
                 "changes would not raise the zone's serial number, so its secondaries would miss them: run "
                 f"`pdnsutil set-meta {self.zone} SOA-EDIT-API DEFAULT`"
             )
-
-    def _rrsets(self) -> list[Listed]:
-        self.provider._zone_data = None
-        return self.provider.zone_data()["rrsets"]
+        return zone["rrsets"]
 
     def _list(self) -> Iterator[Listed]:
         for rrset in self._rrsets():
