@@ -45,16 +45,18 @@ class Zone:
         self.name = name
         self.adapted = adapted
         self._records: dict[str, list[Record]] = defaultdict(list)
+        self._users: dict[str, list[Record]] = defaultdict(list)
         for record in records:
             self._records[record.name].append(record)
-        self._users: dict[str, list[Record]] = defaultdict(list)
-        for record in (
-            each for listed in self._records.values() for each in listed if each.type in _REFERRING
-        ):
-            target = record.content.lower().rpartition(" ")[2].replace("@", name)
-            self._users[target.removesuffix(".") if "." in target else f"{target}.{name}"].append(record)
+            if record.type in _REFERRING:
+                self._users[self._target(record)].append(record)
         lasting = [each for each in self._records if not each.startswith("_acme-challenge.")]
         self._existing = {name, *lasting, *(parent for each in lasting for parent in self.parents(each))}
+
+    def _target(self, record: Record) -> str:
+        """Return the name at the end of a record's content. Some providers write it relative to the zone."""
+        target = record.content.lower().rpartition(" ")[2].replace("@", self.name)
+        return target.removesuffix(".") if "." in target else f"{target}.{self.name}"
 
     def users_of(self, name: str) -> list[Record]:
         """Return the records that send mail, DNS queries or another protocol to the name's addresses."""
