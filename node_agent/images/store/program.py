@@ -40,6 +40,8 @@ _ERROR = "Error: "
 _STOP_TIMEOUT = 10.0
 _HELPER_PATH = "/usr/local/libexec/podman:/usr/local/lib/podman:/usr/libexec/podman:/usr/lib/podman"
 _ADD_LAYERS = ("build", "commit", "pull")
+_GO_CRASH = re.compile(r"panic: |fatal error: |SIG[A-Z]+: |runtime(/cgo)?: ")
+"""The first line of a Go program's crash report, which the stacks of its goroutines follow."""
 _LOG_LINE = re.compile(r'time="[^"]*" level=(\w+) msg="(.*)"\Z')
 
 
@@ -306,6 +308,8 @@ def _failure(command: str, code: int, error_lines: Sequence[str]) -> PyswarmErro
     if code < 0:
         return Fatal(f"buildah {command} was killed by signal {-code}")
     start = max((n for n, line in enumerate(error_lines) if line.startswith(_ERROR)), default=None)
+    if start is None and (crash := next(filter(_GO_CRASH.match, error_lines), "")):
+        return Fatal(f"buildah {command} crashed: {crash}")
     message = error_lines[start:] if start is not None else [line for line in error_lines if line][-3:]
     text = " ".join(line.strip().removeprefix(_ERROR) for line in message if line.strip())
     text = re.sub(r"^1 error occurred:\s*\* ", "", text)
