@@ -13,7 +13,7 @@ A feature's fallback can be removed, together with its entry, once `OLDEST_PEER`
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Generic, TypeVar
 
@@ -65,6 +65,11 @@ class Refused(Introduced):
 def supports(report: Report | None, feature: Reported[Report]) -> bool:
     """Return whether a node, or the sender of a response, has the feature. A missing node has none."""
     return report is not None and feature.shows_in(report)
+
+
+def manager_without(nodes: Iterable[Node], feature: Reported[Node]) -> Node | None:
+    """Return a manager that lacks the feature, if there is one."""
+    return next((node for node in nodes if node.role == "manager" and not supports(node, feature)), None)
 
 
 def _by_version(release: str, without: str) -> Reported[Node]:

@@ -18,6 +18,7 @@ from manager.dns_records.challenges import ChallengeRecords, NotPublished
 from manager.routing.dns_names import is_public, zone_of
 from manager.routing.proxy_nodes import proxy_nodes, runs_proxy
 from manager.state import View
+from pyswarm import printable
 from pyswarm.concurrency import within
 from pyswarm.host.subprocesses import spawn
 from pyswarm.objects import DnsAddress, ProxyReport
@@ -46,7 +47,7 @@ class Challenge:
 
 def one_line(text: str) -> str:
     """Return another program's text as one short line without control characters."""
-    return " ".join("".join(c if c.isprintable() else " " for c in text).split())[:_MAX_TEXT]
+    return printable.one_line(text)[:_MAX_TEXT]
 
 
 def kind_for(view: View, host: str) -> ChallengeKind:

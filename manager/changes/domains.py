@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from manager.planner import Transaction
 from manager.state import View
-from pyswarm.compatibility import Feature, supports
+from pyswarm.compatibility import Feature, manager_without
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service
 from pyswarm.specs import ServiceSpec
@@ -67,13 +67,12 @@ def _how_to_move(spec: ServiceSpec, owner: ServiceSpec) -> str:
 
 
 def _check_managers(view: View, spec: ServiceSpec) -> None:
-    for node in view.nodes():
-        if node.role == "manager" and not supports(node, Feature.DOMAINS):
-            raise Conflict(
-                f"service {spec.name}: manager {view.hostname(node.id)} runs pyswarm "
-                f"{node.description.engine_version}, which does not support domains; none would be served "
-                "while that manager is the leader: run `pyswarm upgrade` first"
-            )
+    if node := manager_without(view.nodes(), Feature.DOMAINS):
+        raise Conflict(
+            f"service {spec.name}: manager {view.hostname(node.id)} runs pyswarm "
+            f"{node.description.engine_version}, which does not support domains; none would be served "
+            "while that manager is the leader: run `pyswarm upgrade` first"
+        )
 
 
 def check_ui_domain(host: str, spec: ServiceSpec) -> None:

@@ -18,7 +18,7 @@ from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import DnsResponse, Empty, SetUpDnsRequest, TakeOverDnsNameRequest
 from pyswarm.clock import Clock
-from pyswarm.compatibility import Feature, supports
+from pyswarm.compatibility import Feature, manager_without
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, InUse, NoSuchObject
 from pyswarm.objects import DnsAddress, DnsName, Secret
@@ -119,9 +119,8 @@ def _remove_if_unused(tx: Transaction, secret: Secret | None) -> None:
 
 
 def _check_managers(view: View) -> None:
-    for node in view.nodes():
-        if node.role == "manager" and not supports(node, Feature.DNS_RECORDS):
-            raise Conflict(
-                f"manager {view.hostname(node.id)} runs pyswarm {node.description.engine_version}, which would not "
-                "keep DNS records while it is the leader: run `pyswarm upgrade` first"
-            )
+    if node := manager_without(view.nodes(), Feature.DNS_RECORDS):
+        raise Conflict(
+            f"manager {view.hostname(node.id)} runs pyswarm {node.description.engine_version}, which would not "
+            "keep DNS records while it is the leader: run `pyswarm upgrade` first"
+        )

@@ -21,6 +21,7 @@ from manager import child_process
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.host import node_proxy
 from pyswarm.objects import GitSettings
+from pyswarm.printable import one_line
 from pyswarm.validation.git import COMMIT, PROTOCOLS, uses_ssh
 
 LIST_TIMEOUT, FETCH_TIMEOUT = 30.0, 600.0
@@ -276,7 +277,7 @@ class Remote:
 
     def _explain(self, errors: str) -> str:
         """Return the cause of a failure in git's standard error, with a remedy if one is known."""
-        text = " ".join("".join(c if c.isprintable() else " " for c in errors).split())
+        text = one_line(errors)
         if "Host key verification failed" in text:
             shown = f" {found.group()}" if (found := _FINGERPRINT.search(text)) else ""
             return (

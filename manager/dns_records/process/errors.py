@@ -9,6 +9,8 @@ from urllib.parse import quote, quote_plus
 
 import requests
 
+from pyswarm.printable import one_line
+
 _MAX_TEXT = 400
 _MIN_SECRET = 4
 """A shorter value is a number or a flag. Hiding it would garble the text."""
@@ -32,7 +34,7 @@ def describe(error: Exception, options: Mapping[str, str]) -> str:
         for form in (quote(secret, safe=""), quote_plus(secret), repr(secret)[1:-1], quoted, secret):
             text = text.replace(form, "***").replace(form.replace("/", "\\/"), "***")
     text = re.sub(r"\?\S+|(?<=://)[^/\s]*@", "", text)
-    return " ".join("".join(c if c.isprintable() else " " for c in text).split())[:_MAX_TEXT]
+    return one_line(text)[:_MAX_TEXT]
 
 
 def _text(error: Exception) -> str:
