@@ -1,8 +1,9 @@
-"""Time the cycle of edit, build, distribute and update on three nodes, compared with Docker.
+"""Time the cycle of edit, build, distribute and update on three nodes, compared with Docker and earlier
+releases.
 
 Run it with `make bench-deploy`, as root. pyswarm runs `stack deploy`. Docker runs `buildx build --push` to a registry
 on its manager, then `service update`. Both run a global service with a host port and the default update order, in labs
-of the same kind, one after the other.
+of the same kind, one after the other in each round.
 
 Each time is measured from the edit of a web page until the commands have returned and all three nodes serve the new
 page. The image has busybox, one large file of random bytes, and many small text files (10,000 at the default image size
@@ -16,7 +17,6 @@ buildah bypass the C library, so they sync in both runs.
 from __future__ import annotations
 
 import argparse
-import compileall
 import contextlib
 import ctypes.util
 import json
@@ -31,20 +31,20 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from cli.machine.lab import Lab, Machine
-from tests import lane
+from benchmarks import rounds
+from benchmarks.docker_swarm import docker_swarm
+from cli.machine.lab import Machine
 from tests.compose.differ import oracle
-from tests.dockerd import dockerd
 from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import LabCluster, fetch
 
 PORT, REGISTRY_PORT = 8080, 5000
 TIMEOUT = 600.0
-PACKAGES = ("cli", "compose", "deployer", "engine_api", "manager", "node_agent", "pyswarm")
 MEMORY_GOAL = 150
 """The goal for the peak memory of each process, in MiB."""
 LAST_STEPS = 'COPY index.html /www/\nCMD ["/bin/httpd", "-f", "-p", "80", "-h", "/www"]\n'
@@ -77,14 +77,12 @@ class Cost:
 class Platform:
     """The base class for the two orchestrators under test: three machines, with a registry on the first."""
 
-    title = ""
-
     def __init__(self, machines: Sequence[Machine], directory: Path, stack: contextlib.ExitStack) -> None:
         self.machines = machines
         self.registry = f"{machines[0].address}:{REGISTRY_PORT}"
-        self.environment = {"XDG_CACHE_HOME": str(directory / f"cache-{self.title}")}
+        self.environment = {"XDG_CACHE_HOME": tempfile.mkdtemp(prefix="cache-", dir=directory)}
         self.known_layers: set[str] = set()
-        config = directory / f"registry-{self.title}.yml"
+        config = directory / "registry.yml"
         storage = {"filesystem": {"rootdirectory": str(directory / "registry")}}
         config.write_text(json.dumps({"version": 0.1, "storage": storage, "http": {"addr": self.registry}}))
         argv = machines[0].argv(["docker-registry", "serve", str(config)])
@@ -124,16 +122,14 @@ class Platform:
 
 
 class Pyswarm(Platform):
-    title = "pyswarm"
-    preload = ""
-    """A library for LD_PRELOAD on all machines."""
-
-    def __init__(self, directory: Path, stack: contextlib.ExitStack) -> None:
+    def __init__(self, directory: Path, stack: contextlib.ExitStack, version: str, preload: str = "") -> None:
+        """`preload` is a library for LD_PRELOAD on all machines."""
         cluster = LabCluster("d", 1, 2)
         stack.callback(cluster.leave)
-        if self.preload:
+        rounds.install(cluster.lab, version)
+        if preload:
             for machine in cluster.lab.machines:
-                (machine.directory / "environment.json").write_text(json.dumps({"LD_PRELOAD": self.preload}))
+                (machine.directory / "environment.json").write_text(json.dumps({"LD_PRELOAD": preload}))
         cluster.init()
         cluster.lab.join_all()
         super().__init__(cluster.lab.machines, directory, stack)
@@ -157,38 +153,17 @@ class Pyswarm(Platform):
         return {step["ID"]: int(step["Size"]) for step in map(json.loads, lines.splitlines())}
 
 
-class UnsyncedPyswarm(Pyswarm):
-    title = "unsynced"
-    preload = ctypes.util.find_library("eatmydata") or ""
-
-
 class Docker(Platform):
-    title = "Docker"
-
     def __init__(self, directory: Path, stack: contextlib.ExitStack) -> None:
-        name, subnet = lane.lab("p")
-        lab = Lab.up(name=name, directory=directory / "lab", managers=1, workers=2, subnet=subnet, join=False)
-        stack.callback(lab.down)
-        super().__init__(lab.machines, directory, stack)
+        swarm = stack.enter_context(
+            docker_swarm(1, 2, lambda lab: [f"--insecure-registry={lab.machines[0].address}:{REGISTRY_PORT}"])
+        )
+        super().__init__(swarm.machines, directory, stack)
         (plugins := directory / "client" / "cli-plugins").mkdir(parents=True)
         (plugins / "docker-buildx").symlink_to(oracle("docker-buildx"))
         self.environment["DOCKER_CONFIG"] = str(plugins.parent)
         self._program, self._image, self._created = oracle("docker"), f"{self.registry}/app", False
-        self._hosts = [
-            stack.enter_context(
-                dockerd(
-                    directory / each.name,
-                    each.argv(["env"]),
-                    (f"--insecure-registry={self.registry}", f"--cgroup-parent={each.cgroup}"),
-                )
-            )
-            for each in lab.machines
-        ]
-        manager = lab.machines[0].address
-        self.docker("swarm", "init", f"--advertise-addr={manager}")
-        token = self.docker("swarm", "join-token", "-q", "worker").strip()
-        for worker in (1, 2):
-            self.docker("swarm", "join", f"--token={token}", f"{manager}:2377", on=worker)
+        self._hosts = swarm.hosts
 
     def docker(self, *arguments: str, on: int = 0) -> str:
         return self.run("env", f"DOCKER_HOST={self._hosts[on]}", self._program, *arguments, on=on)
@@ -298,7 +273,7 @@ def measure_deploy(platform: Platform, context: Path, *, edit: bool, megabytes: 
         for machine in platform.machines:
             while fetch(f"{machine.address}:{PORT}", 0.2, "/") != page.read_text():
                 if time.monotonic() > deadline:
-                    raise SystemExit(f"{platform.title}: {machine.name} does not serve the edited page")
+                    raise SystemExit(f"{machine.name} does not serve the edited page")
                 time.sleep(0.02)
 
     if megabytes:
@@ -311,7 +286,7 @@ def measure_deploy(platform: Platform, context: Path, *, edit: bool, megabytes: 
     return replace(found, changed=changed)
 
 
-def measure(platform: Platform, directory: Path, runs: int) -> dict[str, Cost]:
+def measure(platform: Platform, directory: Path, runs: int, *, pull: bool) -> dict[str, Cost]:
     def median(context: str, *, edit: bool) -> Cost:
         costs = [measure_deploy(platform, directory / context, edit=edit) for _ in range(runs)]
         return sorted(costs, key=lambda each: each.seconds)[runs // 2]
@@ -326,9 +301,9 @@ def measure(platform: Platform, directory: Path, runs: int) -> dict[str, Cost]:
     rows["in the base image: 10 MB changed"] = measure_deploy(
         platform, directory / "data", edit=True, megabytes=10
     )
-    if isinstance(platform, Docker):
-        platform.push(directory / "large", f"{platform.registry}/large")
-    if (directory / "registry" / "docker").exists():
+    if pull:
+        if isinstance(platform, Docker):
+            platform.push(directory / "large", f"{platform.registry}/large")
         rows["pull from a registry"] = cost(platform, platform.pull)
     return rows
 
@@ -360,30 +335,26 @@ def peak_memory(platform: Platform) -> Iterator[Counter[str]]:
     sample()
 
 
-def print_times(results: Mapping[str, Mapping[str, Cost]]) -> None:
-    print(f"\n{'seconds (CPU seconds)':36}" + "".join(f"{title:>18}" for title in results), end="")
-    print(f"{'time ratio':>12}{'goal':>6}{'CPU ratio':>11}")
-    for row, ours in results["pyswarm"].items():
-        costs = [each[row] for each in results.values()]
-        cells = "".join(f"{each.seconds:.2f} ({each.cpu.total():.2f})".rjust(18) for each in costs)
-        ratios = ours.seconds / costs[0].seconds, ours.cpu.total() / costs[0].cpu.total()
-        print(f"{row:36}{cells}{ratios[0]:12.2f}{0.7 if 'one line' in row else 1.0:6}{ratios[1]:11.2f}")
-
-
-def print_bytes(results: Mapping[str, Mapping[str, Cost]]) -> None:
-    print(f"\n{'kB that one worker received':36}" + "".join(f"{title:>18}" for title in results), end="")
-    print(f"{'changed layers':>16}{'ratio (goal 1.2)':>18}")
-    for row, ours in results["pyswarm"].items():
-        cells = "".join(f"{each[row].received / 1000:18,.1f}" for each in results.values())
-        changed = f"{ours.changed / 1000:16,.1f}{ours.received / ours.changed:18.2f}" if ours.changed else ""
-        print(f"{row:36}{cells}{changed}")
-
-
-def print_sync_cost(synced: Mapping[str, Cost], unsynced: Mapping[str, Cost]) -> None:
-    print(f"\n{'seconds':36}{'with syncing':>18}{'without':>18}{'ratio':>12}")
-    for row, ours in synced.items():
-        baseline = unsynced[row].seconds
-        print(f"{row:36}{ours.seconds:18.2f}{baseline:18.2f}{ours.seconds / baseline:12.2f}")
+def print_costs(results: Mapping[str, Sequence[Mapping[str, Cost]]]) -> None:
+    measures: dict[str, Callable[[Cost], float]] = {
+        "seconds": lambda each: each.seconds,
+        "CPU seconds": lambda each: each.cpu.total(),
+        "kB that one worker received": lambda each: each.received / 1000,
+    }
+    for unit, value in measures.items():
+        values = {
+            title: [{row: value(each) for row, each in rows.items()} for rows in found]
+            for title, found in results.items()
+        }
+        rounds.report(values, unit)
+    last = results[rounds.CHECKOUT][-1]
+    print("\nkB of changed layers, and the ratio of the received bytes to them (goal 1.2)")
+    for row, each in last.items():
+        if each.changed:
+            print(f"{row:36}{each.changed / 1000:10.1f}{each.received / each.changed:8.2f}")
+    print("\nthe checkout's CPU seconds by program; the agents' children are mostly buildah")
+    for row, each in last.items():
+        print(f"{row:36}{largest(each.cpu, '.2f', 5)}")
 
 
 def largest(values: Counter[str], unit: str, count: int) -> str:
@@ -396,41 +367,42 @@ def main() -> None:
     )
     parser.add_argument("--size", type=int, default=400, help="the image's size in MB")
     parser.add_argument(
-        "--pull-size", type=int, help="the pulled image's size in MB (default: 2.5 times --size)"
+        "--pull-size",
+        type=int,
+        help="the pulled image's size in MB; 0 for no pull (default: 2.5 times --size)",
     )
+    parser.add_argument("--rounds", type=int, default=1, help="the number of rounds, each on fresh clusters")
     parser.add_argument("--runs", type=int, default=3, help="the short rows are medians of this many runs")
     parser.add_argument("--no-docker", action="store_true", help="measure only pyswarm, without the pull")
+    rounds.add_previous_option(parser)
     parser.add_argument("--sync-cost", action="store_true", help="also measure pyswarm without syncing")
     options = parser.parse_args()
-    kinds = [Pyswarm] if options.no_docker else [Docker, Pyswarm]
+    sides: dict[str, Callable[[Path, contextlib.ExitStack], Platform]] = {
+        version: partial(Pyswarm, version=version) for version in (rounds.CHECKOUT, *options.previous)
+    }
     if options.sync_cost:
-        if not UnsyncedPyswarm.preload:
+        library = ctypes.util.find_library("eatmydata")
+        if not library:
             parser.error("--sync-cost needs libeatmydata: apt-get install eatmydata")
-        kinds = [*kinds, UnsyncedPyswarm]
-    pulled = 0 if options.no_docker else options.pull_size or options.size * 5 // 2
-    for package in PACKAGES:  # as pip does when it installs pyswarm
-        compileall.compile_dir(Path(__file__).parent.parent / package, quiet=1)
-    print(
-        f"{options.size} MB, pull of {pulled} MB; load average {os.getloadavg()[0]:.1f} at the start",
-        flush=True,
-    )
-    results: dict[str, dict[str, Cost]] = {}
+        sides["unsynced"] = partial(Pyswarm, version=rounds.CHECKOUT, preload=library)
+    pulled = options.size * 5 // 2 if options.pull_size is None else options.pull_size
+    if options.no_docker:
+        pulled = 0
+    else:
+        sides["Docker"] = Docker
+    print(f"{options.size} MB, pull of {pulled} MB; load average {os.getloadavg()[0]:.1f} at the start")
+    results: dict[str, list[dict[str, Cost]]] = {title: [] for title in sides}
     memory: dict[str, Counter[str]] = {}
-    with tempfile.TemporaryDirectory(dir="/var/tmp", prefix="psdeploy-") as name:
-        write_contexts(Path(name), options.size, pulled)
-        for kind in kinds:
-            with contextlib.ExitStack() as stack:
-                platform = kind(Path(name), stack)
-                with peak_memory(platform) as memory[kind.title]:
-                    results[kind.title] = measure(platform, Path(name), options.runs)
-            print(f"{kind.title} measured; load average {os.getloadavg()[0]:.1f}", flush=True)
-    if options.sync_cost:
-        print_sync_cost(results[Pyswarm.title], results.pop(UnsyncedPyswarm.title))
-    print_times(results)
-    print_bytes(results)
-    print("\npyswarm's CPU seconds by program; the agents' children are mostly buildah")
-    for row, ours in results["pyswarm"].items():
-        print(f"{row:36}{largest(ours.cpu, '.2f', 5)}")
+    for _ in range(options.rounds):
+        with tempfile.TemporaryDirectory(dir="/var/tmp", prefix="psdeploy-") as name:
+            write_contexts(Path(name), options.size, pulled)
+            for title, make in reversed(sides.items()):  # Docker pushes the image that the others pull
+                with contextlib.ExitStack() as stack:
+                    platform = make(Path(name), stack)
+                    with peak_memory(platform) as memory[title]:
+                        results[title].append(measure(platform, Path(name), options.runs, pull=bool(pulled)))
+                print(f"{title} measured; load average {os.getloadavg()[0]:.1f}", flush=True)
+    print_costs(results)
     print(f"\npeak MiB of one process (goal {MEMORY_GOAL})")
     for title, peaks in memory.items():
         print(f"{title:36}{largest(peaks, 'd', 6)}")

@@ -24,7 +24,7 @@ from typing import Any
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from node_agent.interfaces import ImageConfig, Launch, Paths
-from node_agent.runtime import cgroups
+from node_agent.runtime import cgroups, crun, host
 from node_agent.runtime.oci import Conmon
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec, ResourceRequirements, Resources, TaskSpec
@@ -64,17 +64,22 @@ def _scratch() -> Generator[tuple[Path, Paths]]:
         shutil.rmtree(scratch)
 
 
-def bare(rootfs: Path, n: int, parallel: int) -> tuple[float, float]:
-    """Return the seconds that bare runc takes to create and start `n` containers, and to delete them."""
+def working_runtimes() -> list[str]:
+    """Return the OCI runtimes that work on this machine."""
+    return ["runc", "crun"] if crun.works(host.read().init, systemd=False) else ["runc"]
+
+
+def bare(rootfs: Path, n: int, parallel: int, runtime: str) -> tuple[float, float]:
+    """Return the seconds that an OCI runtime by itself takes to create and start `n` containers, and to delete them."""
     with _scratch() as (scratch, paths):
-        return _bare(scratch, [_launch(rootfs, paths, number) for number in range(n)], parallel)
+        return _bare(scratch, [_launch(rootfs, paths, number) for number in range(n)], parallel, runtime)
 
 
 def measure(rootfs: Path, n: int, parallel: int) -> Results:
     """Start and remove `n` containers with bare runc and `n` with pyswarm's runtime, `parallel` at a time."""
     with _scratch() as (scratch, paths):
         launches = [_launch(rootfs, paths, number) for number in range(n)]
-        bare_start, bare_delete = _bare(scratch, launches, parallel)
+        bare_start, bare_delete = _bare(scratch, launches, parallel, "runc")
         used = time.process_time()
         start, delete = asyncio.run(_time_runtime(paths, launches, parallel))
         used = time.process_time() - used
@@ -101,8 +106,8 @@ def _launch(rootfs: Path, paths: Paths, number: int) -> Launch:
     )
 
 
-def _bare(scratch: Path, launches: Sequence[Launch], parallel: int) -> tuple[float, float]:
-    """Return the total seconds that runc by itself takes for the same configurations."""
+def _bare(scratch: Path, launches: Sequence[Launch], parallel: int, runtime: str) -> tuple[float, float]:
+    """Return the total seconds that the runtime by itself takes for the same configurations."""
     root = scratch / "bare"
 
     def bundle(launch: Launch) -> Path:
@@ -111,9 +116,9 @@ def _bare(scratch: Path, launches: Sequence[Launch], parallel: int) -> tuple[flo
         (directory / "config.json").write_text(_configuration(launch))
         return directory
 
-    def runc(*arguments: str) -> None:
+    def run(*arguments: str) -> None:
         subprocess.run(
-            ["runc", f"--root={root}", *arguments],
+            [runtime, f"--root={root}", *arguments],
             check=True,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
@@ -121,21 +126,21 @@ def _bare(scratch: Path, launches: Sequence[Launch], parallel: int) -> tuple[flo
         )
 
     def start_one(launch: Launch) -> None:
-        runc("create", "--bundle", str(bundles[launch.task.id]), launch.task.id)
-        runc("start", launch.task.id)
+        run("create", "--bundle", str(bundles[launch.task.id]), launch.task.id)
+        run("start", launch.task.id)
 
     bundles = {launch.task.id: bundle(launch) for launch in launches}
     with ThreadPoolExecutor(parallel) as pool:
         started = time.perf_counter()
         list(pool.map(start_one, launches))
         running = time.perf_counter()
-        list(pool.map(lambda launch: runc("delete", "--force", launch.task.id), launches))
+        list(pool.map(lambda launch: run("delete", "--force", launch.task.id), launches))
         return running - started, time.perf_counter() - running
 
 
 def _configuration(launch: Launch) -> str:
     """Return config.json exactly as the runtime writes it, seccomp included, but with a namespace per container."""
-    from node_agent.runtime import host, seccomp
+    from node_agent.runtime import seccomp
     from node_agent.runtime.oci_spec.config import build
 
     bundle = build(launch, cgroup=cgroups.detect(), host=host.read())

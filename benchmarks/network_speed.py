@@ -1,8 +1,8 @@
 """Measure network speed between containers on different machines, compared with a baseline.
 
-`python benchmarks/network_speed.py [--peer | --previous | --encrypted] [--rounds N] [--seconds S]`, as root. `--peer`
-needs docker.io. Both sides run in labs on this machine at the same time, with the same client and server. They take
-turns, so other load affects both equally. The results are medians.
+`python benchmarks/network_speed.py [--peer | --previous | --encrypted] [--rounds N] [--seconds S]`, as root. Both
+sides run in labs on this machine at the same time, with the same client and server. They take turns, so other load
+affects both equally. The results are medians.
 """
 
 from __future__ import annotations
@@ -11,10 +11,9 @@ import argparse
 import contextlib
 import json
 import socket
-import statistics
 import subprocess
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
@@ -22,12 +21,12 @@ import dnslib
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
+from benchmarks import rounds
 from benchmarks.recovery import SERVICE, Cluster, DockerSwarm, Pyswarm, wait_until
 from cli.machine.lab import Machine
 from cli.machine.lab_hardware import call
 from node_agent.network import namespaces, netlink
 from node_agent.network.tunnel.device import enlarge_buffers
-from tests.e2e import versions
 from tests.e2e.internet import Namespace
 from tests.e2e.lab_cluster import LabCluster
 
@@ -125,34 +124,16 @@ def _sides(args: argparse.Namespace) -> dict[str, contextlib.AbstractContextMana
         encrypted = partial(Pyswarm, workers=1, init_flags=("--data-path-encryption", "always"))
         return {"encrypted": _containers(encrypted), "bare tunnel": _bare_tunnel()}
     if args.previous:
-        current = partial(Pyswarm, workers=1)
-        previous = partial(current, release=versions.PREVIOUS_CODE)
-        return {"checkout": _containers(current), "last release": _containers(previous)}
+        compared = (rounds.CHECKOUT, args.previous[-1])
+        return {version: _containers(partial(Pyswarm, workers=1, version=version)) for version in compared}
     return {make.title: _containers(make) for make in ((Pyswarm, DockerSwarm) if args.peer else (Pyswarm,))}
-
-
-def _report(results: Mapping[str, Sequence[dict[str, float]]]) -> None:
-    """Print the medians, and the ratio to the baseline within each round, with quartiles that show its spread."""
-    print(
-        f"{'':28}"
-        + "".join(f"{title:>14}" for title in results)
-        + "   ratio (quartiles)" * (len(results) > 1)
-    )
-    for name in list(results.values())[-1][0]:
-        sides = [[each[name] for each in found] for found in results.values()]
-        line = f"{name:28}" + "".join(f"{statistics.median(side):>14.2f}" for side in sides)
-        if len(sides) > 1:
-            ratios = sorted(ours / theirs for ours, theirs in zip(*sides, strict=True))
-            low, middle, high = (ratios[len(ratios) * quarter // 4] for quarter in (1, 2, 3))
-            line += f"{middle:>8.2f} ({low:.2f} to {high:.2f})"
-        print(line)
 
 
 def main() -> None:
     options = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     baseline = options.add_mutually_exclusive_group()
     baseline.add_argument("--peer", action="store_true", help="compare with a real Docker Swarm")
-    baseline.add_argument("--previous", action="store_true", help="compare with the last release")
+    rounds.add_previous_option(baseline)
     baseline.add_argument("--encrypted", action="store_true", help="encrypt, and compare with bare WireGuard")
     options.add_argument("--rounds", type=int, default=101)
     options.add_argument(
@@ -165,7 +146,7 @@ def main() -> None:
         for _ in range(args.rounds):
             for title, measure in sides.items():
                 results.setdefault(title, []).append(measure(args.seconds))
-    _report(results)
+    rounds.report(results)
 
 
 if __name__ == "__main__":

@@ -1,8 +1,8 @@
-"""Time deploys, scaling and recovery from failures, compared with Docker Swarm.
+"""Time deploys, scaling and recovery from failures, compared with Docker Swarm and earlier releases.
 
-`python benchmarks/recovery.py [--peer] [--only-peer] [--runs N]`, as root. Both orchestrators run on the same machine,
-one after the other, in identical labs (`pyswarm lab`). They get the same preloaded root file system, the same services
-on an overlay network, and the same faults. `--peer` needs docker.io (dockerd, containerd).
+`python benchmarks/recovery.py [--peer] [--previous [VERSION]] [--runs N]`, as root. The orchestrators take turns on the
+same machine, in identical labs (`pyswarm lab`). They get the same preloaded root file system, the same services on an
+overlay network, and the same faults. On a machine with hybrid cgroups, `scripts/with-crun.sh` makes the nodes use crun.
 
 Three labs run one after the other. The first has one manager and two workers, for deploys, scaling, an update, and the
 death of a container and of a worker. The second has three managers, for the death of the leader's machine. The third
@@ -11,8 +11,8 @@ pyswarm, because Swarm's VIPs need IPVS, which many kernels lack.
 
 Each time runs from the request until the result shows in the manager's state. There are two exceptions: `60 to 3` ends
 when the surplus containers have exited, and the leader's death ends when another manager accepts a write. Configured
-waits are subtracted and reported: the update's monitor period and the restart delay. The time that runc by itself takes
-for the same containers is shown as a lower bound for any orchestrator on this machine.
+waits are subtracted and reported: the update's monitor period and the restart delay. The time that an OCI runtime by
+itself takes for the same containers is shown as a lower bound for any orchestrator on this machine.
 """
 
 from __future__ import annotations
@@ -20,31 +20,26 @@ from __future__ import annotations
 import argparse
 import asyncio
 import contextlib
-import http.client
 import itertools
-import json
 import os
 import shutil
 import signal
-import socket
-import statistics
-import subprocess
 import sys
-import tarfile
 import tempfile
 import time
-import urllib.parse
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from benchmarks.floor import bare, busybox_root
-from cli.machine.lab import Lab, Machine
+from benchmarks import rounds
+from benchmarks.docker_swarm import docker_swarm
+from benchmarks.floor import bare, busybox_root, working_runtimes
 from pyswarm.client import Client
-from pyswarm.errors import MissingProgram, PyswarmError
+from pyswarm.errors import PyswarmError
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.specs import (
     ConfigSpec,
@@ -58,8 +53,7 @@ from pyswarm.specs import (
     TaskSpec,
     UpdateConfig,
 )
-from tests import lane
-from tests.e2e import versions
+from tests.compose.differ import oracle
 from tests.e2e.lab_cluster import LabCluster, containers_of, web_context
 
 NODES = 3
@@ -203,18 +197,15 @@ class Pyswarm:
         workers: int = NODES - 1,
         *,
         init_flags: Sequence[str] = (),
-        release: Path | None = None,
+        version: str = rounds.CHECKOUT,
     ) -> None:
-        """`release` is the recorded code of an earlier version, whose lab can run beside that of the checkout."""
-        self._swarm = LabCluster("j" if release else "r", managers, workers)
+        """The lab of an earlier `version` can run beside that of the checkout."""
+        self._swarm = LabCluster("r" if version == rounds.CHECKOUT else "j", managers, workers)
         self._dead = ""
         self._writes = itertools.count()
         self._loop = asyncio.new_event_loop()
         try:
-            if release:
-                versions.install(
-                    self._swarm.lab.machines, versions.previous_wheel(self._swarm.directory, release)
-                )
+            rounds.install(self._swarm.lab, version)
             self._swarm.lab.init(*init_flags)
             self._swarm.lab.join_all()
             self._swarm.build(IMAGE, web_context(self._swarm.directory))
@@ -350,233 +341,110 @@ class Pyswarm:
 # ---------------------------------------------------------------------------------------------- the peer
 
 
-class _UnixConnection(http.client.HTTPConnection):
-    def __init__(self, path: Path, timeout: float) -> None:
-        super().__init__("localhost", timeout=timeout)
-        self._path = path
-
-    def connect(self) -> None:
-        self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        self.sock.settimeout(self.timeout)
-        self.sock.connect(str(self._path))
-
-
-def engine_request(
-    path: Path, method: str, url: str, body: Any = None, kind: str = "application/json", timeout: float = 60
-) -> Any:
-    """Send one request to a Docker engine, and return its JSON response. `body` is JSON, or the path of a file to
-    send."""
-    connection = _UnixConnection(path, timeout)
-    try:
-        data = body.read_bytes() if isinstance(body, Path) else json.dumps(body) if body is not None else None
-        connection.request(method, f"/v1.41{url}", data, {"Content-Type": kind} if data is not None else {})
-        response = connection.getresponse()
-        text = response.read()
-        if response.status >= 300:
-            raise RuntimeError(f"{method} {url}: {response.status} {text.decode(errors='replace')}")
-        return json.loads(text) if text.startswith((b"{", b"[", b'"')) and b"\r\n{" not in text else None
-    finally:
-        connection.close()
-
-
-def _filters(**filters: str) -> str:
-    return "filters=" + urllib.parse.quote(json.dumps({key: [value] for key, value in filters.items()}))
-
-
 class DockerSwarm:
-    """Real Docker engines on a lab's machines: one manager and two workers. They have no internet access, so the
-    engine's check for a newer image fails immediately."""
+    """Real Docker engines on a lab's machines. They have no internet access, so the engine's check for a newer image
+    fails immediately."""
 
     title = "Docker Swarm"
 
     def __init__(self, managers: int = 1, workers: int = NODES - 1) -> None:
         self._writes = itertools.count()
-        for program, package in (
-            ("dockerd", "docker.io"),
-            ("containerd", "docker.io"),
-            ("docker-init", "tini"),
-        ):
-            if shutil.which(program) is None:
-                raise MissingProgram(program, package, "--peer measures a real Docker Swarm")
-        self._directory = Path(tempfile.mkdtemp(prefix="pspeer-", dir="/var/tmp"))
-        name, subnet = lane.lab("p")
-        self._lab = Lab.up(
-            name=name,
-            directory=self._directory / "lab",
-            managers=managers,
-            workers=workers,
-            subnet=subnet,
-            join=False,
-        )
-        self._daemons: list[subprocess.Popen[bytes]] = []
         self._dead = ""
-        try:
-            self._start()
-            self._load()
-            self._join()
-        except BaseException:
-            self.close()
-            raise
+        with contextlib.ExitStack() as stack:
+            self._swarm = stack.enter_context(docker_swarm(managers, workers))
+            self._manager = self._swarm.engines[0]
+            self._load_image()
+            self._manager.create_network(NETWORK, driver="overlay")
+            self._stack = stack.pop_all()
+
+    def _load_image(self) -> None:
+        root = busybox_root(self._swarm.directory / "root")
+        archive = shutil.make_archive(str(root), "tar", root)
+        for engine in self._swarm.engines:
+            engine.import_image_from_file(archive, repository=IMAGE, tag="latest")
 
     @staticmethod
-    def _socket(machine: Machine) -> Path:
-        return machine.directory / "docker.sock"
-
-    def _request(self, method: str, url: str, body: Any = None) -> Any:
-        return engine_request(self._socket(self._lab.machines[0]), method, url, body)
-
-    def _start(self) -> None:
-        for machine in self._lab.machines:
-            argv = [
-                "dockerd",
-                f"--data-root={machine.directory}/data",
-                f"--exec-root={machine.directory}/exec",
-                f"--host=unix://{self._socket(machine)}",
-                f"--pidfile={machine.directory}/pid",
-                f"--cgroup-parent={machine.cgroup}",
-            ]
-            with (machine.directory / "log").open("wb") as log:
-                self._daemons.append(
-                    subprocess.Popen(machine.argv(argv), stdout=log, stderr=log, start_new_session=True)
-                )
-        for machine in self._lab.machines:
-            wait_until(lambda machine=machine: self._is_ready(machine), f"dockerd of {machine.name} answers")
-
-    def _is_ready(self, machine: Machine) -> bool:
-        try:
-            engine_request(self._socket(machine), "GET", "/info")
-        except (OSError, RuntimeError):
-            return False
-        return True
-
-    def _load(self) -> None:
-        root = busybox_root(self._directory)
-        archive = self._directory / "root.tar"
-        with tarfile.open(archive, "w") as tar:
-            tar.add(root, arcname=".")
-        for machine in self._lab.machines:
-            url = f"/images/create?fromSrc=-&repo={IMAGE}&tag=latest"
-            engine_request(self._socket(machine), "POST", url, archive, "application/x-tar")
-
-    def _join(self) -> None:
-        first = self._lab.machines[0]
-        self._request("POST", "/swarm/init", {"ListenAddr": "0.0.0.0:2377", "AdvertiseAddr": first.address})
-        tokens = self._request("GET", "/swarm")["JoinTokens"]
-        for machine in self._lab.machines[1:]:
-            token = tokens[machine.role.capitalize()]
-            body = {
-                "ListenAddr": "0.0.0.0:2377",
-                "AdvertiseAddr": machine.address,
-                "RemoteAddrs": [f"{first.address}:2377"],
-                "JoinToken": token,
-            }
-            engine_request(self._socket(machine), "POST", "/swarm/join", body)
-        wait_until(
-            lambda: [n["Status"]["State"] for n in self._request("GET", "/nodes")] == ["ready"] * NODES,
-            "all nodes are ready",
-        )
-        self._request("POST", "/networks/create", {"Name": NETWORK, "Driver": "overlay"})
+    def _task(*environment: str) -> dict[str, Any]:
+        container = {"Image": f"{IMAGE}:latest", "Args": list(SLEEP), "Init": True, "Env": list(environment)}
+        return {
+            "ContainerSpec": container,
+            "Networks": [{"Target": NETWORK}],
+            "RestartPolicy": {"Condition": "any", "Delay": int(RESTART_DELAY * 1e9)},
+        }
 
     def create(self, replicas: int) -> None:
-        container = {"Image": f"{IMAGE}:latest", "Args": list(SLEEP), "Init": True}
-        self._request(
-            "POST",
-            "/services/create",
-            {
-                "Name": SERVICE,
-                "TaskTemplate": {
-                    "ContainerSpec": container,
-                    "Networks": [{"Target": NETWORK}],
-                    "RestartPolicy": {"Condition": "any", "Delay": int(RESTART_DELAY * 1e9)},
-                },
-                "Mode": {"Replicated": {"Replicas": replicas}},
-                "EndpointSpec": {"Mode": "dnsrr"},
-                "UpdateConfig": {"Parallelism": 1, "Monitor": int(MONITOR * 1e9)},
-            },
+        self._manager.create_service(
+            self._task(),
+            name=SERVICE,
+            mode={"Replicated": {"Replicas": replicas}},
+            endpoint_spec={"Mode": "dnsrr"},
+            update_config={"Parallelism": 1, "Monitor": int(MONITOR * 1e9)},
         )
 
-    def _change(self, change: Callable[[dict[str, Any]], None]) -> None:
-        service = self._request("GET", f"/services/{SERVICE}")
-        change(service["Spec"])
-        version = service["Version"]["Index"]
-        self._request("POST", f"/services/{service['ID']}/update?version={version}", service["Spec"])
+    def _change(self, **changes: Any) -> None:
+        version = self._manager.inspect_service(SERVICE)["Version"]["Index"]
+        self._manager.update_service(SERVICE, version, fetch_current_spec=True, **changes)
 
     def scale(self, replicas: int) -> None:
-        self._change(lambda spec: spec["Mode"]["Replicated"].update(Replicas=replicas))
+        self._change(mode={"Replicated": {"Replicas": replicas}})
 
     def update(self) -> None:
-        self._change(lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(Env=["CHANGED=1"]))
+        self._change(task_template=self._task("CHANGED=1"))
 
     def updated(self) -> bool:
-        return (
-            self._request("GET", f"/services/{SERVICE}").get("UpdateStatus", {}).get("State") == "completed"
-        )
+        return self._manager.inspect_service(SERVICE).get("UpdateStatus", {}).get("State") == "completed"
 
     def running(self) -> int:
-        tasks = self._request("GET", f"/tasks?{_filters(service=SERVICE)}")
         return sum(
             t["Status"]["State"] == "running" == t["DesiredState"] and t.get("NodeID") != self._dead
-            for t in tasks
+            for t in self._manager.tasks({"service": SERVICE})
         )
 
     def containers(self) -> int:
-        return sum(
-            len(engine_request(self._socket(machine), "GET", "/containers/json"))
-            for machine in self._live_machines()
-        )
-
-    def _live_machines(self) -> Iterator[Machine]:
-        return (machine for machine in self._lab.machines if machine.connected)
+        engines = zip(self._swarm.machines, self._swarm.engines, strict=True)
+        return sum(len(engine.containers()) for machine, engine in engines if machine.connected)
 
     def pids(self) -> list[int]:
-        paths = [self._socket(machine) for machine in self._lab.machines]
-        found = [
-            (path, each["Id"]) for path in paths for each in engine_request(path, "GET", "/containers/json")
+        return [
+            engine.inspect_container(each["Id"])["State"]["Pid"]
+            for engine in self._swarm.engines
+            for each in engine.containers()
         ]
-        return [engine_request(path, "GET", f"/containers/{id}/json")["State"]["Pid"] for path, id in found]
 
     def kill_container(self) -> None:
         os.kill(self.pids()[0], signal.SIGKILL)
 
     def kill_leader(self) -> None:
-        self._lab.machines[0].kill()
+        self._swarm.machines[0].kill()
 
     def write(self) -> bool:
-        spec = {"Name": f"write-{next(self._writes)}", "Data": "eA=="}
+        follower = self._swarm.engines[1]
+        follower.timeout = WRITE_TIMEOUT
         try:
-            engine_request(
-                self._socket(self._lab.machines[1]), "POST", "/configs/create", spec, timeout=WRITE_TIMEOUT
-            )
-        except (OSError, RuntimeError, http.client.HTTPException):
+            follower.create_config(f"write-{next(self._writes)}", b"x")
+        except OSError:  # the base class of all of the client's request errors
             return False
         return True
 
     def kill(self) -> None:
-        machine = self._lab.machines[-1]
-        nodes = self._request("GET", "/nodes")
-        self._dead = next(n["ID"] for n in nodes if n["Status"]["Addr"] == machine.address)
+        machine = self._swarm.machines[-1]
+        self._dead = next(n["ID"] for n in self._manager.nodes() if n["Status"]["Addr"] == machine.address)
         machine.kill()
 
     def close(self) -> None:
-        self._lab.down()
-        for daemon in self._daemons:
-            daemon.wait(30)
-        shutil.rmtree(self._directory)
+        self._stack.close()
 
 
 # ---------------------------------------------------------------------------------------------- report
 
 
-def run(make: Callable[[int, int], Cluster], runs: int) -> dict[str, float]:
-    """Return the median of each step over the given number of fresh clusters."""
-    rounds: list[dict[str, float]] = []
-    for _ in range(runs):
-        results: dict[str, float] = {}
-        for managers, workers, work in ((1, NODES - 1, measure_steps), (NODES, 0, measure_failover)):
-            with contextlib.closing(make(managers, workers)) as cluster:
-                results |= work(cluster)
-        rounds.append(results)
-    return {name: statistics.median(each[name] for each in rounds) for name in rounds[0]}
+def measure_cluster(make: Callable[[int, int], Cluster]) -> dict[str, float]:
+    """Return the seconds of each step, on fresh clusters."""
+    results: dict[str, float] = {}
+    for managers, workers, work in ((1, NODES - 1, measure_steps), (NODES, 0, measure_failover)):
+        with contextlib.closing(make(managers, workers)) as cluster:
+            results |= work(cluster)
+    return results
 
 
 def measure_drain() -> None:
@@ -588,50 +456,41 @@ def measure_drain() -> None:
     )
 
 
-def measure_baselines() -> dict[str, float]:
-    """Return the seconds that bare runc takes for a step's containers, with the same parallelism as the nodes'
-    agents."""
+def measure_bare(runtime: str) -> dict[str, float]:
+    """Return the seconds that an OCI runtime by itself takes for a step's containers, with the same parallelism as the
+    nodes' agents."""
     parallel = NODES * 2 * (os.cpu_count() or 1)
     found: dict[str, float] = {}
     with tempfile.TemporaryDirectory(prefix="psfloor-root-", dir="/dev/shm") as directory:
         root = busybox_root(Path(directory))
         for name, (started, deleted) in BARE.items():
-            start, delete = bare(root, started or deleted, parallel)
+            start, delete = bare(root, started or deleted, parallel, runtime)
             found[name] = start if started else delete
     return found
-
-
-def report(results: dict[str, dict[str, float]], floor: Mapping[str, float], unit: str = "seconds") -> None:
-    """Print one row per step, with the ratio to Swarm and the cost of the bare containers."""
-    titles = list(results)
-    heads = [*titles, *(["ratio"] if titles[1:] else []), *(["bare runc"] if floor else [])]
-    print(f"{unit:28}" + "".join(f"{head:>14}" for head in heads))
-    for name in results[titles[0]]:
-        values = [results[title][name] for title in titles]
-        cells = [f"{value:.2f}" for value in values]
-        if values[1:]:
-            cells.append(f"{values[1] / values[0]:.1f}x" if values[0] > 0 else "")
-        if name in floor:
-            cells.append(f"{floor[name]:.2f}")
-        print(f"{name:28}" + "".join(f"{cell:>14}" for cell in cells))
-    print(f"({os.cpu_count()} cores; load {os.getloadavg()[0]:.1f} at the end)", flush=True)
 
 
 def main() -> None:
     options = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     options.add_argument("--peer", action="store_true", help="compare with a real Docker Swarm")
-    options.add_argument("--only-peer", action="store_true")
-    options.add_argument("--runs", type=int, default=1, help="report the median of this many fresh clusters")
+    rounds.add_previous_option(options)
+    options.add_argument("--runs", type=int, default=1, help="the number of rounds, each on fresh clusters")
     args = options.parse_args()
-    results: dict[str, dict[str, float]] = {}
-    floor = measure_baselines()
-    if not args.only_peer:
-        results[Pyswarm.title] = run(Pyswarm, args.runs)
-        report(results, floor)
-        measure_drain()
-    if args.peer or args.only_peer:
-        results[DockerSwarm.title] = run(DockerSwarm, args.runs)
-        report(results, floor)
+    sides = {
+        version: partial(measure_cluster, partial(Pyswarm, version=version))
+        for version in (rounds.CHECKOUT, *args.previous)
+    }
+    for runtime in working_runtimes():
+        sides[f"bare {runtime}"] = partial(measure_bare, runtime)
+    if args.peer:
+        oracle("dockerd")  # a download that fails should fail before the measurements
+        sides[DockerSwarm.title] = partial(measure_cluster, DockerSwarm)
+    results: dict[str, list[dict[str, float]]] = {title: [] for title in sides}
+    for _ in range(args.runs):
+        for title, measure in sides.items():
+            results[title].append(measure())
+    rounds.report(results, "seconds")
+    print(f"({os.cpu_count()} cores; load {os.getloadavg()[0]:.1f} at the end)", flush=True)
+    measure_drain()
 
 
 if __name__ == "__main__":

@@ -70,9 +70,12 @@ def _wheel(
 def install(machines: Iterable[Machine], wheel: Path, python: str = sys.executable) -> None:
     """Give each machine an environment with the wheel. Its dependencies are those of the tests."""
     for machine in machines:
-        environment = machine.directory / "env"
-        subprocess.run([python, "-m", "venv", "--without-pip", environment], check=True)
-        (site,) = (environment / "lib").glob("python*/site-packages")
-        (site / "dependencies.pth").write_text(sysconfig.get_path("purelib") + "\n")
-        pip = [environment / "bin/python", "-m", "pip", "install", "-q", "--no-index", "--no-deps"]
-        subprocess.run([*pip, "--disable-pip-version-check", wheel], check=True)
+        create_environment(machine.directory / "env", wheel, python)
+
+
+def create_environment(environment: Path, wheel: Path, python: str = sys.executable) -> None:
+    subprocess.run([python, "-m", "venv", "--without-pip", environment], check=True)
+    (site,) = (environment / "lib").glob("python*/site-packages")
+    (site / "dependencies.pth").write_text(sysconfig.get_path("purelib") + "\n")
+    pip = [environment / "bin/python", "-m", "pip", "install", "-q", "--no-index", "--no-deps"]
+    subprocess.run([*pip, "--disable-pip-version-check", wheel], check=True)
