@@ -10,17 +10,16 @@ from node_agent.session.report_stream import Reports, send_report
 from pyswarm.api import AssignmentsRequest, SessionMessage, UpdateStatusRequest, methods
 from pyswarm.concurrency import within
 from pyswarm.errors import Unavailable
-from pyswarm.objects import Assignments, TaskState, TaskStatus, TaskStatusUpdate
+from pyswarm.objects import Assignments, TaskState, TaskStatus, TaskStatusUpdate, terminal
 from pyswarm.transport.rpc import Stub
 
 STATUS_BATCH = 0.005
 """Seconds that a status report waits to be batched with others."""
-INTERMEDIATE_BATCH = 0.1
-"""Seconds for which the report of a task state before RUNNING is held back. Such states are only displayed, so the
-delay is harmless.
+INTERMEDIATE_BATCH = 0.25
+"""Seconds for which a report that is not urgent is held back.
 
-Most tasks reach RUNNING within this time, so starting a task costs only one report, one store write and one update
-of the nodes' network tables.
+Most tasks reach RUNNING within this time, and tasks that start together are reported together. Each report costs a
+store write and an update of the nodes' network tables.
 """
 
 
@@ -46,8 +45,9 @@ class Outbox:
     def __init__(self) -> None:
         self._pending: dict[str, TaskStatus] = {}
         self._not_empty = asyncio.Event()
-        self._urgent = asyncio.Event()
-        """Set when a pending status report may require action from the managers, so that it is not delayed for long."""
+        self._changed = asyncio.Event()
+        self._creating: set[str] = set()
+        """The tasks whose containers are being created and started."""
         self._empty = asyncio.Event()
         self._empty.set()
 
@@ -55,16 +55,33 @@ class Outbox:
         self._pending[update.task_id] = update.status
         self._not_empty.set()
         self._empty.clear()
-        if update.status.state >= TaskState.RUNNING or update.status.started_at:
-            self._urgent.set()
+        self._changed.set()
+        if update.status.state == TaskState.STARTING and not update.status.started_at:
+            self._creating.add(update.task_id)
+        else:
+            self._creating.discard(update.task_id)
 
     async def batch(self) -> tuple[TaskStatusUpdate, ...]:
         """Wait for a report, allow a short time for more to arrive, and return all pending reports."""
         await self._not_empty.wait()
-        await within(INTERMEDIATE_BATCH, self._urgent.wait())
-        await asyncio.sleep(STATUS_BATCH)
-        self._urgent.clear()
+        await within(INTERMEDIATE_BATCH, self._until_urgent())
         return tuple(TaskStatusUpdate(task_id=id, status=status) for id, status in self._pending.items())
+
+    async def _until_urgent(self) -> None:
+        while True:
+            await asyncio.sleep(STATUS_BATCH)
+            self._changed.clear()
+            if any(map(self._is_urgent, self._pending.values())):
+                return
+            await self._changed.wait()
+
+    def _is_urgent(self, status: TaskStatus) -> bool:
+        """Return whether the managers may be waiting for this status.
+
+        A task stays READY only until they let it start, and an update stops the old task once the new one is READY."""
+        if status.state == TaskState.READY or terminal(status.state):
+            return True
+        return (status.state == TaskState.RUNNING or bool(status.started_at)) and not self._creating
 
     def confirm(self, batch: Sequence[TaskStatusUpdate]) -> None:
         """Drop the reports that a manager has committed. Statuses that changed in the meantime stay pending."""

@@ -493,6 +493,43 @@ async def test_the_outbox_keeps_the_last_status_and_what_changed_meanwhile() -> 
             await outbox.batch()
 
 
+def _update(task_id: str, state: TaskState) -> TaskStatusUpdate:
+    return TaskStatusUpdate(task_id=task_id, status=TaskStatus(state=state))
+
+
+@pytest.mark.parametrize("state", [TaskState.READY, TaskState.FAILED, TaskState.SHUTDOWN])
+async def test_a_status_that_the_managers_wait_for_is_not_held_back(state, monkeypatch) -> None:
+    monkeypatch.setattr(tasks, "INTERMEDIATE_BATCH", 3600.0)
+    outbox = Outbox()
+    outbox.put(_update("starting", TaskState.STARTING))
+    outbox.put(_update("awaited", state))
+    async with asyncio.timeout(10):
+        assert _update("awaited", state) in await outbox.batch()
+
+
+async def test_tasks_that_start_together_are_reported_together(monkeypatch) -> None:
+    monkeypatch.setattr(tasks, "INTERMEDIATE_BATCH", 3600.0)
+    outbox = Outbox()
+    batch = asyncio.ensure_future(outbox.batch())
+    for state in (TaskState.READY, TaskState.STARTING):
+        outbox.put(_update("t1", state))
+        outbox.put(_update("t2", state))
+    for task_id in ("t1", "t2"):
+        await asyncio.sleep(0.02)
+        assert not batch.done()
+        outbox.put(_update(task_id, TaskState.RUNNING))
+    assert await batch == (_update("t1", TaskState.RUNNING), _update("t2", TaskState.RUNNING))
+
+
+async def test_a_task_that_is_slow_to_start_holds_others_back_only_briefly() -> None:
+    outbox = Outbox()
+    outbox.put(_update("slow", TaskState.STARTING))
+    outbox.confirm(await outbox.batch())
+    outbox.put(_update("quick", TaskState.RUNNING))
+    async with asyncio.timeout(10):
+        assert await outbox.batch() == (_update("quick", TaskState.RUNNING),)
+
+
 async def test_a_status_that_is_not_urgent_is_sent_with_the_next_urgent_one(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
