@@ -139,8 +139,8 @@ class Conmon:
         if existing is not None:
             await existing.wait_for_creation()
             if existing.pid:
-                if await self._status(existing) == "created":
-                    await in_thread(tmpfs_modes.apply, existing.pid, launch.mounts)
+                if (modes := tmpfs_modes.wanted(launch.mounts)) and await self._status(existing) == "created":
+                    await in_thread(tmpfs_modes.apply, existing.pid, modes)
                 return existing.pid
             await self.delete(task_id)
             await in_thread(self._paths.log(task_id).unlink, missing_ok=True)
@@ -217,7 +217,8 @@ class Conmon:
         # conmon is init's parent and reaps it only when it writes the exit file, so the pid has not been reused.
         write(directory / "init", f"{pid} {start_time(pid)}")
         self._adopt(task_id)
-        await in_thread(tmpfs_modes.apply, pid, launch.mounts)
+        if modes := tmpfs_modes.wanted(launch.mounts):
+            await in_thread(tmpfs_modes.apply, pid, modes)
         return pid
 
     def _runtime_for(self, task: Task) -> str:
@@ -352,7 +353,7 @@ class Conmon:
         """Return whether a client may be waiting for a response from the container. That is assumed if the container
         has an incoming TCP connection or listens on a UDP port."""
         container = self._require(task_id)
-        return container.init is not None and connections.clients(container.pid)
+        return container.init is not None and await asyncio.to_thread(connections.clients, container.pid)
 
     async def known(self) -> Sequence[str]:
         """Return the sorted ids of the tasks that have a container on this node, running or exited."""

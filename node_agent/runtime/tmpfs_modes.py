@@ -7,7 +7,7 @@ that directory's mode instead. Without `mode=`, that is the right mode, but Debi
 from __future__ import annotations
 
 import stat
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -24,19 +24,26 @@ def with_image_mode(mount: BindMount, rootfs: Path) -> BindMount:
     return mount
 
 
-def apply(pid: int, wanted: Iterable[BindMount]) -> None:
-    """Apply the `mode=` option of each tmpfs mount in `wanted` with chmod.
+def wanted(container_mounts: Iterable[BindMount]) -> Mapping[str, int]:
+    """Return the `mode=` option of each tmpfs mount that has one, by target."""
+    return {
+        mount.target: int(option.removeprefix("mode="), 8)
+        for mount in container_mounts
+        for option in mount.options
+        if mount.type == "tmpfs" and option.startswith("mode=")
+    }
+
+
+def apply(pid: int, modes: Mapping[str, int]) -> None:
+    """Apply the modes that `wanted` returned with chmod.
 
     Call this after the container is created and before it starts. `pid` is the container's first process.
     """
-    for mount in wanted:
-        modes = [option.removeprefix("mode=") for option in mount.options if option.startswith("mode=")]
-        if mount.type != "tmpfs" or not modes:
-            continue
+    for target, mode in modes.items():
         # Fails for a read-only tmpfs, which stays empty, and for a container that has already exited.
         with (
             suppress(OSError),
-            confined.path_in_root(Path(f"/proc/{pid}/root"), mount.target, directory=True) as path,
+            confined.path_in_root(Path(f"/proc/{pid}/root"), target, directory=True) as path,
         ):
             if mounts.filesystem_type(path) == mounts.TMPFS_MAGIC:
-                path.chmod(int(modes[-1], 8))
+                path.chmod(mode)

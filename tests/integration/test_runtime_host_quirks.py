@@ -14,6 +14,7 @@ from node_agent.interfaces import BindMount
 from node_agent.runtime import cgroups, oci
 from node_agent.runtime.container import Container
 from node_agent.runtime.oci import Conmon
+from node_agent.runtime.programs import OciRuntimes
 from pyswarm.errors import Invalid
 from pyswarm.specs import ResourceRequirements, Resources
 from tests.integration import containers
@@ -84,6 +85,16 @@ async def test_tmpfs_has_the_requested_mode_or_else_the_images(runtime: Conmon, 
     )
     modes = await shell(runtime, make, "stat -c %a /asked /kept /new", launch={"mounts": mounts})
     assert modes.split() == ["1777", "750", "1777"]
+
+
+async def test_a_container_that_was_created_ahead_is_reused_without_the_runtime(
+    runtime: Conmon, make: Make, monkeypatch
+) -> None:
+    launch = make()
+    pid = await runtime.create(launch)
+    with monkeypatch.context() as patch:
+        patch.delattr(OciRuntimes, "run")
+        assert await runtime.create(launch) == pid
 
 
 async def test_a_file_can_be_bound_recursively_read_only(runtime: Conmon, make: Make, tmp_path: Path) -> None:
