@@ -92,10 +92,15 @@ def sync_each(sync_one: Callable[[_Name], None], names: Iterable[_Name]) -> None
     """Call `sync_one` for each name, several at a time."""
     from concurrent.futures import ThreadPoolExecutor  # slow to import, and every command loads this module
 
+    def sync_share(share: Iterable[_Name]) -> None:
+        for name in share:
+            sync_one(name)
+
     remaining = iter(names)
     with ThreadPoolExecutor(_THREADS, "sync") as threads:
         while batch := list(islice(remaining, _BATCH)):
-            list(threads.map(sync_one, batch))
+            shares = (batch[start::_THREADS] for start in range(min(_THREADS, len(batch))))
+            list(threads.map(sync_share, shares))
 
 
 def _sync_if_present(path: Path) -> None:

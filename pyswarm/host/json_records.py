@@ -39,13 +39,11 @@ def _fields(shape: type) -> Mapping[str, object]:
 
 
 def _convert(value: Any, shape: Any) -> Any:  # Any: the types are only known at run time
-    origin, arguments = get_origin(shape), get_args(shape)
     actual: object = value.__class__
-    if (
-        shape in (actual, Any)
-        or (shape, actual) == (float, int)
-        or (origin is Literal and value in arguments)
-    ):
+    if shape in (actual, Any) or (shape, actual) == (float, int):
+        return value
+    origin, arguments = get_origin(shape), get_args(shape)
+    if origin is Literal and value in arguments:
         return value
     if origin in (list, Sequence) and actual is list:
         return [_convert(item, arguments[0]) for item in value]

@@ -13,7 +13,7 @@ import stat
 import sys
 import tarfile
 from collections.abc import Generator, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from io import BufferedReader
 from pathlib import Path
 from typing import cast
@@ -61,13 +61,15 @@ def add_to_archive(tar: tarfile.TarFile, path: Path, name: str, *, recursive: bo
 
 def _open(path: str, kind: int) -> int:
     try:
-        with ExitStack() as stack:
-            found = _find(path, stack)
+        found = _find(path)
+        try:
             if stat.S_IFMT(os.fstat(found).st_mode) != kind:
                 raise OSError(errno.ELOOP, "")
             return (
                 os.open(f"/proc/self/fd/{found}", os.O_RDONLY) if sys.platform == "linux" else os.dup(found)
             )
+        finally:
+            os.close(found)
     except OSError as error:
         replaced = error.errno in (errno.ELOOP, errno.ENOTDIR)
         raise OSError(
@@ -75,13 +77,15 @@ def _open(path: str, kind: int) -> int:
         ) from None
 
 
-def _find(path: str, stack: ExitStack) -> int:
-    """Return a descriptor that `stack` closes. On Linux, it does not open the file."""
-    if sys.platform == "linux":
-        flags, names = os.O_PATH | os.O_NOFOLLOW, ["/", *filter(None, path.split("/"))]
-    else:
-        flags, names = os.O_RDONLY | os.O_NONBLOCK | getattr(os, "O_NOFOLLOW_ANY", os.O_NOFOLLOW), [path]
-    stack.callback(os.close, descriptor := os.open(names[0], flags))
-    for name in names[1:]:
-        stack.callback(os.close, descriptor := os.open(name, flags, dir_fd=descriptor))
+def _find(path: str) -> int:
+    """Return a descriptor for the path. On Linux, it does not open the file."""
+    if sys.platform != "linux":
+        return os.open(path, os.O_RDONLY | os.O_NONBLOCK | getattr(os, "O_NOFOLLOW_ANY", os.O_NOFOLLOW))
+    descriptor = os.open("/", os.O_PATH)
+    for name in filter(None, path.split("/")):
+        parent = descriptor
+        try:
+            descriptor = os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=parent)
+        finally:
+            os.close(parent)
     return descriptor

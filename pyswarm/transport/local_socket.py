@@ -24,7 +24,7 @@ from pyswarm.concurrency import end
 
 log = logging.getLogger(__name__)
 
-CHUNK = 64 * 1024
+CHUNK = 256 * 1024
 BACKLOG = 128
 _CREDENTIALS = struct.Struct("3i")
 _SO_PEERGROUPS = 59

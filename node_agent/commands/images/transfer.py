@@ -13,7 +13,7 @@ from node_agent.images.collection.disk_budget import DOWNLOAD, DiskBudget
 from node_agent.images.store.library import Library
 from node_agent.images.transfer.archive import Archives
 from node_agent.images.transfer.copies import Copies
-from node_agent.images.transfer.direct import DirectImages
+from node_agent.images.transfer.direct import DIRECT_CHUNK, DirectImages
 from node_agent.images.transfer.pull import Pulls
 from node_agent.images.transfer.wire_format import CHUNK
 from node_agent.peer_transfer import Target
@@ -69,7 +69,7 @@ class TransferCommands:
             if connection is not None:
                 with connection:
                     exchange.progress(f"sending to {request.at}")
-                    async with aclosing(self._copies.export(request.reference, have)) as copy:
+                    async with aclosing(self._copies.export(request.reference, have, DIRECT_CHUNK)) as copy:
                         await self._direct.send(connection, copy)
                 return {}
         return await self._copy(ask.CopyImage(reference=request.reference, have=request.have), exchange)

@@ -23,7 +23,7 @@ from node_agent.images.store.syncing import StoreSync, copy_indexes
 from node_agent.interfaces import Paths
 from node_agent.threads import in_thread
 from pyswarm.clock import RandomIds
-from pyswarm.concurrency import both, unbroken, within
+from pyswarm.concurrency import both, run_concurrently, unbroken, within
 from pyswarm.errors import Fatal, Invalid, MissingProgram, PyswarmError
 from pyswarm.host import oom_score
 from pyswarm.host.subprocesses import spawn
@@ -170,6 +170,9 @@ class Buildah:
         with self.commands, closing(_Terminal()) if bars else nullcontext() as terminal:
             async with (
                 self._refreshing_store(),
+                run_concurrently(self._sync.keep_syncing_layers())
+                if command in _ADD_LAYERS
+                else nullcontext(),
                 spawn(
                     *self._argv(command, arguments),
                     stderr=terminal.end if terminal is not None else asyncio.subprocess.PIPE,

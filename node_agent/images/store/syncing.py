@@ -5,6 +5,7 @@ Files are synced one by one, because syncing the file system would also wait for
 
 from __future__ import annotations
 
+import asyncio
 import threading
 from contextlib import suppress
 from itertools import chain
@@ -18,6 +19,7 @@ MARKER = "pyswarm-synced"
 """A marker file in a layer's directory, next to its content. buildah removes it with the layer."""
 _WRITTEN_BACK = 24 * 3600.0
 """The age in seconds at which a layer without a marker, stored by an earlier release, counts as synced."""
+_PAUSE = 0.5
 _copying = threading.Lock()
 
 
@@ -27,14 +29,24 @@ class StoreSync:
     def __init__(self, root: Path) -> None:
         self._root = root
         self._synced: set[tuple[Path, int, int]] = set()
+        self._syncing_layers = threading.Lock()
 
     def layers(self) -> None:
         """Sync the content of the layers that have not been synced yet. Blocks."""
-        for layer_id in complete_layers(self._root):
-            layer = self._root / "overlay" / layer_id
-            with suppress(FileNotFoundError):  # removed meanwhile
-                if not (layer / MARKER).exists() and is_recent(layer):
-                    sync_layer(self._root, layer_id)
+        with self._syncing_layers:
+            for layer_id in complete_layers(self._root):
+                layer = self._root / "overlay" / layer_id
+                with suppress(FileNotFoundError):  # removed meanwhile
+                    if not (layer / MARKER).exists() and is_recent(layer):
+                        sync_layer(self._root, layer_id)
+
+    async def keep_syncing_layers(self) -> None:
+        """Sync each layer soon after it is complete, while buildah works on the next one.
+
+        Errors are left to the call of `layers` that must follow."""
+        while True:
+            await asyncio.sleep(_PAUSE)
+            await asyncio.to_thread(self.layers)
 
     def metadata(self) -> None:
         """Sync the changed records of layers, images and working containers. Blocks."""

@@ -25,9 +25,11 @@ class Copies:
         layers = self._library.store.layers_of(self._library.get(reference))
         return sum(layer.size for layer in layers if layer.digest not in have)
 
-    async def export(self, reference: str, have: Collection[str] = ()) -> AsyncGenerator[Piece]:
+    async def export(
+        self, reference: str, have: Collection[str] = (), chunk: int = CHUNK
+    ) -> AsyncGenerator[Piece]:
         """Yield an image in the format of `node_agent.images.transfer.wire_format`, skipping the complete and partial
-        layers that the receiver lists in `have`.
+        layers that the receiver lists in `have`. A layer's pieces have about `chunk` bytes.
 
         Raises NotFound if the image is not on this node."""
         store, image = self._library.store, self._library.get(reference)
@@ -40,7 +42,7 @@ class Copies:
                 yield name, data[start : start + CHUNK]
         for layer in {layer.digest: layer for layer in layers if layer.digest not in have}.values():
             offset = min(offsets.get(layer.digest, 0), layer.size)
-            name, chunks = layer.digest.removeprefix("sha256:"), _chunks(layer, offset)
+            name, chunks = layer.digest.removeprefix("sha256:"), _chunks(layer, offset, chunk)
             yield f"{name}@{offset}" if offset else name, b""
             try:
                 while data := await asyncio.to_thread(next, chunks, b""):
@@ -49,14 +51,14 @@ class Copies:
                 raise Fatal(f"cannot read layer {layer.digest} of image {reference}: {error}") from error
 
 
-def _chunks(layer: Layer, skipped: int) -> Iterator[bytes]:
-    """Yield a layer's archive after its first `skipped` bytes, in chunks of about CHUNK bytes."""
+def _chunks(layer: Layer, skipped: int, chunk: int) -> Iterator[bytes]:
+    """Yield a layer's archive after its first `skipped` bytes, in chunks of about `chunk` bytes."""
     gathered, size = list[bytes](), 0
     with closing(layer_archive(layer)) as parts:
         for part in parts:
             gathered.append(part[skipped:])
             size, skipped = size + len(gathered[-1]), max(0, skipped - len(part))
-            if size >= CHUNK:
+            if size >= chunk:
                 yield b"".join(gathered)
                 gathered, size = [], 0
     yield b"".join(gathered)

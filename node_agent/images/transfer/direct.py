@@ -33,6 +33,8 @@ _HEADER = struct.Struct("!BI")
 """The header of each chunk on a direct connection: the lengths of its file name and of its data. An empty name marks
 the end of the transfer, and the receiver acknowledges it.
 """
+DIRECT_CHUNK = 4 * CHUNK
+"""Bytes per piece on a direct connection. Each piece changes threads twice at each end, so larger ones cost less."""
 _MAX_CHUNK = 16 * CHUNK
 
 

@@ -32,7 +32,7 @@ Piece = tuple[str, bytes]
 """One chunk of an image transfer: the name of a file, and the next bytes of that file."""
 
 CHUNK = 256 * 1024
-"""Bytes per piece."""
+"""Bytes per piece that a manager relays."""
 PROOF = "proof-"
 """The prefix of the file names under which an image's original manifests are sent. They prove that the image has the
 requested digest.

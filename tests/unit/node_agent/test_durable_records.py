@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import json
 import os
@@ -9,11 +10,15 @@ from pathlib import Path
 
 import pytest
 
+from node_agent.images.store import syncing
 from node_agent.images.store.syncing import StoreSync
 from node_agent.volumes.copies import VolumeCopies, Writer
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from node_agent.volumes.trash import Trash
 from pyswarm.clock import SystemClock
+from pyswarm.concurrency import run_concurrently
+from pyswarm.host import durable
+from tests.e2e.cluster import until
 
 
 @pytest.fixture
@@ -81,6 +86,29 @@ def test_data_survives_a_failure_to_write_its_record(tmp_path: Path, monkeypatch
     with pytest.raises(OSError, match="full"):
         store.create(LocalVolume(name="db"))
     assert (store.data("db") / "rows").read_text() == "1"
+
+
+async def test_a_complete_layer_is_synced_while_the_next_is_unpacked(tmp_path, synced, monkeypatch) -> None:
+    monkeypatch.setattr(syncing, "_PAUSE", 0.001)
+    files = {name: tmp_path / f"overlay/{name}/diff/file" for name in ("complete", "partial")}
+    for path in (*files.values(), index := tmp_path / "overlay-layers/layers.json"):
+        path.parent.mkdir(parents=True)
+        path.write_text("x")
+    partial = {"id": "partial", "diff-digest": "sha256:b", "flags": {"incomplete": True}}
+    index.write_text(json.dumps([partial, {"id": "complete", "diff-digest": "sha256:a"}]))
+    async with run_concurrently(StoreSync(tmp_path).keep_syncing_layers()):
+        await asyncio.to_thread(
+            until, (tmp_path / "overlay/complete" / syncing.MARKER).exists, "it is synced"
+        )
+    assert files["complete"].stat().st_ino in synced
+    assert not (tmp_path / "overlay/partial" / syncing.MARKER).exists()
+
+
+@pytest.mark.parametrize("count", [0, 1, 17, 2500])
+def test_each_name_is_synced_once(count: int) -> None:
+    seen = []
+    durable.sync_each(seen.append, range(count))
+    assert sorted(seen) == list(range(count))
 
 
 def test_a_layer_and_its_metadata_are_synced_once(tmp_path: Path, synced: set[int]) -> None:
