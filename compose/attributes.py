@@ -183,7 +183,8 @@ def _base() -> type[BaseModel]:
 def _default(attribute: Attribute, kind: Any) -> dict[str, Any]:
     if attribute.default is not NATURAL:
         return {"default": attribute.default}
-    return {} if attribute.required else {"default_factory": kind}
+    # pydantic inspects the signature of each factory, which is slow for a class.
+    return {} if attribute.required else {"default_factory": lambda: kind()}
 
 
 def _kind(shape: Shape[Any]) -> Any:

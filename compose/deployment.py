@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from compose.convert import StackSpecs, convert_stack
-from compose.plan import StackPlan, StackState, Versions, plan_stack, versions_in, with_retries
 from compose.project import Project
 from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse
 from pyswarm.compatibility import Feature, supports
@@ -15,6 +14,9 @@ from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.references import tagged
 from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.specs import STACK_LABEL, ServiceSpec, with_container
+
+if TYPE_CHECKING:
+    from compose.plan import StackPlan, StackState, Versions
 
 
 class Managers(Protocol):
@@ -119,7 +121,7 @@ class Planned:
     """The reason why the managers would refuse the deploy. The plan still shows the intended changes."""
 
 
-Planner = Callable[[StackSpecs, StackState, bool, Versions], Awaitable[StackPlan]]
+Planner = Callable[[StackSpecs, "StackState", bool, "Versions"], Awaitable["StackPlan"]]
 """A function that runs `plan_stack` elsewhere, such as in another thread."""
 
 
@@ -134,6 +136,8 @@ async def planned(
     deploy of `specs`). Image tags are resolved to digests as in a real deploy. Raises Invalid for a
     dependency cycle.
     """
+    from compose.plan import StackState, plan_stack, versions_in, with_retries  # a deploy needs no plan
+
     request = request or request_of(specs)
     versions: Versions = {}
     answer, refused = DeployResponse(), ""

@@ -10,7 +10,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from compose import deployment as requests
-from compose.plan import plan_stack
 from deployer import credentials, defaults, lfs, ownership, target, variables
 from deployer.anonymous_volumes import with_renewal
 from deployer.binds import bundles, nodes, project_files
@@ -141,6 +140,8 @@ class Deployment:
         """Return what the deploy would change. Before `build`, the plan uses the images that were last built.
 
         `skips_builds` plans a `submit` without `build`, which takes an image that was never built from its registry."""
+        from compose.plan import plan_stack
+
         request = replace(self.request, skips_builds=skips_builds)
         planner = partial(asyncio.to_thread, plan_stack)
         planned = await requests.planned(self.client, self.stack.specs, self.options.prune, planner, request)

@@ -122,10 +122,10 @@ class _Display:
         }
 
     def _show_accepted(self, stack: str, actions: Sequence[DeployAction]) -> None:
-        from compose.plan import summary
-
         self._changed = changes_anything(actions)
         if self._changed:
+            from compose.plan import summary
+
             self._release()
             self._progress(summary(stack, Counter(action.action for action in actions)))
         self._held = None

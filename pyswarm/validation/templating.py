@@ -7,15 +7,18 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
+from typing import TYPE_CHECKING
 
 from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.docker.gotemplate import Struct
-from pyswarm.docker.gotemplate.executor import Allowance, Template
 from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields, invalid_field
 from pyswarm.objects import Config, Node, NodeDescription, Secret, Task, volume_name
 from pyswarm.specs import STACK_LABEL, ContainerSpec, FileReference, Mount, Platform, ServiceSpec
 from pyswarm.workloads import EXPANDS_TEMPLATES, RUN, workload_of
+
+if TYPE_CHECKING:
+    from pyswarm.docker.gotemplate.executor import Allowance
 
 Functions = Mapping[str, Callable[..., str]]
 Expand = Callable[[FieldPath, str], str]
@@ -51,13 +54,20 @@ def task_context(task: Task, node: Node) -> Struct:
 def _expander(task: Task, node: Node, functions: Functions | None = None) -> Expand:
     """Return a function that expands Go templates such as `{{.Task.Slot}}` for this task. All calls of that function
     share one budget of evaluation steps and characters (`Allowance`)."""
-    context, allowance = task_context(task, node), Allowance()
+    allowance: Allowance | None = None
 
     def expand(where: FieldPath, text: str) -> str:
+        nonlocal allowance
         if "{{" not in text:
             return text
+        from pyswarm.docker.gotemplate.executor import (
+            Allowance,
+            Template,
+        )  # slow to import, and rarely needed
+
+        allowance = allowance or Allowance()
         try:
-            return Template(text, functions=functions).execute(context, allowance)
+            return Template(text, functions=functions).execute(task_context(task, node), allowance)
         except Invalid as error:
             raise invalid_field(where, str(error)) from error
 

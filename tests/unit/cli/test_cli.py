@@ -91,6 +91,17 @@ def test_help_and_lists_import_nothing_heavy(swarm: CliManager, monkeypatch: pyt
         assert expected in output
 
 
+def test_an_unchanged_deploy_imports_only_what_it_needs(swarm: CliManager, tmp_path, monkeypatch) -> None:
+    (tmp_path / "compose.yml").write_text("services: {web: {image: nginx}}")
+    words = ["stack", "deploy", "-d", "-c", str(tmp_path / "compose.yml"), "app"]
+    swarm(*words)
+    monkeypatch.setenv("PYSWARM_RUN_DIR", str(swarm.run_dir))
+    loaded = _python(f"{LOADED}print(*sys.modules)", *words).split()
+    assert "deployer.deployment" in loaded
+    unneeded = {"compose.plan", "pyswarm.docker.gotemplate.executor", "cryptography", "manager", "networkx"}
+    assert unneeded.isdisjoint(loaded)
+
+
 def test_a_read_only_command_keeps_its_exit_code_and_flushes_its_output(swarm: CliManager) -> None:
     """Such a command exits without Python's usual interpreter shutdown."""
     swarm("service", "create", "-d", "--name", "web", "nginx")
