@@ -15,6 +15,7 @@ from manager.controller import Controller
 from manager.state import View
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import Answer, InspectImage, NodeRequest, Resolved, ResolveImage
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.objects import Node, Service, TaskState
 from pyswarm.specs import Platform, ServiceSpec, with_container
@@ -137,14 +138,21 @@ class Images:
         """
         image, auth = key
         nodes = await self._controller.read(_ready)
-        answers = await asyncio.gather(
-            self._ask_nodes([(node, InspectImage(name=image)) for node in nodes], BUILT_TIMEOUT),
-            self._ask_nodes(
-                [(node, ResolveImage(reference=image, auth=auth)) for node in node_ids[:MAX_FALLBACK_NODES]],
-                RESOLVE_TIMEOUT,
-            ),
-        )
-        return any(not isinstance(answer, PyswarmError) for each in answers for answer in each)
+        free = asyncio.Semaphore(MAX_FALLBACK_NODES + MAX_CONCURRENT_LOOKUPS)
+
+        async def finds(node: str, request: NodeRequest[Answer], seconds: float) -> bool:
+            async with free:
+                return not isinstance(await self.ask_node(node, request, seconds), PyswarmError)
+
+        resolve, inspect = ResolveImage(reference=image, auth=auth), InspectImage(name=image)
+        async with run_concurrently(
+            *(finds(node, resolve, RESOLVE_TIMEOUT) for node in node_ids[:MAX_FALLBACK_NODES]),
+            *(finds(node, inspect, BUILT_TIMEOUT) for node in nodes),
+        ) as answers:
+            for answer in asyncio.as_completed(answers):
+                if await answer:
+                    return True
+        return False
 
     async def _resolve_all(
         self, keys: Sequence[Key], to_build: Collection[str]

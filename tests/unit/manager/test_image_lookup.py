@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import AsyncIterator, Mapping
 from dataclasses import replace
@@ -9,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from manager import image_lookup
 from manager.image_lookup import Images, marked_as_built
 from pyswarm.api import DeployRequest, NodeCommand, NodeReply
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
@@ -106,6 +108,26 @@ async def test_nothing_is_stopped_for_an_image_that_does_not_exist() -> None:
         assert (await pinned(leader, Nodes(missing), "app:1.99"))[0] == "app:1.99", (
             "there is no running task to protect"
         )
+
+
+async def test_a_silent_node_does_not_delay_an_image_that_another_node_has(monkeypatch) -> None:
+    monkeypatch.setattr(image_lookup, "BUILT_TIMEOUT", 3600.0)
+    answering = Nodes(NotFound("no such image"), n1="app:2")
+
+    async def nodes(messages, peer):
+        command = await anext(messages)
+        if command.node == "n0":
+            await asyncio.Event().wait()
+
+        async def again():
+            yield command
+
+        async for reply in answering(again(), peer):
+            yield reply
+
+    async with leading(objects=[service(f"app:1@{OLD}"), running(), ready("n0"), ready("n1")]) as leader:
+        async with asyncio.timeout(30):
+            assert (await pinned(leader, nodes, "app:2"))[0] == "app:2"
 
 
 async def test_the_pinned_image_is_kept_while_the_registry_is_down() -> None:
