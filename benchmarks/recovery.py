@@ -1,8 +1,9 @@
 """Time deploys, scaling and recovery from failures, compared with Docker Swarm and earlier releases.
 
-`python benchmarks/recovery.py [--peer] [--previous [VERSION]] [--runs N]`, as root. The orchestrators take turns on the
-same machine, in identical labs (`pyswarm lab`). They get the same preloaded root file system, the same services on an
-overlay network, and the same faults. On a machine with hybrid cgroups, `scripts/with-crun.sh` makes the nodes use crun.
+`python benchmarks/recovery.py [--peer] [--previous [VERSION]] [--runs N] [--no-faults]`, as root. The orchestrators take
+turns on the same machine, in identical labs (`pyswarm lab`). They get the same preloaded root file system, the same
+services on an overlay network, and the same faults. On a machine with hybrid cgroups, `scripts/with-crun.sh` makes the
+nodes use crun.
 
 Three labs run one after the other. The first has one manager and two workers, for deploys, scaling, an update, and the
 death of a container and of a worker. The second has three managers, for the death of the leader's machine. The third
@@ -164,6 +165,12 @@ def measure_steps(cluster: Cluster) -> dict[str, float]:
     step("scale 60 to 3", lambda: cluster.scale(3), lambda: cluster.containers() == 3)
     step("rolling update of 3", cluster.update, cluster.updated)
     results["  minus the monitor period"] = results["rolling update of 3"] - MONITOR
+    return results
+
+
+def measure_faults(cluster: Cluster) -> dict[str, float]:
+    """Return the seconds to recover from the death of a container and of a worker. Call it after `measure_steps`."""
+    results: dict[str, float] = {}
     wait_until(lambda: cluster.running() == 3 == cluster.containers(), "tasks before the kill")
     start = time.perf_counter()
     cluster.kill_container()
@@ -173,7 +180,7 @@ def measure_steps(cluster: Cluster) -> dict[str, float]:
     results["  minus the restart delay"] = results["container dies"] - RESTART_DELAY
     cluster.scale(KILLED_WITH)
     wait_until(lambda: cluster.running() == KILLED_WITH == cluster.containers(), "tasks before the kill")
-    step("worker dies", cluster.kill, lambda: cluster.running() == KILLED_WITH)
+    results["worker dies"] = timed(cluster.kill, lambda: cluster.running() == KILLED_WITH, "worker dies")
     return results
 
 
@@ -438,13 +445,15 @@ class DockerSwarm:
 # ---------------------------------------------------------------------------------------------- report
 
 
-def measure_cluster(make: Callable[[int, int], Cluster]) -> dict[str, float]:
+def measure_cluster(make: Callable[[int, int], Cluster], *, faults: bool) -> dict[str, float]:
     """Return the seconds of each step, on fresh clusters."""
-    results: dict[str, float] = {}
-    for managers, workers, work in ((1, NODES - 1, measure_steps), (NODES, 0, measure_failover)):
-        with contextlib.closing(make(managers, workers)) as cluster:
-            results |= work(cluster)
-    return results
+    with contextlib.closing(make(1, NODES - 1)) as cluster:
+        results = measure_steps(cluster)
+        if not faults:
+            return results
+        results |= measure_faults(cluster)
+    with contextlib.closing(make(NODES, 0)) as cluster:
+        return results | measure_failover(cluster)
 
 
 def measure_drain() -> None:
@@ -474,23 +483,27 @@ def main() -> None:
     options.add_argument("--peer", action="store_true", help="compare with a real Docker Swarm")
     rounds.add_previous_option(options)
     options.add_argument("--runs", type=int, default=1, help="the number of rounds, each on fresh clusters")
+    options.add_argument(
+        "--no-faults", dest="faults", action="store_false", help="skip the deaths and the drain"
+    )
     args = options.parse_args()
     sides = {
-        version: partial(measure_cluster, partial(Pyswarm, version=version))
+        version: partial(measure_cluster, partial(Pyswarm, version=version), faults=args.faults)
         for version in (rounds.CHECKOUT, *args.previous)
     }
     for runtime in working_runtimes():
         sides[f"bare {runtime}"] = partial(measure_bare, runtime)
     if args.peer:
         oracle("dockerd")  # a download that fails should fail before the measurements
-        sides[DockerSwarm.title] = partial(measure_cluster, DockerSwarm)
+        sides[DockerSwarm.title] = partial(measure_cluster, DockerSwarm, faults=args.faults)
     results: dict[str, list[dict[str, float]]] = {title: [] for title in sides}
     for _ in range(args.runs):
         for title, measure in sides.items():
             results[title].append(measure())
     rounds.report(results, "seconds")
     print(f"({os.cpu_count()} cores; load {os.getloadavg()[0]:.1f} at the end)", flush=True)
-    measure_drain()
+    if args.faults:
+        measure_drain()
 
 
 if __name__ == "__main__":

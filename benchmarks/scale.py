@@ -142,6 +142,11 @@ class Bench:
         until(target.exists, "the manager writes its measurements")
         return {name: (int(n), s) for name, (n, s) in json.loads(target.read_text())["spans"].items()}
 
+    def slowest(self, span: str) -> float:
+        """Return the seconds of the longest call of a timed part of the manager."""
+        self.collect()
+        return json.loads((self._spans / "manager.json").read_text())["slowest"][span]
+
     async def measure_idle(self) -> float:
         before = self._cpu()
         await asyncio.sleep(IDLE)
@@ -158,7 +163,7 @@ class Bench:
             spec = replace(spec, task=replace(spec.task, container=container, networks=(attachment,)))
         self.collect()
         cpu, start = self._cpu(), time.perf_counter()
-        await self._client.create(spec)
+        await self._client.create(spec, resolve_image="never")
         await self._fleet.until_running(total)
         seconds = time.perf_counter() - start
         used = self._cpu() - cpu - self._idle_cpu * seconds
@@ -188,7 +193,9 @@ class Bench:
         found = await self._client.get(Service, "s000")
         container = replace(found.spec.task.container, env=("VERSION=2",))
         await self._client.update(
-            found, replace(found.spec, task=replace(found.spec.task, container=container))
+            found,
+            replace(found.spec, task=replace(found.spec.task, container=container)),
+            resolve_image="never",
         )
         while True:
             status = (await self._client.get(Service, "s000")).update_status
@@ -279,6 +286,7 @@ async def _phases(bench: Bench, arguments: argparse.Namespace) -> None:
     _print_row(f"update of a service of {waves[0].tasks:,}, {PARALLELISM} at a time", f"{seconds:.1f} s")
     wire = await bench.received()
     _print_row("manager at the end", f"{bench.memory():,.0f} MiB")
+    _print_row("longest pause to return freed memory", f"{bench.slowest('heap trim') * 1000:.0f} ms")
     _print_row(
         "assignments sent", f"{wire['bytes'] / 2**20:,.0f} MiB; interrupted sessions: {wire['broken']}"
     )

@@ -68,7 +68,7 @@ from pyswarm.host import (
 )
 from pyswarm.host.limits import keep_threads_at_fork, raise_file_limit, restart_after_thread_exhaustion
 from pyswarm.host.nodeconfig import DAMAGED_RECORDS, SOCKET_GROUP, NodeConfig
-from pyswarm.host.spans import watch_stalls, write_on_signal
+from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.objects import Cluster, Object
 from pyswarm.transport.local_socket import LocalSocket
 from pyswarm.transport.revision import SharedRevision
@@ -218,7 +218,7 @@ class Manager:
                 group.create_task(self._backups.keep_saving())
                 group.create_task(self._backups.keep_sending())
                 group.create_task(gc_tuning.keep_collecting())
-                group.create_task(heap.keep_trimming())
+                group.create_task(timed(heap, {"trim": "heap trim"}).keep_trimming())
                 if self._config.service_manager == "supervisor":
                     group.create_task(supervisor.keep(self._config.state, self._config.run))
         finally:

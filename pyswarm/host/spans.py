@@ -24,6 +24,8 @@ T = TypeVar("T")
 
 _totals: dict[str, list[float]] = {}
 """The totals for each measured span, as [number of calls, seconds]."""
+_slowest: dict[str, float] = {}
+"""The seconds of each span's longest call since the daemon started."""
 _longest = {"stall": 0.0}
 _TICK = 0.005
 
@@ -42,7 +44,7 @@ def write_on_signal(name: str) -> None:
         return
 
     def write(number: int, frame: object) -> None:
-        report = json.dumps({"spans": _totals, "cpu": time.process_time(), **_longest})
+        report = json.dumps({"spans": _totals, "slowest": _slowest, "cpu": time.process_time(), **_longest})
         durable.write(target / f"{name}.json", report.encode(), 0o644)
         _totals.clear()
         _longest["stall"] = 0.0
@@ -79,7 +81,8 @@ def _measured(call: Callable[..., Any], span: str) -> Callable[..., Any]:  # Any
     def note(start: float) -> None:
         total = _totals.setdefault(span, [0, 0.0])
         total[0] += 1
-        total[1] += time.perf_counter() - start
+        total[1] += (seconds := time.perf_counter() - start)
+        _slowest[span] = max(_slowest.get(span, 0.0), seconds)
 
     @functools.wraps(call)
     async def asynchronous(*args: Any, **kwargs: Any) -> Any:
