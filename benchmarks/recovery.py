@@ -1,9 +1,9 @@
 """Time deploys, scaling and recovery from failures, compared with Docker Swarm and earlier releases.
 
-`python benchmarks/recovery.py [--peer] [--previous [VERSION]] [--runs N] [--no-faults]`, as root. The orchestrators take
-turns on the same machine, in identical labs (`pyswarm lab`). They get the same preloaded root file system, the same
-services on an overlay network, and the same faults. On a machine with hybrid cgroups, `scripts/with-crun.sh` makes the
-nodes use crun.
+`python benchmarks/recovery.py [--peer] [--previous [VERSION]] [--runs N] [--no-faults]`, as root. The orchestrators
+take turns on the same machine, in identical labs (`pyswarm lab`). They get the same preloaded root file system, the
+same services on an overlay network, and the same faults. On a machine with hybrid cgroups, `scripts/with-crun.sh` makes
+the nodes use crun.
 
 Three labs run one after the other. The first has one manager and two workers, for deploys, scaling, an update, and the
 death of a container and of a worker. The second has three managers, for the death of the leader's machine. The third
@@ -66,6 +66,8 @@ RESTART_DELAY = 1.0
 """Seconds between a container's exit and its replacement's start."""
 DRAINED = 30
 """Tasks on the node that is drained."""
+SETTLE = 1.5
+"""Seconds before each step, in which the nodes finish cleaning up after the previous one."""
 DEADLINE = 120.0
 SERVICE, NETWORK, IMAGE = "bench", "bench", "busybox"
 SLEEP = ("sleep", "1000000")
@@ -157,6 +159,7 @@ def measure_steps(cluster: Cluster) -> dict[str, float]:
     results: dict[str, float] = {}
 
     def step(name: str, act: Callable[[], None], done: Callable[[], bool]) -> None:
+        time.sleep(SETTLE)
         results[name] = timed(act, done, name)
 
     step("first deploy of 3", lambda: cluster.create(3), lambda: cluster.running() == 3)

@@ -180,7 +180,10 @@ class Machine:
         """Return the directories of its containers' cgroups, the deepest first."""
         parent = self.cgroup.strip("/")
         roots = [CGROUPS / parent, *CGROUPS.glob(f"*/{parent}")]
-        found = [path for root in roots if root.is_dir() for path in (root, *_directories(root))]
+        real = (
+            root for root in roots if (root / "cgroup.procs").exists()
+        )  # crun also writes to a tmpfs here
+        found = [path for root in real for path in (root, *_directories(root))]
         return sorted(found, key=lambda path: (-len(path.parts), str(path)))
 
     def _namespaces(self) -> list[Path]:

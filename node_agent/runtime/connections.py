@@ -6,6 +6,7 @@ Functions that take a pid read files; the others are pure. The kernel's socket t
 
 from __future__ import annotations
 
+import re
 import struct
 from collections.abc import Collection, Iterable, Sequence
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
@@ -15,7 +16,9 @@ from typing import NamedTuple
 _LISTEN = "0A"
 _FINISHED_STATES = ("05", "06", "07")
 """The TCP states FIN_WAIT2, TIME_WAIT and CLOSE, in which the peer has received everything that was sent to it."""
-_TABLES = ("tcp", "tcp6", "udp", "udp6")
+_TCP_COUNTERS = {"tcp": "sockstat", "tcp6": "sockstat6"}
+"""For each table of TCP sockets, the file that counts them."""
+_IN_USE = re.compile(r"TCP6?: inuse (\d+)")
 
 
 class SocketAddress(NamedTuple):
@@ -34,8 +37,16 @@ def _parse(address: str) -> SocketAddress:
     return SocketAddress(mapped or host, int(port, 16))
 
 
-def _tcp_rows(pid: int) -> list[str]:
-    return [row for table in _TABLES[:2] for row in _rows(pid, table)]
+def _tcp_rows(pid: int, minimum: int = 1) -> list[str]:
+    """Return the rows of both TCP tables, or none if the namespace has fewer than `minimum` sockets.
+
+    Reading a table takes milliseconds even if it is empty, because the kernel scans the whole machine's hash table."""
+    counts = {
+        table: sum(map(int, _IN_USE.findall(_text(pid, name)))) for table, name in _TCP_COUNTERS.items()
+    }
+    if sum(counts.values()) < minimum:
+        return []
+    return [row for table, count in counts.items() if count for row in _rows(pid, table)]
 
 
 def listeners(pid: int) -> set[SocketAddress]:
@@ -58,14 +69,19 @@ def has_outside_client(pid: int, ports: Collection[int], subnets: Iterable[str])
 def clients(pid: int) -> bool:
     """Return whether any server in the network namespace of process `pid` may have a client that is waiting for a
     response."""
-    return connected(_tcp_rows(pid)) or bound(row for table in _TABLES[2:] for row in _rows(pid, table))
+    tcp = _tcp_rows(pid, minimum=2)  # a listener and a connection
+    return connected(tcp) or bound(row for table in ("udp", "udp6") for row in _rows(pid, table))
 
 
 def _rows(pid: int, table: str) -> Sequence[str]:
+    return _text(pid, table).splitlines()[1:]
+
+
+def _text(pid: int, name: str) -> str:
     try:
-        return Path(f"/proc/{pid}/net/{table}").read_text().splitlines()[1:]
+        return Path(f"/proc/{pid}/net/{name}").read_text()
     except OSError:  # the process has just exited
-        return ()
+        return ""
 
 
 def connected(rows: Iterable[str]) -> bool:
