@@ -393,12 +393,13 @@ def main() -> None:
     print(f"{options.size} MB, pull of {pulled} MB; load average {os.getloadavg()[0]:.1f} at the start")
     results: dict[str, list[dict[str, Cost]]] = {title: [] for title in sides}
     memory: dict[str, Counter[str]] = {}
-    for _ in range(options.rounds):
+    for number in range(options.rounds):
         with tempfile.TemporaryDirectory(dir="/var/tmp", prefix="psdeploy-") as name:
             write_contexts(Path(name), options.size, pulled)
-            for title, make in reversed(sides.items()):  # Docker pushes the image that the others pull
+            # Docker comes first, because it pushes the image that the others pull.
+            for title in sorted(rounds.in_turn(sides, number), key=lambda title: title != "Docker"):
                 with contextlib.ExitStack() as stack:
-                    platform = make(Path(name), stack)
+                    platform = sides[title](Path(name), stack)
                     with peak_memory(platform) as memory[title]:
                         results[title].append(measure(platform, Path(name), options.runs, pull=bool(pulled)))
                 print(f"{title} measured; load average {os.getloadavg()[0]:.1f}", flush=True)

@@ -500,9 +500,9 @@ def main() -> None:
         oracle("dockerd")  # a download that fails should fail before the measurements
         sides[DockerSwarm.title] = partial(measure_cluster, DockerSwarm, faults=args.faults)
     results: dict[str, list[dict[str, float]]] = {title: [] for title in sides}
-    for _ in range(args.runs):
-        for title, measure in sides.items():
-            results[title].append(measure())
+    for number in range(args.runs):
+        for title in rounds.in_turn(sides, number):
+            results[title].append(sides[title]())
     rounds.report(results, "seconds")
     print(f"({os.cpu_count()} cores; load {os.getloadavg()[0]:.1f} at the end)", flush=True)
     if args.faults:

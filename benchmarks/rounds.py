@@ -8,7 +8,7 @@ import functools
 import shutil
 import statistics
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
 from cli.machine.lab import Lab
@@ -53,6 +53,11 @@ def _environment(version: str) -> Path:
         wheel = versions.previous_wheel(directory, _RELEASES[version])
     versions.create_environment(directory / "env", wheel)
     return directory / "env"
+
+
+def in_turn(titles: Iterable[str], number: int) -> list[str]:
+    """Return the sides' order in a round. It is reversed in every other round, so that no side always comes last."""
+    return list(titles)[:: -1 if number % 2 else 1]
 
 
 def report(results: Rounds, unit: str = "") -> None:
