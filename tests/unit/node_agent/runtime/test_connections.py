@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import os
 import socket
+import subprocess
+import sys
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from node_agent.runtime.connections import bound, clients, connected
+from node_agent.runtime import connections
+from node_agent.runtime.connections import bound, clients, connected, listeners
 
 LISTENS = "   0: 00000000:0050 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 1 1"
 LISTENS_V6 = (
@@ -70,3 +73,32 @@ def test_a_real_connection() -> None:
     rows = [row for row in table.splitlines() if port in row]
     assert not connected(rows)
     assert connected([row.replace("0100007F", "0200000A") for row in rows])
+
+
+SERVER = """
+import socket, subprocess, sys
+subprocess.run("ip link set lo up && ip address add 10.0.0.2/32 dev lo", shell=True, check=True)
+input("empty\\n")
+family = socket.AF_INET6 if ":" in sys.argv[1] else socket.AF_INET
+server = socket.create_server((sys.argv[1], 80), family=family, dualstack_ipv6=family == socket.AF_INET6)
+input("listening\\n")
+client = socket.create_connection(("10.0.0.2", 80))
+accepted = server.accept()
+input("connected\\n")
+"""
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(("address", "tables"), [("0.0.0.0", {"tcp"}), ("::", {"tcp", "tcp6"})])
+def test_only_the_tables_that_have_sockets_are_read(address, tables, monkeypatch) -> None:
+    read, rows = set(), connections._rows
+    monkeypatch.setattr(connections, "_rows", lambda pid, table: read.add(table) or rows(pid, table))
+    command = ["unshare", "--net", sys.executable, "-u", "-c", SERVER, address]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as server:
+        for step, expected in (("empty", set()), ("listening", set()), ("connected", tables)):
+            assert server.stdout.readline() == f"{step}\n"
+            read.clear()
+            assert clients(server.pid) == (step == "connected")
+            assert read - {"udp", "udp6"} == expected
+            assert {each.port for each in listeners(server.pid)} == (set() if step == "empty" else {80})
+            print(file=server.stdin, flush=True)
