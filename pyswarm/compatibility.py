@@ -143,6 +143,7 @@ class Feature:
     BACKUP_SETUP = Refused("0.5.0", "`backup --to` is refused", UnknownRequest)
     CLUSTER_BACKUPS = _by_version("0.5.0", "`backup --to` is refused")
     IMAGE_BACKUPS = _by_version("0.5.0", "another node backs up its images, or their backup fails")
+    PREFETCH_MOUNTS = _by_version("0.5.0", "a prefetched image is mounted only when its task is prepared")
     RENAMED_RESTORES = _by_version("0.5.0", "a restore from another volume's backups is refused")
     DNS_RECORDS = _by_version("0.5.0", "with such a manager, `domain dns` is refused")
     DNS_STATUS = Refused("0.5.0", "a drain or `leave` does not wait for DNS", UnknownRequest)

@@ -1,7 +1,7 @@
 """Sends a service's new image to all of its nodes as soon as the service changes (a prefetch, or pre-pull).
 
-A rolling update prepares one task at a time, so without this each node would start its transfer only when the previous
-node is done. A failed prefetch is harmless: the new task tries again, and reports the error."""
+A rolling update prepares one task at a time, so without this each node would fetch and mount the image only when the
+previous node is done. A failed prefetch is harmless: the new task tries again, and reports the error."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from manager.dispatcher.broker import LogBroker
 from manager.state import Changed, View
 from pyswarm.api import Demand
 from pyswarm.api.node_commands import EnsureImage
+from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Service, TaskState
 
@@ -52,12 +53,16 @@ class ImagePrefetch:
                     self._wakeup.set()
 
     async def _fetch(self, service_id: str, node_id: str) -> None:
-        service = self._controller.state.view.get(Service, service_id)
+        view = self._controller.state.view
+        service = view.get(Service, service_id)
         if service is None or not _can_prefetch(service):
             return
         task = service.spec.task
         request = EnsureImage(
-            reference=task.container.image, policy=task.pull_policy, auth=task.registry_auth
+            reference=task.container.image,
+            policy=task.pull_policy,
+            auth=task.registry_auth,
+            mount=supports(view.node(node_id), Feature.PREFETCH_MOUNTS),
         )
         try:
             async with self._broker.ask(

@@ -48,7 +48,14 @@ def features_of(node):
             "0.4.0",
             FIELDS_0_4,
             OF_NODES
-            - {"CLUSTER_BACKUPS", "DNS_RECORDS", "IMAGE_BACKUPS", "INHERITED_VOLUMES", "RENAMED_RESTORES"},
+            - {
+                "CLUSTER_BACKUPS",
+                "DNS_RECORDS",
+                "IMAGE_BACKUPS",
+                "INHERITED_VOLUMES",
+                "PREFETCH_MOUNTS",
+                "RENAMED_RESTORES",
+            },
         ),
         ("0.5.0.1", FIELDS_0_4, OF_NODES),
         ("0.10.0", FIELDS_0_4, OF_NODES),
@@ -69,6 +76,7 @@ def test_a_node_without_a_description_blocks_no_domain_and_has_nothing_else():
         "DOMAINS",
         "IMAGE_BACKUPS",
         "INHERITED_VOLUMES",
+        "PREFETCH_MOUNTS",
         "PROXY_OPTIONS",
         "RENAMED_RESTORES",
         "UI_DOMAIN",

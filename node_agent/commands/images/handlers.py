@@ -38,7 +38,7 @@ def image_handlers(
             collection.users,
             tasks_per_image,
         ),
-        RegistryCommands(library, transfer.lookups, transfer.pulls, transfer.pushes),
+        RegistryCommands(library, transfer.lookups, transfer.pulls, transfer.pushes, images.store.holders),
         BuildCommands(
             library, builds.builder, builds.mirrors, collection.budget, scratch, paths.netns, host_address
         ),

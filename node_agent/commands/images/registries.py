@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.images.store.library import Library
+from node_agent.images.store.mounts import Holders
 from node_agent.images.transfer.lookup import Lookups, Pin
 from node_agent.images.transfer.pull import Pulls
 from node_agent.images.transfer.push import Pushes
@@ -14,8 +15,11 @@ from pyswarm.images.references import tagged
 
 
 class RegistryCommands:
-    def __init__(self, library: Library, lookups: Lookups, pulls: Pulls, pushes: Pushes) -> None:
+    def __init__(
+        self, library: Library, lookups: Lookups, pulls: Pulls, pushes: Pushes, holders: Holders
+    ) -> None:
         self._library = library
+        self._holders = holders
         self._lookups = lookups
         self._pulls = pulls
         self._pushes = pushes
@@ -50,7 +54,10 @@ class RegistryCommands:
         return {"digest": digest, "size": await in_thread(self._library.manifest_size, digest)}
 
     async def _ensure(self, request: ask.EnsureImage, exchange: Exchange) -> ask.Identified:
-        return {"id": (await self._pulls.ensure(request.reference, request.policy, request.auth)).id}
+        image = await self._pulls.ensure(request.reference, request.policy, request.auth)
+        if request.mount:
+            await self._holders.mount(image)
+        return {"id": image.id}
 
     async def _resolve(self, request: ask.ResolveImage, exchange: Exchange) -> ask.Resolved:
         reference = request.reference

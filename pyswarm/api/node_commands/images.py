@@ -158,6 +158,8 @@ class EnsureImage(NodeRequest[Identified]):
     reference: str
     policy: str = ""
     auth: str = ""
+    mount: bool = False
+    """Also mount the image, because a task will need it soon."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -112,7 +112,9 @@ async def test_the_nodes_of_a_service_prefetch_its_new_image() -> None:
         *tasks_of(old, 1, first=3, state=TaskState.RUNNING, node_id="b"),
     ]
     ids = ["builder", "a", "b", "idle"]
-    async with leading(objects=[old, *map(_node, ids), *tasks]) as leader:
+    nodes = {id: _node(id) for id in ids}
+    nodes["b"] = replace(nodes["b"], description=replace(nodes["b"].description, engine_version="0.4.0"))
+    async with leading(objects=[old, *nodes.values(), *tasks]) as leader:
         agents, relay = Agents(leader), ImageRelay(leader.controller, leader.broker)
         agents.gate.set()
         async with run_concurrently(
@@ -124,7 +126,10 @@ async def test_the_nodes_of_a_service_prefetch_its_new_image() -> None:
             assert stored is not None
             await leader.put(replace(stored, spec=WEB.spec))
             asked = [await agents.asked.get() for _ in "ab"]
-            assert sorted(asked) == [(id, "image.ensure", {"reference": NEW}) for id in "ab"]
+            assert sorted(asked) == [
+                ("a", "image.ensure", {"reference": NEW, "mount": True}),
+                ("b", "image.ensure", {"reference": NEW}),
+            ]
             assert [piece.data async for piece in relay.copy(NEW, "a")] == [b"builder"]
             with pytest.raises(PermissionDenied):
                 await anext(relay.copy(NEW, "idle"))

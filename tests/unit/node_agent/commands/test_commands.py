@@ -68,7 +68,7 @@ def made(path: Path) -> tuple[Commands, Images]:
     images = Images()
     return Commands(
         StoreCommands(images, images, None, None, None, dict).handlers(),
-        RegistryCommands(images, images, images, None).handlers(),
+        RegistryCommands(images, images, images, None, None).handlers(),
         BuildCommands(images, images, None, EndlessBudget(), path / "scratch", Path, str).handlers(),
     ), images
 

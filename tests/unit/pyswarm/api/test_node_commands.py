@@ -116,7 +116,7 @@ def test_each_command_has_exactly_one_handler() -> None:
     config: Any = SimpleNamespace(state=Path())
     handlers = (
         StoreCommands(*[nothing] * 6),
-        RegistryCommands(*[nothing] * 4),
+        RegistryCommands(*[nothing] * 5),
         BuildCommands(*[nothing] * 7),
         BackupCommands(*[nothing] * 5),
         TransferCommands(*[nothing] * 7),
