@@ -208,7 +208,7 @@ def main(args: Sequence[str] | None = None) -> NoReturn:
     """Run the command line and exit. This is the console script's entry point."""
     if sys.platform == "win32":
         sys.exit("Error: pyswarm does not run on Windows itself: install it in WSL (`wsl --install`)")
-    gc.set_threshold(120_000)  # imports create no garbage, but a deploy's create nearly this many objects
+    gc.set_threshold(120_000)  # a deploy's imports create nearly this many objects, and no garbage
     code = run(sys.argv[1:] if args is None else list(args))
     if "asyncio" not in sys.modules:
         _exit_immediately(code)

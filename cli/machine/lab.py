@@ -180,9 +180,8 @@ class Machine:
         """Return the directories of its containers' cgroups, the deepest first."""
         parent = self.cgroup.strip("/")
         roots = [CGROUPS / parent, *CGROUPS.glob(f"*/{parent}")]
-        real = (
-            root for root in roots if (root / "cgroup.procs").exists()
-        )  # crun also writes to a tmpfs here
+        # crun also creates directories in a tmpfs that is mounted beside the hierarchies.
+        real = (root for root in roots if (root / "cgroup.procs").exists())
         found = [path for root in real for path in (root, *_directories(root))]
         return sorted(found, key=lambda path: (-len(path.parts), str(path)))
 

@@ -54,20 +54,19 @@ def task_context(task: Task, node: Node) -> Struct:
 def _expander(task: Task, node: Node, functions: Functions | None = None) -> Expand:
     """Return a function that expands Go templates such as `{{.Task.Slot}}` for this task. All calls of that function
     share one budget of evaluation steps and characters (`Allowance`)."""
+    context = task_context(task, node)
     allowance: Allowance | None = None
 
     def expand(where: FieldPath, text: str) -> str:
         nonlocal allowance
         if "{{" not in text:
             return text
-        from pyswarm.docker.gotemplate.executor import (
-            Allowance,
-            Template,
-        )  # slow to import, and rarely needed
+        # The template engine is slow to import, and most deploys have no template.
+        from pyswarm.docker.gotemplate.executor import Allowance, Template
 
         allowance = allowance or Allowance()
         try:
-            return Template(text, functions=functions).execute(task_context(task, node), allowance)
+            return Template(text, functions=functions).execute(context, allowance)
         except Invalid as error:
             raise invalid_field(where, str(error)) from error
 
