@@ -131,11 +131,6 @@ class Worker:
         """Ids of the tasks that already had a container or network namespace when this agent started. A previous
         agent may have started such a task even if it saved no record of it.
         """
-        self._images_in_use: tuple[str, ...] | None = None
-        """The images that tasks were using the last time that the worker unmounted all other images.
-
-        None until the worker has done that once, because unused images of a previous agent may still be mounted.
-        """
         self._shutting_down = False
         self._sweeping = asyncio.Lock()
         self._being_swept: Collection[str] = ()
@@ -444,7 +439,6 @@ class Worker:
         }
         for successor_id in self._preflights.keys() - preflights.keys():
             self._preflights.pop(successor_id).cancel()
-            self._images_in_use = None  # The check may have mounted an image that no task uses.
         for successor in successors:
             if (old := preflights.get(successor.id)) is not None and successor.id not in self._preflights:
                 work = preflight.run(self._context, successor, old.assigned.report_preflight)
@@ -487,7 +481,6 @@ class Worker:
             async with self._sweeping:
                 pass  # the sweep would remove the new container too
         await supervisor.run()
-        self._images_in_use = None  # Its image may have been mounted and become unused between two checks.
         if supervisor.removed:
             await self._forget(supervisor)
 
@@ -652,7 +645,7 @@ class Worker:
     async def _release_images_loop(self) -> None:
         while True:
             await asyncio.sleep(self._options.resync_interval)
-            await self._release_images()
+            await self.release_images()
 
     async def _repair_network(self) -> None:
         try:
@@ -668,17 +661,9 @@ class Worker:
         )
 
     async def release_images(self) -> None:
-        """Immediately unmount the images that no task on this node uses."""
-        self._images_in_use = None
-        await self._release_images()
-
-    async def _release_images(self) -> None:
-        in_use = tuple(sorted(self.tasks_per_image()))
-        if in_use == self._images_in_use:
-            return
+        """Unmount the images that no task on this node uses."""
         try:
-            await self._images.release(in_use)
-            self._images_in_use = in_use
+            await self._images.release(sorted(self.tasks_per_image()))
         except (PyswarmError, OSError):
             _log.exception("unused images could not be unmounted")
 

@@ -77,6 +77,18 @@ async def test_build_ensure_mount(lab: Lab, images: Images) -> None:
     assert mounts.is_mount(root), "a release keeps an image that was requested after it began"
 
 
+async def test_a_release_runs_buildah_only_after_a_change(lab: Lab, images: Images, monkeypatch) -> None:
+    await built(lab, images)
+    config = await images.for_tasks.ensure("demo:1", "never", "")
+    await images.for_tasks.release(())
+    with monkeypatch.context() as patch:
+        patch.setattr(images.store.library.buildah, "run", None)
+        await images.for_tasks.release(())
+    root = await images.for_tasks.mount(config)  # as a prefetch does, without a task
+    await images.for_tasks.release(())
+    assert not mounts.is_mount(root)
+
+
 async def test_an_ensure_with_nothing_to_do_is_cheap(lab: Lab, images: Images) -> None:
     await built(lab, images)
     await images.for_tasks.ensure("demo:1", "", "")

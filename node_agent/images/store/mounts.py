@@ -33,6 +33,8 @@ class Holders:
         """
         self._kept: dict[object, set[str]] = {}
         """For each call of `release` in progress, the ids of the images that it must leave mounted."""
+        self._last_kept: set[str] | None = None
+        """The images that the last release left mounted. None if others may be mounted, also by an earlier agent."""
         self.released: dict[str, float] = {}
         """When each image was last used by a task, since this agent started."""
 
@@ -55,8 +57,8 @@ class Holders:
 
     async def _mount(self, image_id: str) -> Path:
         name = HOLDER + image_id[:_ID_LENGTH]
-        async with self._releasing:
-            pass  # a release may be removing this image's container
+        async with self._releasing:  # a release may be removing this image's container
+            self._last_kept = None
         try:
             path = await self._hold_and_mount(name, image_id)
         except Invalid:
@@ -78,12 +80,15 @@ class Holders:
 
     async def release(self, in_use: Sequence[str]) -> None:
         """Unmount all images except those whose ids are in `in_use`. An image that another caller mounts while this
-        runs stays mounted too."""
+        runs stays mounted too. buildah is not run if nothing has changed since the last call."""
         call = object()
         self._kept[call] = {*in_use, *self._mounting.keys}
         try:
             async with self._releasing:
-                await self._release(self._kept[call])
+                if (keep := self._kept[call]) != self._last_kept:
+                    self._last_kept = None
+                    await self._release(keep)
+                    self._last_kept = keep
         finally:
             del self._kept[call]
 
