@@ -6,9 +6,10 @@ private directory."""
 from __future__ import annotations
 
 import asyncio
+import socket
 import tempfile
 from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
 
 import grpc
@@ -63,24 +64,24 @@ async def _copy_stream(reader: asyncio.StreamReader, writer: asyncio.StreamWrite
 async def open_channel(connection: Hijacked, run: Path) -> AsyncGenerator[grpc.aio.Channel]:
     """Open a channel to the gRPC server that the client runs on its connection. `run` is the directory for our
     socket."""
-    with tempfile.TemporaryDirectory(dir=run, prefix="grpc-") as directory:
-        path = Path(directory) / "socket"
-        joined = asyncio.Event()
-
-        async def join(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            joined.set()
-            await connection.join(reader, writer)
-
-        server = await asyncio.start_unix_server(join, path)
-        options = [("grpc.max_receive_message_length", -1), ("grpc.default_authority", "localhost")]
-        channel = grpc.aio.insecure_channel(f"unix:{path}", options=options)
-        try:
+    async with AsyncExitStack() as stack:
+        path = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=run, prefix="grpc-"))) / "socket"
+        # Only one connection is accepted: HTTP/2 cannot start again on the hijacked one.
+        with socket.socket(socket.AF_UNIX) as listener:
+            listener.setblocking(False)
+            listener.bind(str(path))
+            listener.listen()
+            options = [("grpc.max_receive_message_length", -1), ("grpc.default_authority", "localhost")]
+            channel = await stack.enter_async_context(
+                grpc.aio.insecure_channel(f"unix:{path}", options=options)
+            )
             channel.get_state(try_to_connect=True)
-            async with asyncio.timeout(CALLBACK):
-                await joined.wait()
-            yield channel
-        except TimeoutError:
-            raise Unavailable("the client's session is not responding") from None
-        finally:
-            await channel.close(None)
-            server.close()
+            try:
+                async with asyncio.timeout(CALLBACK):
+                    accepted, _ = await asyncio.get_running_loop().sock_accept(listener)
+            except TimeoutError:
+                raise Unavailable("the client's session is not responding") from None
+        reader, writer = await asyncio.open_unix_connection(sock=accepted)
+        stack.callback(writer.close)
+        await stack.enter_async_context(run_concurrently(connection.join(reader, writer)))
+        yield channel
