@@ -176,10 +176,9 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
             assert fetch(address, 30, "/") == "v1 key1 motd1"
             fix = {**good, "version": "v5\n", "key": "key5\n", "motd": "motd5\n"}
             if page:
-                with socket.create_server(
-                    (host, 0)
-                ) as gate:  # the build waits until its connection is closed
-                    step = f"RUN echo compiling; nc {host} {gate.getsockname()[1]}\n"
+                # The build waits until its connection is closed. Another node may build this commit again later.
+                with socket.create_server((host, 0)) as gate:
+                    step = f"RUN echo compiling; nc {host} {gate.getsockname()[1]} || true\n"
                     repository.push("Fix", {**fix, "Dockerfile": dockerfile + step})
                     gitops_web_ui.watch_build(page, repository.url)
                     gate.accept()[0].close()
