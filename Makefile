@@ -190,7 +190,7 @@ static: .venv/installed-dev $(JS_TOOLS)
 	$(BIN)/python proto/generate.py --check
 	$(BIN)/python scripts/generate_docs.py --check
 
-# Pin the newest versions of all dependencies in constraints.txt
+# Pin the newest versions of all dependencies in constraints.txt (use the oldest supported Python)
 constraints:
 	rm -rf .venv
 	$(PYTHON) -m venv .venv
