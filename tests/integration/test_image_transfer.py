@@ -204,7 +204,7 @@ async def test_a_large_image_goes_directly_to_the_node_or_else_through_the_manag
     )
     link = link_to(images, lab.paths, DirectImages(pair.ends["one"]))
 
-    async def breaking(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
+    async def breaking(reference: str, have: Sequence[str], chunk: int) -> AsyncGenerator[Piece]:
         images.transfer.copies.export, sent = export, 0
         async for name, data in export(reference, have):
             if (sent := sent + len(data)) > 1_000_000:
