@@ -23,7 +23,7 @@ from node_agent.images.store.syncing import StoreSync, copy_indexes
 from node_agent.interfaces import Paths
 from node_agent.threads import in_thread
 from pyswarm.clock import RandomIds
-from pyswarm.concurrency import both, run_concurrently, unbroken, within
+from pyswarm.concurrency import both, unbroken, within
 from pyswarm.errors import Fatal, Invalid, MissingProgram, PyswarmError
 from pyswarm.host import oom_score
 from pyswarm.host.subprocesses import spawn
@@ -170,9 +170,7 @@ class Buildah:
         with self.commands, closing(_Terminal()) if bars else nullcontext() as terminal:
             async with (
                 self._refreshing_store(),
-                run_concurrently(self._sync.keep_syncing_layers())
-                if command in _ADD_LAYERS
-                else nullcontext(),
+                self._sync.syncing_layers() if command in _ADD_LAYERS else nullcontext(),
                 spawn(
                     *self._argv(command, arguments),
                     stderr=terminal.end if terminal is not None else asyncio.subprocess.PIPE,
@@ -188,8 +186,8 @@ class Buildah:
                     code = await process.wait()
                 finally:
                     await _stop_steps(process)
-        if code != 0:
-            raise _failure(command, code, error_lines)
+                if code != 0:
+                    raise _failure(command, code, error_lines)
         if command in (*_ADD_LAYERS, "tag"):  # a tag may name the cached steps of a build that failed
             await asyncio.to_thread(self._sync.layers)
             await asyncio.to_thread(copy_indexes, self.root)

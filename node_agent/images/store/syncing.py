@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from contextlib import suppress
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager, suppress
 from itertools import chain
 from pathlib import Path
 
 from node_agent.images.store.image_store import complete_layers
 from pyswarm.clock import SystemClock
+from pyswarm.concurrency import run_concurrently, within
 from pyswarm.host import durable
 
 MARKER = "pyswarm-synced"
@@ -20,6 +22,7 @@ MARKER = "pyswarm-synced"
 _WRITTEN_BACK = 24 * 3600.0
 """The age in seconds at which a layer without a marker, stored by an earlier release, counts as synced."""
 _PAUSE = 0.5
+"""Seconds between two checks for new layers while buildah runs."""
 _copying = threading.Lock()
 
 
@@ -40,13 +43,21 @@ class StoreSync:
                     if not (layer / MARKER).exists() and is_recent(layer):
                         sync_layer(self._root, layer_id)
 
-    async def keep_syncing_layers(self) -> None:
-        """Sync each layer soon after it is complete, while buildah works on the next one.
+    @asynccontextmanager
+    async def syncing_layers(self) -> AsyncGenerator[None]:
+        """Sync each layer soon after it is complete, while buildah works on the next one in the block.
 
-        Errors are left to the call of `layers` that must follow."""
-        while True:
-            await asyncio.sleep(_PAUSE)
-            await asyncio.to_thread(self.layers)
+        An error is raised after the block. The kernel reports a failed write only once, so a later sync would pass."""
+        ended = asyncio.Event()
+
+        async def keep_syncing() -> None:
+            while not await within(_PAUSE, ended.wait()):
+                await asyncio.to_thread(self.layers)
+
+        async with run_concurrently(keep_syncing()) as (syncing,):
+            yield
+            ended.set()
+            await syncing
 
     def metadata(self) -> None:
         """Sync the changed records of layers, images and working containers. Blocks."""

@@ -16,7 +16,6 @@ from node_agent.volumes.copies import VolumeCopies, Writer
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from node_agent.volumes.trash import Trash
 from pyswarm.clock import SystemClock
-from pyswarm.concurrency import run_concurrently
 from pyswarm.host import durable
 from tests.e2e.cluster import until
 
@@ -96,12 +95,26 @@ async def test_a_complete_layer_is_synced_while_the_next_is_unpacked(tmp_path, s
         path.write_text("x")
     partial = {"id": "partial", "diff-digest": "sha256:b", "flags": {"incomplete": True}}
     index.write_text(json.dumps([partial, {"id": "complete", "diff-digest": "sha256:a"}]))
-    async with run_concurrently(StoreSync(tmp_path).keep_syncing_layers()):
+    async with StoreSync(tmp_path).syncing_layers():
         await asyncio.to_thread(
             until, (tmp_path / "overlay/complete" / syncing.MARKER).exists, "it is synced"
         )
     assert files["complete"].stat().st_ino in synced
     assert not (tmp_path / "overlay/partial" / syncing.MARKER).exists()
+
+
+async def test_a_sync_that_fails_while_buildah_runs_is_reported(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(syncing, "_PAUSE", 0.001)
+    store, failed, loop = StoreSync(tmp_path), asyncio.Event(), asyncio.get_running_loop()
+
+    def fail() -> None:
+        loop.call_soon_threadsafe(failed.set)
+        raise OSError(errno.EIO, "lost write")
+
+    monkeypatch.setattr(store, "layers", fail)
+    with pytest.raises(OSError, match="lost write"):
+        async with store.syncing_layers():
+            await failed.wait()
 
 
 @pytest.mark.parametrize("count", [0, 1, 17, 2500])
