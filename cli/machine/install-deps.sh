@@ -17,7 +17,7 @@ fi
 examples=(debootstrap curl)
 # The tests of Docker's Node.js libraries use an existing npm, if there is one.
 command -v npm > /dev/null && node=() || node=(nodejs npm)
-dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs eatmydata faketime iptables knot knot-dnsutils make openssh-server pdns-backend-sqlite3 pdns-server pebble postgresql procps prometheus redis-server sudo systemd xfsprogs btrfs-progs zstd)
+dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs eatmydata faketime iptables knot knot-dnsutils make openssh-server pdns-backend-sqlite3 pdns-server pebble postgresql procps prometheus redis-server strace sudo systemd xfsprogs btrfs-progs zstd)
 # Ubuntu has Chromium only as a snap.
 grep -qs '^ID=ubuntu' /etc/os-release || dev+=(chromium fonts-dejavu-core)
 machines=(busybox-static curl debian-archive-keyring docker-registry e2fsprogs libfaketime mmdebstrap

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from node_agent.proxy import attempts, balancer, clients, lua, relay, rules
 from node_agent.proxy.layout import Layout
+from node_agent.proxy.log_socket import MAX_LINE
 from node_agent.proxy.syntax import JAIL, section
 from pyswarm.specs import ProxySettings
 
@@ -35,7 +36,8 @@ class Process:
     """The path of the process's runtime API socket."""
     user: str
     group: str
-    log_descriptor: int
+    log_socket: str
+    """The name of the access log's socket in the chroot."""
 
 
 def files(layout: Layout, process: Process) -> dict[str, str]:
@@ -79,7 +81,7 @@ def _global(process: Process) -> str:
   stats socket unix@{process.socket} mode 600 level admin expose-fd listeners
   # The agent keeps a connection open during a reload, to read the last counters.
   stats timeout 2m
-  log fd@{process.log_descriptor} len 8192 format raw local0 info
+  log unix@/{process.log_socket} len {MAX_LINE} format raw local0 info
   noreuseport
   fd-hard-limit 131072
   hard-stop-after 1h

@@ -23,7 +23,7 @@ from pathlib import Path
 from node_agent.proxy import config, default_certificate
 from node_agent.proxy.commands import Command
 from node_agent.proxy.layout import Layout
-from node_agent.proxy.log_pipe import log_pipe
+from node_agent.proxy.log_socket import log_socket
 from node_agent.proxy.syntax import JAIL
 from node_agent.runtime.processes import read_pid, read_text
 from pyswarm.errors import MissingProgram, Unavailable
@@ -51,6 +51,9 @@ class HAProxy:
 
     def _file(self, generation: int, suffix: str) -> Path:
         return self._directory / f"{generation}.{suffix}"
+
+    def _log_socket(self, generation: int) -> Path:
+        return self._directory / JAIL / f"{generation}.log"
 
     def _pid(self, generation: int) -> int:
         """Return the pid of the HAProxy process with this generation number, or 0 if it has exited.
@@ -91,10 +94,10 @@ class HAProxy:
         argv = [program, "-D", "-f", config.CONFIG, "-p", f"{generation}.pid"]
         if previous:
             argv += ["-x", f"{self._generation}.sock", "-sf", str(previous)]
-        with log_pipe(self._access_log) as log:
-            self._write(layout, generation, held, log)
+        self._write(layout, generation, held)
+        with log_socket(self._log_socket(generation), self._access_log) as inherited:
             try:
-                _run(argv, self._directory, log)
+                _run(argv, self._directory, inherited)
             except Unavailable:
                 self._remove_generation_files(generation)
                 raise
@@ -103,7 +106,7 @@ class HAProxy:
             if older != generation and not self._pid(older):
                 self._remove_generation_files(older)
 
-    def _write(self, layout: Layout, generation: int, held: Collection[int], log: int) -> None:
+    def _write(self, layout: Layout, generation: int, held: Collection[int]) -> None:
         self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         shutil.rmtree(self._directory / "certs", ignore_errors=True)
         (self._directory / "certs").mkdir()
@@ -112,7 +115,12 @@ class HAProxy:
         user, group = _account()
         http, https = (() if port in held else _binds(port) for port in (self.http_port, self.https_port))
         process = config.Process(
-            http=http, https=https, socket=f"{generation}.sock", user=user, group=group, log_descriptor=log
+            http=http,
+            https=https,
+            socket=f"{generation}.sock",
+            user=user,
+            group=group,
+            log_socket=self._log_socket(generation).name,
         )
         for name, text in config.files(layout, process).items():
             (self._directory / name).write_text(text)
@@ -123,6 +131,7 @@ class HAProxy:
     def _remove_generation_files(self, generation: int) -> None:
         for suffix in ("pid", "sock", "ports"):
             self._file(generation, suffix).unlink(missing_ok=True)
+        self._log_socket(generation).unlink(missing_ok=True)
 
     def stop(self) -> None:
         """Kill all HAProxy processes, which closes their connections, and delete their files."""
@@ -165,7 +174,7 @@ def ask(stream: socket.socket, line: str, payload: str = "") -> str:
     return b"".join(iter(lambda: stream.recv(1 << 16), b"")).decode(errors="replace")
 
 
-def _run(argv: list[str], directory: Path, log: int) -> None:
+def _run(argv: list[str], directory: Path, inherited: int) -> None:
     try:
         done = subprocess.run(
             argv,
@@ -175,7 +184,7 @@ def _run(argv: list[str], directory: Path, log: int) -> None:
             capture_output=True,
             text=True,
             errors="replace",
-            pass_fds=(log,),
+            pass_fds=(inherited,),
             timeout=START_TIMEOUT,
             check=False,
         )

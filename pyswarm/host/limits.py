@@ -19,6 +19,8 @@ THREAD_CHECK_PERIOD = 1.0
 INOTIFY_INSTANCES = 8192
 """The number of inotify instances to allow per user; the kernel's default is 128. On cgroup v2 each container's conmon
 uses one instance, and containers that run as root count towards root's limit."""
+DATAGRAM_QUEUE = 512
+"""The number of datagrams that a Unix socket queues. This is systemd's value; the kernel's default is 10."""
 _EXHAUSTED = frozenset(
     (
         errno.EAGAIN,  # the process limit is reached
@@ -54,9 +56,18 @@ def is_scarce(descriptor: int) -> bool:
 
 def raise_inotify_limit(setting: Path = Path("/proc/sys/fs/inotify/max_user_instances")) -> None:
     """Raise the limit of inotify instances if that is permitted. Never lowers it."""
+    _raise(setting, INOTIFY_INSTANCES)
+
+
+def raise_datagram_queue_limit() -> None:
+    """Raise the limit for sockets that are created from now on, if that is permitted. Never lowers it."""
+    _raise(Path("/proc/sys/net/unix/max_dgram_qlen"), DATAGRAM_QUEUE)
+
+
+def _raise(setting: Path, minimum: int) -> None:
     with suppress(OSError, ValueError):
-        if int(setting.read_text()) < INOTIFY_INSTANCES:
-            setting.write_text(str(INOTIFY_INSTANCES))
+        if int(setting.read_text()) < minimum:
+            setting.write_text(str(minimum))
 
 
 def keep_threads_at_fork() -> None:

@@ -25,10 +25,8 @@ from tests.e2e.delivery.clients import SERVERS, Clients, Request, Response, Resp
 from tests.e2e.delivery.ledger import Ledger, serve_ledger
 from tests.e2e.lab_cluster import LabCluster, containers_of
 
-# Alone, because HAProxy's access log is complete only while the CPUs are not saturated.
 pytestmark = [
     pytest.mark.e2e,
-    pytest.mark.alone,
     pytest.mark.root,
     pytest.mark.needs("node", "curl"),
     pytest.mark.timeout(600),

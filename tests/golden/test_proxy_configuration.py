@@ -30,7 +30,7 @@ def test_the_example_is_what_the_agent_writes(request):
         socket="1.sock",
         user="haproxy",
         group="haproxy",
-        log_descriptor=3,
+        log_socket="1.log",
     )
     files = config.files(layout.Layout(layout.new_backends(sites)[: len(sites)]), process)
     if request.config.getoption("--rewrite", default=False):

@@ -12,7 +12,7 @@ import ssl
 import string
 import subprocess
 from collections import Counter
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 from http.client import HTTPConnection
 from pathlib import Path
@@ -617,3 +617,40 @@ async def test_each_request_is_logged_as_json(rig):
         "protocol": "HTTP/1.1",
         "status": 200,
     }
+
+
+@pytest.mark.needs("strace")
+async def test_a_thread_that_is_held_up_while_logging_costs_the_others_no_line(rig):
+    async def visit():
+        for _ in range(10):
+            await rig.seen("shop.test")
+
+    await rig.serve(service("web", [plain("shop.test")], await rig.app("web")))
+    delay = ("-e", "trace=writev,sendmsg", "-e", "inject=writev,sendmsg:delay_enter=20ms")
+    tracer = await asyncio.create_subprocess_exec(
+        "strace", *delay, "-p", str(rig.pid), stderr=subprocess.PIPE
+    )
+    try:
+        assert b"attached" in await tracer.stderr.readline()
+        await asyncio.gather(*(visit() for _ in range(10)))
+        await until(lambda: rig.log.read_text().count("\n") == 100)
+    finally:
+        tracer.terminate()
+        await tracer.communicate()
+
+
+async def test_the_log_is_copied_for_as_long_as_its_process_runs(rig):
+    def copied():
+        found = []
+        for output in Path("/proc").glob("[0-9]*/fd/1"):
+            with suppress(OSError):
+                found.append(output.readlink())
+        return rig.log in found
+
+    await rig.serve(service("web", [plain("shop.test")], await rig.app("web")))
+    await asyncio.sleep(2)  # the copying of a process that has ended lasts one second
+    await rig.seen("shop.test")
+    await until(rig.log.read_text)
+    assert copied()
+    await rig.serve()
+    await until(lambda: not copied())

@@ -19,7 +19,7 @@ from tests.machines.debian import CACHE, CHECKOUT, MIRROR, Debian, cached, copy,
 SID = Debian(14, "sid", "3.14")
 _PACKAGES = (
     "busybox-static ca-certificates curl docker-registry e2fsprogs iproute2 mount openssh-server openssl pebble "
-    "procps rust-coreutils sudo sudo-rs"
+    "procps rust-coreutils strace sudo sudo-rs"
 )
 _TESTS = (
     *distribution.TESTS,

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import socket
 import threading
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -14,7 +14,7 @@ import pytest
 from node_agent import threads
 from node_agent.health import stalls
 from node_agent.interfaces import Paths
-from node_agent.proxy.log_pipe import PIPE_SIZE, log_pipe
+from node_agent.proxy.log_socket import PIPE_SIZE, log_socket
 from node_agent.task.records import Records
 from pyswarm.clock import SystemClock
 from pyswarm.host.log_writer import MAX_QUEUED, LogWriter
@@ -104,25 +104,23 @@ def test_a_stalled_log_drops_messages_and_counts_them() -> None:
     assert last.startswith("dropped 7 log messages")
 
 
-def test_a_stalled_access_log_refuses_lines_instead_of_blocking(tmp_path: Path) -> None:
+def test_a_stalled_access_log_keeps_a_pipeful_of_lines_and_then_refuses_more(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "log")
+    line, sent = b"x" * 1023 + b"\n", 0
     with open(os.open(tmp_path / "log", os.O_RDONLY | os.O_NONBLOCK), "rb") as log:
-        written = 0
-        with log_pipe(tmp_path / "log") as pipe, pytest.raises(BlockingIOError):
-            while True:
-                written += os.write(pipe, b"x" * 1000)
         os.set_blocking(log.fileno(), True)
-        assert len(log.read()) == written
-
-
-def test_the_access_log_is_copied_by_a_batch_process(tmp_path: Path) -> None:
-    log, policies = tmp_path / "log", set()
-    with log_pipe(log):
-        for process in Path("/proc").glob("[0-9]*"):
-            with suppress(OSError):
-                if (process / "fd/1").readlink() == log:
-                    policies.add(os.sched_getscheduler(int(process.name)))
-    assert policies == {os.SCHED_BATCH}
+        with (
+            log_socket(tmp_path / "s", tmp_path / "log"),
+            socket.socket(type=socket.SOCK_DGRAM, family=socket.AF_UNIX) as proxy,
+        ):
+            proxy.connect(str(tmp_path / "s"))
+            while sent < PIPE_SIZE:
+                sent += proxy.send(line)
+            with pytest.raises(BlockingIOError):
+                while True:
+                    sent += proxy.send(line, socket.MSG_DONTWAIT)
+            assert log.read(sent) == line * (sent // len(line))
+        assert log.read() == b"", "the copying ends with its last user"
 
 
 async def test_the_latest_status_reaches_the_disk_beside_a_damaged_record(tmp_path: Path) -> None:
