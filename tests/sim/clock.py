@@ -71,10 +71,5 @@ class VirtualClock:
 
 def run(main: Coroutine[Any, Any, T]) -> T:  # Any: what a coroutine yields and takes is asyncio's business
     """Run `main` in virtual time, from EPOCH on."""
-    loop = VirtualLoop()
-    try:
-        return loop.run_until_complete(main)
-    finally:
-        for task in asyncio.all_tasks(loop):
-            task.cancel()
-        loop.close()
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+        return runner.run(main)

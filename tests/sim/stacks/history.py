@@ -48,10 +48,6 @@ class StackCluster(SimCluster):
         await super().start()
         await deploy(self)
 
-    async def stop(self) -> None:
-        await super().stop()
-        await asyncio.sleep(0.001)  # the cancelled supervisors wait for their health checks to end
-
     def _new_agent(self, id: str, description: NodeDescription) -> StackAgent:
         wiring = self.leader, self.serves, self.clock, self.rng, self.network, self.fail
         return StackAgent(self.rules, id, description, *wiring)
