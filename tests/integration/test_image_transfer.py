@@ -6,8 +6,9 @@ import asyncio
 import json
 import os
 import time
+from collections import Counter
 from collections.abc import AsyncGenerator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import aclosing, asynccontextmanager
 from functools import partial
 from pathlib import Path
 
@@ -232,6 +233,52 @@ async def test_a_large_image_goes_directly_to_the_node_or_else_through_the_manag
             await second.for_tasks.ensure(f"a@{await images.transfer.lookups.resolve('a')}", "build", "")
         ).id == image_id
     assert (link.bytes > 500_000) if fault else (link.bytes == 0)
+
+
+@pytest.mark.parametrize("first_fails", [False, True])
+async def test_concurrent_transfers_bring_a_shared_layer_once(
+    lab: Lab, images: Images, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, first_fails: bool
+) -> None:
+    monkeypatch.setattr("node_agent.commands.images.transfer.MIN_DIRECT_SIZE", 1_000_000)
+    monkeypatch.setattr("node_agent.images.transfer.incoming.MIN_SHARED_SIZE", 1_000_000)
+    ids = {}
+    for name in ("web", "worker"):
+        text = f"FROM scratch\nCOPY busybox /\nCOPY Dockerfile /{name}"
+        request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=(name,))
+        image_id = await images.builds.builder.build(request, print)
+        ids[f"{name}@{await images.transfer.lookups.resolve(name)}"] = image_id
+    (web, worker), pair = ids, Pair(tmp_path)
+    link, direct = link_to(images, lab.paths, DirectImages(pair.ends["one"])), DirectImages(pair.ends["two"])
+    web_started, worker_withdrew, received = asyncio.Event(), asyncio.Event(), Counter()
+
+    def relay(reference: str, have: Sequence[str], token: str) -> AsyncGenerator[Piece]:
+        assert token, "a withdrawn transfer does not count as a broken connection"
+        at = f"127.0.0.1:{pair.port}"
+        asked = SendImage(reference=reference, have=tuple(have), to="two", at=at, token=token)
+        return named_pieces(link.client, asked)
+
+    async def fetch(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
+        if reference == worker:
+            await web_started.wait()
+        try:
+            async with aclosing(direct.fetch(relay, reference, have)) as pieces:
+                async for name, data in pieces:
+                    received[reference] += len(data)
+                    yield name, data
+                    if (reference, name) == (web, "manifest.json"):
+                        web_started.set()
+                        await worker_withdrew.wait()
+                        if first_fails:
+                            raise Invalid("the sender's copy is damaged")
+        finally:
+            worker_withdrew.set()
+
+    async with another(lab, 2, fetch) as second:
+        ensured = (second.for_tasks.ensure(reference, "build", "") for reference in ids)
+        first, other = await asyncio.gather(*ensured, return_exceptions=True)
+    assert isinstance(first, Invalid) if first_fails else first.id == ids[web]
+    assert other.id == ids[worker]
+    assert received[web if first_fails else worker] < 50_000
 
 
 async def test_only_the_obsolete_images_of_deploys_are_collected(lab: Lab, images: Images) -> None:

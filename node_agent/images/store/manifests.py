@@ -20,6 +20,12 @@ def members_of(index: bytes) -> Mapping[str, Mapping[str, Any]]:
     return {str(each.get("digest")): _object(each.get("platform")) for each in _objects(index, "manifests")}
 
 
+def layers_of(manifest: bytes) -> Mapping[str, int]:
+    """Return the size of each layer in a manifest, by its digest."""
+    layers = _objects(manifest, "layers")
+    return {str(each.get("digest")): size for each in layers if isinstance(size := each.get("size"), int)}
+
+
 def is_from_registry(manifest: bytes) -> bool:
     """Return whether a manifest came from a registry: it is an index, or lists compressed layers. The manifests of
     locally built images do neither."""

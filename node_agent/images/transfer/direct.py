@@ -61,17 +61,20 @@ class DirectImages:
                 run_concurrently(anext(relayed, None)) as (first,),
             ):
                 await until_first(first, arrival)
-                # The sender's error can get here before its connection does.
-                if arrival.done() or (offered and isinstance(first.exception(), Unavailable)):
-                    self._broken.add(reference)
                 if arrival.done():
-                    while piece := await self._run_blocking(arrival.result(), _receive):
-                        yield piece
-                    self._broken.discard(reference)
+                    try:
+                        while piece := await self._run_blocking(arrival.result(), _receive):
+                            yield piece
+                    except Unavailable:
+                        self._broken.add(reference)
+                        raise
                     # The manager ends the stream once it has recorded this node as a source for others.
                     with suppress(PyswarmError):
                         await first
                     return
+                # The sender's error can get here before its connection does.
+                if offered and isinstance(first.exception(), Unavailable):
+                    self._broken.add(reference)
             if (piece := first.result()) is not None:
                 yield piece
                 async for piece in relayed:

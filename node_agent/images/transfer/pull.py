@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -20,9 +20,10 @@ from node_agent.images.collection.space import NoSpace
 from node_agent.images.store.auth import Credentials, auth_file, decode_header
 from node_agent.images.store.image_store import StoredImage
 from node_agent.images.store.library import Library
-from node_agent.images.store.manifests import config_of, members_of, proven
+from node_agent.images.store.manifests import config_of, layers_of, members_of, proven
 from node_agent.images.store.platforms import node_architecture
 from node_agent.images.store.program import Progress
+from node_agent.images.transfer.incoming import AlreadyIncoming, Announce, IncomingLayers
 from node_agent.images.transfer.wire_format import FROM_DEPLOY, Download, Piece
 from node_agent.interfaces import ImageConfig
 from node_agent.threads import in_thread
@@ -72,6 +73,7 @@ class Pulls:
         self._fetch_from_node = fetch
         self._configs: dict[str, tuple[tuple[int, int, int] | None, ImageConfig]] = {}
         self._pulls = SingleFlight[str, None]()
+        self._incoming = IncomingLayers()
 
     async def end(self) -> None:
         await self._pulls.end()
@@ -225,8 +227,9 @@ class Pulls:
         """Fetch an image from another node by its digest, and give it the requested name."""
         wanted = parse(reference)
         async with self._library.buildah.scratch("fetch") as work:
-            manifests = await self._download(reference, Download(work))
-            image_id = await self._import(reference, wanted.digest, work, manifests)
+            with self._incoming.transfer() as announce:
+                manifests = await self._download(reference, Download(work), announce)
+                image_id = await self._import(reference, wanted.digest, work, manifests)
         await self._library.names.arrived(image_id, wanted, manifests[wanted.digest])
         await self._library.origins.note(image_id, wanted.repository, wanted.digest)
 
@@ -272,14 +275,16 @@ class Pulls:
                 f"the received image is not the image {reference}: its layers do not match its configuration"
             )
 
-    async def _download(self, reference: str, download: Download) -> Mapping[str, bytes]:
+    async def _download(self, reference: str, download: Download, announce: Announce) -> Mapping[str, bytes]:
         """Receive an image's files and return its manifests. An interrupted transfer is resumed."""
         check, received, failures = partial(_check_platform, parse(reference).digest), 0, 0
         while True:
             have = [*self._library.store.layer_digests()[:_MAX_LISTED_LAYERS], *download.have()]
             try:
                 async with aclosing(self._fetch_from_node(reference, have)) as arriving:
-                    return await download.receive(arriving, check)
+                    return await download.receive(self._announcing(arriving, announce), check)
+            except AlreadyIncoming as other:
+                await other.ended.wait()
             except Unavailable:
                 failures = 0 if download.size > received else failures + 1
                 received = max(received, download.size)
@@ -287,6 +292,14 @@ class Pulls:
                 if failures >= (_MAX_FAILURES if received else 2):
                     raise
             await asyncio.sleep(_PAUSE if received and failures else 0)
+
+    async def _announcing(self, pieces: AsyncIterator[Piece], announce: Announce) -> AsyncIterator[Piece]:
+        """Pass the pieces on, and announce the missing layers, which the sender lists before it sends them."""
+        async for name, data in pieces:
+            if name == "manifest.json":
+                stored = set(self._library.store.layer_digests())
+                announce({digest: size for digest, size in layers_of(data).items() if digest not in stored})
+            yield name, data
 
     async def arrival(self, reference: str) -> None:
         """If this image is being copied from another node, wait until the copy has finished. If the copy fails, raise
