@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import sys
 from collections import Counter
 from collections.abc import AsyncGenerator, Sequence
@@ -145,21 +146,23 @@ class _Display:
                 if self._verbose or not activity.is_interactive():
                     self._routine(f"Building {image}")
                 if not self._verbose:
-                    self._builds[image] = activity.begin(f"Building {image}", self._clock)
+                    build = self._builds[image] = activity.begin(f"Building {image}", self._clock)
+                    asyncio.get_running_loop().call_later(_SLOW_BUILD, self._release_if_running, build)
             case events.BuildOutput(image, line):
                 if self._verbose:
                     warn(f"{image}: {line}")
                     return
-                build = self._builds[image]
-                if step := activity.piped_step(build, line):
+                if step := activity.piped_step(self._builds[image], line):
                     self._routine(step)
-                if not activity.is_interactive() and self._clock.monotonic() - build.started > _SLOW_BUILD:
-                    self._release()
             case events.BuildFinished(image):
                 if (build := self._builds.pop(image, None)) is not None:
                     activity.end(build)
                     if activity.is_interactive():
                         self._routine(f"Built {image} in {self._clock.monotonic() - build.started:.1f} s")
+
+    def _release_if_running(self, build: activity.Activity) -> None:
+        if build in self._builds.values() and not activity.is_interactive():
+            self._release()
 
     def _routine(self, text: str) -> None:
         if self._held is None:

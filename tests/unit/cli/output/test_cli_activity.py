@@ -7,9 +7,13 @@ import os
 import pty
 import sys
 
+import click
 import pytest
 
+from cli.app import App
+from cli.output import deploy
 from cli.output.activity import Activity, activity
+from deployer import events
 from pyswarm.clock import SystemClock
 
 
@@ -27,6 +31,19 @@ async def test_a_log_gets_one_line_per_step(capsys: pytest.CaptureFixture[str]) 
         for line in ("STEP 1/2: FROM a", "output", "STEP 2/2: RUN b"):
             show(line)
     assert capsys.readouterr().err == "  step 1/2: FROM a\n  step 2/2: RUN b\n"
+
+
+@pytest.mark.parametrize("slow", [True, False])
+async def test_a_deploys_log_shows_a_slow_build_while_its_step_is_silent(capsys, monkeypatch, slow) -> None:
+    monkeypatch.setattr(deploy, "_SLOW_BUILD", 0.01)
+    with click.Context(click.Command("deploy"), obj=App()):
+        async with deploy.deploy_display(hold_routine=True) as show:
+            show(events.BuildStarted("web"))
+            show(events.BuildOutput("web", "STEP 2/2: RUN make -s"))
+            if not slow:
+                show(events.BuildFinished("web"))
+            await asyncio.sleep(0.02)
+            assert capsys.readouterr().err == ("Building web\n  step 2/2: RUN make -s\n" if slow else "")
 
 
 async def test_a_terminal_is_redrawn_while_a_step_is_silent(monkeypatch: pytest.MonkeyPatch) -> None:
