@@ -138,32 +138,27 @@ class Images:
         """
         image, auth = key
         nodes = await self._controller.read(_ready)
-        free = asyncio.Semaphore(MAX_FALLBACK_NODES + MAX_CONCURRENT_LOOKUPS)
-
-        async def finds(node: str, request: NodeRequest[Answer], seconds: float) -> bool:
-            async with free:
-                return not isinstance(await self.ask_node(node, request, seconds), PyswarmError)
-
         resolve, inspect = ResolveImage(reference=image, auth=auth), InspectImage(name=image)
-        async with run_concurrently(
-            *(finds(node, resolve, RESOLVE_TIMEOUT) for node in node_ids[:MAX_FALLBACK_NODES]),
-            *(finds(node, inspect, BUILT_TIMEOUT) for node in nodes),
-        ) as answers:
+        calls: list[Callable[[], Awaitable[object]]] = [
+            *(partial(self.ask_node, id, resolve, RESOLVE_TIMEOUT) for id in node_ids[:MAX_FALLBACK_NODES]),
+            *(partial(self.ask_node, id, inspect, BUILT_TIMEOUT) for id in nodes),
+        ]
+        async with run_concurrently(*_limited(calls)) as answers:
             for answer in asyncio.as_completed(answers):
-                if await answer:
+                if not isinstance(await answer, PyswarmError):
                     return True
         return False
 
     async def _resolve_all(
         self, keys: Sequence[Key], to_build: Collection[str]
     ) -> Mapping[Key, Resolved | PyswarmError]:
-        answers = await _gather_limited(
+        calls = _limited(
             partial(self._last_build, image)
             if image.partition("@")[0] in to_build
             else partial(self._resolve, image, auth)
             for image, auth in keys
         )
-        return dict(zip(keys, answers, strict=True))
+        return dict(zip(keys, await asyncio.gather(*calls), strict=True))
 
     async def _last_build(self, image: str) -> Resolved | PyswarmError:
         """Resolve an image name to the newest image built under it on any manager, without asking a registry."""
@@ -198,7 +193,7 @@ class Images:
     async def _ask_nodes(
         self, requests: Sequence[tuple[str, NodeRequest[Answer]]], seconds: float
     ) -> Sequence[Answer | PyswarmError]:
-        return await _gather_limited(partial(self.ask_node, *request, seconds) for request in requests)
+        return await asyncio.gather(*_limited(partial(self.ask_node, *each, seconds) for each in requests))
 
     async def ask_node(
         self, node_id: str, request: NodeRequest[Answer], seconds: float
@@ -220,14 +215,15 @@ class Images:
         return Unavailable("the node's agent closed the connection without responding")
 
 
-async def _gather_limited(calls: Iterable[Callable[[], Awaitable[T]]]) -> Sequence[T]:
+def _limited(calls: Iterable[Callable[[], Awaitable[T]]]) -> Sequence[Awaitable[T]]:
+    """Return an awaitable for each call. At most MAX_CONCURRENT_LOOKUPS of them run at a time."""
     free = asyncio.Semaphore(MAX_CONCURRENT_LOOKUPS)
 
     async def limited(work: Callable[[], Awaitable[T]]) -> T:
         async with free:
             return await work()
 
-    return await asyncio.gather(*map(limited, calls))
+    return list(map(limited, calls))
 
 
 async def _single_message(command: NodeCommand) -> AsyncIterator[NodeCommand]:

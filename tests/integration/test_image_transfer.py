@@ -19,7 +19,14 @@ from node_agent.images.assembly import Images
 from node_agent.images.transfer.direct import DirectImages
 from node_agent.images.transfer.pull import Fetch
 from node_agent.images.transfer.wire_format import Piece
-from pyswarm.api.node_commands import BuildImage, CollectImages, LocateImages, SendImage, TagImage
+from pyswarm.api.node_commands import (
+    BuildImage,
+    CollectImages,
+    EnsureImage,
+    LocateImages,
+    SendImage,
+    TagImage,
+)
 from pyswarm.errors import Invalid, NotFound, Unavailable
 from pyswarm.remote.node_client import ask, named_pieces
 from tests.integration.image_lab import Lab, LocalRegistry, built, images, lab, link_to, open_images, registry
@@ -279,6 +286,23 @@ async def test_concurrent_transfers_bring_a_shared_layer_once(
     assert isinstance(first, Invalid) if first_fails else first.id == ids[web]
     assert other.id == ids[worker]
     assert received[web if first_fails else worker] < 50_000
+
+
+@pytest.mark.parametrize("mount", [True, False])
+async def test_a_prefetched_image_is_mounted_on_request_until_the_next_release(
+    lab: Lab, images: Images, mount: bool
+) -> None:
+    image_id = await built(lab, images)
+    pinned = f"demo:1@{await images.transfer.lookups.resolve('demo:1')}"
+    async with another(lab, 2, images.transfer.copies.export) as second:
+        holders = second.store.holders
+        await holders.release(())
+        await ask(
+            link_to(second, lab.paths).client, EnsureImage(reference=pinned, policy="build", mount=mount)
+        )
+        assert await holders.used() == ({image_id} if mount else set())
+        await holders.release(())
+        assert not await holders.used()
 
 
 async def test_only_the_obsolete_images_of_deploys_are_collected(lab: Lab, images: Images) -> None:
