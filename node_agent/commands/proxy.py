@@ -14,6 +14,8 @@ from pyswarm.api import node_commands as ask
 FOLLOW_PERIOD = 0.25
 _BATCH = 100
 """Lines per message."""
+_START = b'{"time":'
+"""Begins each line. No value contains it, because quotes are escaped there."""
 
 
 class ProxyCommands:
@@ -60,12 +62,14 @@ def _whole_lines(path: Path, offset: int) -> bytes:
 
 def _matching(lines: Iterable[bytes], routes: Collection[str], since: float) -> Iterator[bytes]:
     wanted = set(routes)
-    for line in lines:
+    for text in lines:
+        # A full disk or a power cut can leave half a line before it.
+        line = text[max(0, text.rfind(_START)) :]
         try:
             entry = json.loads(line)
             if entry["route"] in wanted and entry["time"] >= since:
                 yield line
-        except (ValueError, TypeError, KeyError):  # HAProxy's own notices, or a line cut by a full disk
+        except (ValueError, TypeError, KeyError):  # HAProxy's own notices
             continue
 
 

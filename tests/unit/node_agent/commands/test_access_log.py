@@ -39,6 +39,14 @@ async def test_history_is_filtered_across_the_rotation(tmp_path):
         assert times(data) == expected
 
 
+async def test_a_line_that_follows_half_a_line_is_found(tmp_path):
+    log = tmp_path / "access.log"
+    forged = json.dumps({"time": 4, "route": "web@a.test", "path": lines(9)})
+    log.write_text(lines(1)[:15] + lines(2) + "\0" * 100 + lines(3) + forged + "\n")
+    data, _ = [reply async for reply in read(log)]
+    assert times(data) == [2, 3, 4]
+
+
 async def test_following_starts_where_the_history_ended_and_survives_a_rotation(tmp_path):
     log = tmp_path / "access.log"
     log.write_text(lines(1))
