@@ -65,13 +65,12 @@ test-all: deps-dev test test-long test-extended test-migrate ## Run `test`, the 
 
 # Run the other cluster and browser tests, the simulation and the comparisons with Docker (as root)
 test-long: deps-dev .venv/installed-dev test-runtimes
-	$(BIN)/python -m pytest -q -m "alone and not extended" $(ARGS)
+	$(BIN)/python -m pytest -q -m alone $(ARGS)
 	$(BIN)/python -m pytest -q -n $(LANES) $(BY_MODULE) --durations=30 -m "not (fast or core or alone or extended)" \
 		--ignore-glob '*/integration/test_runtime*.py' $(ARGS)
 
 # Run the slow variants and long random runs that CI leaves out (as root)
 test-extended: deps-dev .venv/installed-dev
-	$(BIN)/python -m pytest -q -m "extended and alone" $(ARGS)
 	$(BIN)/python -m pytest -q -n $(LANES) $(BY_MODULE) -m "extended and not alone" $(ARGS)
 
 RUNTIME_TESTS := $(BIN)/python -m pytest -q tests/integration/test_runtime*.py
