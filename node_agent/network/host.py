@@ -17,6 +17,7 @@ from pathlib import Path
 from node_agent.network import netlink
 from node_agent.network.link_messages import lan_link
 from node_agent.network.netlink import Link
+from pyswarm.host.limits import raise_sysctl
 from pyswarm.validation.lan_networks import MODES
 
 SYSCTLS = Path("/proc/sys/net")
@@ -45,10 +46,7 @@ def load_bridge_filter(bridge: Path = SYSCTLS / "bridge") -> None:
 def raise_neighbour_limits(sysctls: Path = SYSCTLS) -> None:
     """Raise the neighbour table limits, never lowering one. They apply to the whole machine, not per namespace."""
     for family, (name, minimum) in itertools.product(("ipv4", "ipv6"), reversed(_NEIGHBOURS.items())):
-        path = sysctls / family / "neigh" / "default" / name
-        with contextlib.suppress(OSError, ValueError):
-            if int(path.read_text()) < minimum:
-                _write(path, str(minimum))
+        raise_sysctl(sysctls / family / "neigh" / "default" / name, minimum)
 
 
 def _write(path: Path, text: str) -> None:

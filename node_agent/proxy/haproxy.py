@@ -26,6 +26,7 @@ from node_agent.proxy.layout import Layout
 from node_agent.proxy.log_socket import log_socket
 from node_agent.proxy.syntax import JAIL
 from node_agent.runtime.processes import read_pid, read_text
+from node_agent.socket_paths import short_address
 from pyswarm.errors import MissingProgram, Unavailable
 
 START_TIMEOUT = 120.0
@@ -144,16 +145,14 @@ class HAProxy:
 
     def connect(self) -> socket.socket:
         """Open a connection to the current process, for one `ask`. Raises OSError."""
-        directory = os.open(self._directory, os.O_PATH | os.O_CLOEXEC)
         stream = socket.socket(socket.AF_UNIX)
-        try:  # the path of a socket is limited to 107 bytes
+        try:
             stream.settimeout(TIMEOUT)
-            stream.connect(f"/proc/self/fd/{directory}/{self._generation}.sock")
+            with short_address(self._file(self._generation, "sock")) as address:
+                stream.connect(address)
         except OSError:
             stream.close()
             raise
-        finally:
-            os.close(directory)
         return stream
 
     def command(self, line: str, payload: str = "") -> str:

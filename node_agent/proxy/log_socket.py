@@ -14,12 +14,14 @@ from collections.abc import Generator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
+from node_agent.socket_paths import short_address
 from pyswarm.host.limits import raise_datagram_queue_limit
 
 MAX_LINE = 8192
 PIPE_SIZE = 1 << 20
 _RECEIVE = f"dd bs={MAX_LINE} <&3 & read _ </proc/self/fd/$1; sleep 1; kill $!"
-"""A datagram socket has no end of file, so this waits for that of a pipe, and gives dd a second for the last lines."""
+"""dd would read the socket forever. So this waits until HAProxy's exit closes the pipe `$1`, gives dd a second for the
+last lines, and kills it."""
 _WRITE = f"until dd bs={PIPE_SIZE} <&3; do sleep 1; done"
 """Each read empties the pipe, so the lines of an old and a new HAProxy stay whole. dd fails while the disk is full."""
 
@@ -40,10 +42,9 @@ def log_socket(address: Path, path: Path) -> Generator[int]:
             return descriptor
 
         log = closing(os.open(path, os.O_WRONLY | os.O_APPEND))
-        directory = closing(os.open(address.parent, os.O_PATH))
         receiver = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
         address.unlink(missing_ok=True)
-        receiver.bind(f"/proc/self/fd/{directory}/{address.name}")  # a socket's path is limited to 107 bytes
+        receiver.bind(stack.enter_context(short_address(address)))
         address.chmod(0o666)
         reader, writer = map(closing, os.pipe())
         with suppress(PermissionError):  # above the machine's limit

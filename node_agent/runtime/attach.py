@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Literal
 
 from node_agent.interfaces import ExecEvent, ExecInput
+from node_agent.socket_paths import short_address
 from pyswarm.concurrency import run_concurrently, until_first
 
 _PACKET = 1 << 16
@@ -28,15 +29,11 @@ _RESIZE = 1
 
 
 def connect(directory: Path) -> socket.socket:
-    """Connect to a container's attach socket. Raises OSError if it does not exist (yet). The directory is opened by
-    descriptor, because its path may exceed the length limit for socket addresses."""
+    """Connect to a container's attach socket. Raises OSError if it does not exist (yet)."""
     stream = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
     try:
-        directory_fd = os.open(directory, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
-        try:
-            stream.connect(f"/proc/self/fd/{directory_fd}/attach")
-        finally:
-            os.close(directory_fd)
+        with short_address(directory / "attach") as address:
+            stream.connect(address)
     except BaseException:
         stream.close()
         raise

@@ -8,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from node_agent.runtime.processes import readable
+from node_agent.socket_paths import short_address
 
 
 class ConsoleSocket:
@@ -16,15 +17,12 @@ class ConsoleSocket:
         self._connection: socket.socket | None = None
         self._listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         path.unlink(missing_ok=True)
-        # The directory's path may exceed the length limit for socket addresses.
-        directory = os.open(path.parent, os.O_PATH)
         try:
-            self._listener.bind(f"/proc/self/fd/{directory}/{path.name}")
+            with short_address(path) as address:
+                self._listener.bind(address)
         except OSError:
             self._listener.close()
             raise
-        finally:
-            os.close(directory)
         self._listener.listen(1)
 
     async def wait(self) -> None:

@@ -55,16 +55,17 @@ def is_scarce(descriptor: int) -> bool:
 
 
 def raise_inotify_limit(setting: Path = Path("/proc/sys/fs/inotify/max_user_instances")) -> None:
-    """Raise the limit of inotify instances if that is permitted. Never lowers it."""
-    _raise(setting, INOTIFY_INSTANCES)
+    """Raise the limit of inotify instances."""
+    raise_sysctl(setting, INOTIFY_INSTANCES)
 
 
 def raise_datagram_queue_limit() -> None:
-    """Raise the limit for sockets that are created from now on, if that is permitted. Never lowers it."""
-    _raise(Path("/proc/sys/net/unix/max_dgram_qlen"), DATAGRAM_QUEUE)
+    """Raise the limit for sockets that are created from now on."""
+    raise_sysctl(Path("/proc/sys/net/unix/max_dgram_qlen"), DATAGRAM_QUEUE)
 
 
-def _raise(setting: Path, minimum: int) -> None:
+def raise_sysctl(setting: Path, minimum: int) -> None:
+    """Raise a kernel setting to `minimum` if it exists and that is permitted. Never lowers it."""
     with suppress(OSError, ValueError):
         if int(setting.read_text()) < minimum:
             setting.write_text(str(minimum))

@@ -20,7 +20,7 @@ def members_of(index: bytes) -> Mapping[str, Mapping[str, Any]]:
     return {str(each.get("digest")): _object(each.get("platform")) for each in _objects(index, "manifests")}
 
 
-def layers_of(manifest: bytes) -> Mapping[str, int]:
+def layer_sizes(manifest: bytes) -> Mapping[str, int]:
     """Return the size of each layer in a manifest, by its digest."""
     layers = _objects(manifest, "layers")
     return {str(each.get("digest")): size for each in layers if isinstance(size := each.get("size"), int)}

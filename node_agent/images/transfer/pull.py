@@ -20,7 +20,7 @@ from node_agent.images.collection.space import NoSpace
 from node_agent.images.store.auth import Credentials, auth_file, decode_header
 from node_agent.images.store.image_store import StoredImage
 from node_agent.images.store.library import Library
-from node_agent.images.store.manifests import config_of, layers_of, members_of, proven
+from node_agent.images.store.manifests import config_of, layer_sizes, members_of, proven
 from node_agent.images.store.platforms import node_architecture
 from node_agent.images.store.program import Progress
 from node_agent.images.transfer.incoming import AlreadyIncoming, Announce, IncomingLayers
@@ -298,7 +298,7 @@ class Pulls:
         async for name, data in pieces:
             if name == "manifest.json":
                 stored = set(self._library.store.layer_digests())
-                announce({digest: size for digest, size in layers_of(data).items() if digest not in stored})
+                announce({digest: size for digest, size in layer_sizes(data).items() if digest not in stored})
             yield name, data
 
     async def arrival(self, reference: str) -> None:
