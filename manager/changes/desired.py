@@ -262,8 +262,8 @@ def _next_run(tx: Transaction, service: Service, spec: ServiceSpec) -> JobStatus
     job, before, after = service.job_status, service.spec.cron, spec.cron
     if job is None:
         return None
-    next_run = JobStatus(
-        iteration=job.iteration + 1, last_execution=tx.now, failure=job.failure, timed_out=job.timed_out
+    next_run = replace(
+        job, iteration=job.iteration + 1, last_execution=tx.now, scheduled_since=0.0, missed=None
     )
     if after is None:
         return next_run if before is None else job
@@ -274,7 +274,11 @@ def _next_run(tx: Transaction, service: Service, spec: ServiceSpec) -> JobStatus
                 "the run has finished"
             )
         return next_run
-    if before is None or (before.schedule, before.time_zone) != (after.schedule, after.time_zone):
+    if (
+        before is None
+        or service.spec.stopped
+        or (before.schedule, before.time_zone) != (after.schedule, after.time_zone)
+    ):
         return replace(job, scheduled_since=tx.now)
     return job
 

@@ -58,7 +58,8 @@ def _has_failed(context: ServiceContext, slot: Slot) -> bool:
     if current := [task for task in slot.live if context.clean(task)]:
         return all(task.backoff and _held_back(task, context.now) for task in current)
     newest = slot.newest
-    return newest is not None and context.clean(newest) and (slot.held or newest.status.state in WENT_WRONG)
+    failed = (*WENT_WRONG, TaskState.SHUTDOWN) if is_job(service) else WENT_WRONG
+    return newest is not None and context.clean(newest) and (slot.held or newest.status.state in failed)
 
 
 def _held_back(retry: Task, now: float) -> bool:

@@ -29,7 +29,7 @@ from pyswarm.objects import (
 )
 from pyswarm.objects.nodes import CLONE_CHECK
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status import context_expiry, diagnosis, dns, domains, health, left_data
+from pyswarm.status import context_expiry, diagnosis, dns, domains, health, jobs, left_data
 from pyswarm.status.codes import Code
 from pyswarm.status.diagnosis import Answer, Cluster
 from pyswarm.status.peer_paths import PathMap
@@ -115,7 +115,6 @@ def find(
         *_domain_problems(view, reports, cluster),
         *_dns_problems(view),
         *_update_problems(view),
-        *_missed_runs(view, cluster),
         *_long_holds(view, cluster),
         *_expiring_contexts(view, now),
     )
@@ -162,14 +161,17 @@ def _path_problems(paths: PathMap) -> Iterator[Problem]:
 
 def _service_problems(view: View, service: Service, cluster: Cluster) -> Iterator[Problem]:
     tasks, key = view.tasks_of_service(service.id), f"service/{service.id}"
+    if service.spec.cron is not None or jobs.cannot_run(service, tasks, cluster.known):
+        yield from _job_problems(service, tasks, cluster)
+        return
     crash_looping = any(_in_crash_loop(task, cluster.now) for task in tasks)
     one_off = not REPORTS_CRASHES.holds(service.spec)  # its user sees the failure directly
     crash = None if one_off else _repeated_crash(service, tasks, cluster.now)
     unplaced = not one_off and _has_no_node(service, tasks)
-    run_failed = service.job_status is not None and service.job_status.failure is not None
+    interrupted = not one_off and bool(jobs.interrupted_tasks(service, tasks))
     suspect = (
         crash_looping
-        or run_failed
+        or interrupted
         or unplaced
         or (not one_off and any(task.status.state in WENT_WRONG for task in tasks))
     )
@@ -192,7 +194,7 @@ def _service_problems(view: View, service: Service, cluster: Cluster) -> Iterato
     if answer.well and not crash_looping:
         return
     given_up = answer.health.level == "unhealthy" and not any(map(_wanted, tasks))
-    failing = crash_looping or given_up or service.spec.cron is not None
+    failing = crash_looping or given_up or interrupted
     if not failing or answer.well or _blamed_on_deploy(view, service, answer.health.since):
         yield Problem(key)
         return
@@ -200,16 +202,30 @@ def _service_problems(view: View, service: Service, cluster: Cluster) -> Iterato
     yield Problem(key, _notice("service", f"Service {name} {state}", answer, stack), answer.log_of)
 
 
-def _missed_runs(view: View, cluster: Cluster) -> Iterator[Problem]:
-    for service in filter(health.missed_runs, view.services()):
-        tasks = view.tasks_of_service(service.id)
-        if not _has_no_node(service, tasks):  # that has its own message
-            answer = diagnosis.service(service, replace(cluster, tasks=tasks))
-            title, stack = (
-                f"Job {service.spec.name} has missed a run",
-                service.spec.labels.get(STACK_LABEL, ""),
-            )
-            yield Problem(f"service/{service.id}/missed", _notice("service", title, answer, stack))
+def _job_problems(service: Service, tasks: Sequence[Task], cluster: Cluster) -> Iterator[Problem]:
+    """Yield the problems of a job that is scheduled or cannot run. One cause leads to the next, as a lost run does to a
+    missed one, so they share a key until the job is healthy again."""
+    if service.pending_delete or service.spec.stopped:
+        return
+    answer = diagnosis.service(service, replace(cluster, tasks=tasks))
+    key, name, stack = f"service/{service.id}", service.spec.name, service.spec.labels.get(STACK_LABEL, "")
+    if answer.health.level == "unhealthy":
+        if jobs.cannot_run(service, tasks, cluster.known):
+            title = f"Job {name} cannot run"
+        elif _has_no_node(service, tasks):
+            title = f"Service {name} has no running task"
+        elif any(cause.code == Code.LAST_RUN_FAILED for cause in answer.health.reasons):
+            title = f"Service {name} has failed"
+        else:
+            title = f"Job {name} has missed a run"
+        yield Problem(key, _notice("service", title, answer, stack), answer.log_of)
+    elif not answer.well:
+        yield Problem(key)
+    code = answer.health.notice and answer.health.notice.code
+    if code == Code.RUNS_SKIPPED:
+        yield Problem(f"{key}/missed", _notice("service", f"Job {name} has missed a run", answer, stack))
+    elif code == Code.RUN_MAY_OVERLAP:
+        yield Problem(f"{key}/overlap", _notice("service", f"Runs of job {name} may overlap", answer, stack))
 
 
 def _long_holds(view: View, cluster: Cluster) -> Iterator[Problem]:

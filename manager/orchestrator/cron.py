@@ -3,7 +3,8 @@
 Late starts follow Kubernetes' CronJob. Of all missed runs only the latest is caught up, and only if it is not older
 than `starting_deadline`. With `concurrency: forbid`, a run that is due waits until the previous run has finished, and
 is skipped if that takes longer than `starting_deadline`. If the previous run has failed and is only waiting for a
-retry, it is abandoned and the new run starts."""
+retry, it is abandoned and the new run starts. A run on a node that is down may still be working, so it is waited for
+too, but only for `LOST_RUN_WAIT`."""
 
 from __future__ import annotations
 
@@ -11,20 +12,32 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from manager.orchestrator.jobs_state import only_retrying
-from manager.orchestrator.tasks import node_lost
 from manager.state import Changed, Key, Plan, View
 from pyswarm.errors import Invalid
-from pyswarm.objects import JobStatus, Reason, Service, Task
+from pyswarm.objects import JobStatus, Node, Reason, Service, Task
 from pyswarm.specs import CronSchedule
 from pyswarm.status.codes import Code
 from pyswarm.status.domains import utc
-from pyswarm.status.reasons import reason
-from pyswarm.status.tasks import is_global, is_job, iteration_of, running
+from pyswarm.status.jobs import is_active, may_still_work
+from pyswarm.status.reasons import reason, task_waiting
+from pyswarm.status.tasks import (
+    age_order,
+    by_slot,
+    is_global,
+    is_job,
+    iteration_of,
+    last_made,
+    live,
+    lost,
+    of_service,
+)
 from pyswarm.validation.constraints import takes_new_tasks
 from pyswarm.validation.schedules import parse
 
 LATE_AFTER = 300.0
 """Seconds after which a run that waits for the previous one counts as missed, unless the next is due earlier."""
+LOST_RUN_WAIT = 900.0
+"""Seconds after its node went down for which a run holds back the next one."""
 MIN_GAP = 60.0
 """Runs that were skipped for fewer seconds, as during a leader election, are not reported."""
 REPORT_FOR = 600.0
@@ -42,6 +55,8 @@ class CronOrchestrator:
             service = view.get(Service, obj.service_id)
             if service is not None and service.spec.cron is not None:
                 return (("service", service.id),)
+        if isinstance(obj, Node) and any(map(lost, change.of(Node))):
+            return self.everything(view)
         return ()
 
     def everything(self, view: View) -> Iterable[Key]:
@@ -51,7 +66,7 @@ class CronOrchestrator:
         plan = Plan()
         for key in keys:
             service = view.get(Service, key[1])
-            if service is not None and not service.pending_delete and is_job(service):
+            if service is not None and is_active(service) and is_job(service):
                 _schedule(view, service, key, plan, now)
         return plan
 
@@ -82,10 +97,22 @@ def _schedule(view: View, service: Service, key: Key, plan: Plan, now: float) ->
                 scheduled_since=0.0,
                 missed=missed,
             )
+        elif obstacle == Code.RUN_BLOCKED and (
+            node := next(filter(lost, _awaited_nodes(view, service, now)), None)
+        ):
+            until = node.status.since + LOST_RUN_WAIT
+            waiting = reason(Code.RUN_AWAITS_NODE, node=node.hostname_or_id, until=utc(until))
+            status = replace(job, missed=replace(waiting, since=first))
+            plan.wake_at(key, until)
         elif obstacle == Code.RUN_TOO_LATE or due > first or now >= first + LATE_AFTER:
             status = replace(job, missed=_missed(obstacle, first, since=first))
         else:
             plan.wake_at(key, first + LATE_AFTER)
+    if stalled := _stalled_run(view, service):
+        if now >= stalled.since + LATE_AFTER or (status.missed and status.missed.code == Code.RUN_BLOCKED):
+            status = replace(status, missed=stalled)
+        else:
+            plan.wake_at(key, stalled.since + LATE_AFTER)
     if status != job:
         plan.put(replace(service, job_status=status))
     following = schedule.next_after(max(last, due or last) if schedule.every else max(last, now))
@@ -97,13 +124,33 @@ def _obstacle(view: View, service: Service, cron: CronSchedule, due: float, now:
     """Return why the run that is due cannot start, or None if it can."""
     if cron.concurrency == "forbid":
         tasks = view.tasks_of_service(service.id)
-        timed_out = service.job_status.timed_out if service.job_status else 0
-        stopping = (task for task in tasks if timed_out and task.job_iteration == timed_out and running(task))
-        if not only_retrying(tasks) or any(not node_lost(view, task.node_id) for task in stopping):
+        if not only_retrying(tasks) or _awaited_nodes(view, service, now):
             return Code.RUN_BLOCKED
     if cron.starting_deadline is not None and now - due > cron.starting_deadline:
         return Code.RUN_TOO_LATE
     return None
+
+
+def _awaited_nodes(view: View, service: Service, now: float) -> list[Node]:
+    """Return the nodes that have yet to confirm that the latest run has stopped.
+
+    A global job's tasks work side by side anyway, so a lost node does not hold back the others."""
+    newest = map(last_made, by_slot(of_service(service, view.tasks_of_service(service.id))))
+    node_ids = sorted(task.node_id for task in newest if task and may_still_work(task))
+    return [
+        node
+        for node in filter(None, map(view.node, node_ids))
+        if not lost(node) or (not is_global(service) and now < node.status.since + LOST_RUN_WAIT)
+    ]
+
+
+def _stalled_run(view: View, service: Service) -> Reason | None:
+    """Return the reason of the oldest run that waits for its dependencies, if one does."""
+    waiting = (task for task in view.tasks_of_service(service.id) if live(task) and task.waiting_for)
+    if (task := min(waiting, key=age_order, default=None)) is None:
+        return None
+    due = task.meta.created_at
+    return replace(reason(Code.RUN_NOT_STARTED, task_waiting(task), due=utc(due)), since=due)
 
 
 def _missed_at_start(view: View, service: Service, first: float, due: float, now: float) -> Reason | None:

@@ -25,7 +25,7 @@ from manager.orchestrator.slots import (
 )
 from pyswarm.objects import JobStatus, Node, Task, TaskState
 from pyswarm.status.codes import Code
-from pyswarm.status.health import last_run_failure
+from pyswarm.status.jobs import with_outcome
 from pyswarm.status.reasons import reason, started
 from pyswarm.status.tasks import is_global, iteration_of
 from pyswarm.validation.constraints import keeps_tasks, takes_new_tasks
@@ -33,7 +33,6 @@ from pyswarm.validation.constraints import keeps_tasks, takes_new_tasks
 
 def reconcile(context: ServiceContext) -> None:
     tasks = context.view.tasks_of_service(context.service.id)
-    _record_failure(context, tasks)
     iterations = by_iteration(tasks)
     if _outdated(context, iterations.get(iteration_of(context.service), [])):
         _next_iteration(context)
@@ -61,14 +60,21 @@ def reconcile(context: ServiceContext) -> None:
             context.shut_down(slot)
     if due(context.service) and current not in expired:
         _run_iteration(context, iterations.get(current, []), new=True)
+    _record_outcome(context, tasks)
 
 
-def _record_failure(context: ServiceContext, tasks: Sequence[Task]) -> None:
-    """Store the outcome of a cron job's last finished run in its status, before that run's tasks are deleted."""
-    service, job = context.service, context.service.job_status
-    failure = last_run_failure(service, tasks) if service.spec.cron is not None else None
-    if job is not None and job.failure != failure:
-        context.change_service(replace(service, job_status=replace(job, failure=failure)))
+def _record_outcome(context: ServiceContext, tasks: Sequence[Task]) -> None:
+    """Store the outcome of a cron job's last run in its status, before that run's tasks are deleted."""
+    service = context.service
+    if service.job_status is None:
+        return
+    if service.spec.cron is None:
+        job = replace(service.job_status, failure=None, ended_at=0.0, interrupted_slot="")
+    else:
+        planned = {task.id: task for task in tasks} | context.puts
+        job = with_outcome(service, list(planned.values()), context.view.node, context.now)
+    if job != service.job_status:
+        context.change_service(replace(service, job_status=job))
 
 
 def _enforce_timeout(context: ServiceContext, iteration: int, tasks: Sequence[Task]) -> bool:
@@ -86,6 +92,7 @@ def _enforce_timeout(context: ServiceContext, iteration: int, tasks: Sequence[Ta
         return False
     failure = reason(Code.LAST_RUN_FAILED, reason(Code.RUN_TIMED_OUT, seconds=f"{cron.timeout:g}"))
     job = replace(job, timed_out=iteration, failure=started(failure, job.failure, context.now))
+    job = replace(job, ended_iteration=iteration, ended_at=context.now, interrupted_slot="")
     context.change_service(replace(context.service, job_status=job))
     return True
 

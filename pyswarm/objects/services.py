@@ -79,6 +79,12 @@ class JobStatus(Message):
     """Why a cron job has missed runs."""
     timed_out: int = 0
     """The last iteration that was stopped at the schedule's `timeout`."""
+    ended_iteration: int = 0
+    """The last iteration of a cron job that has an outcome: `failure`, or else success."""
+    ended_at: float = 0.0
+    """When that run ended; 0 if none has."""
+    interrupted_slot: str = ""
+    """If that run failed because a task was stopped or lost, the key of the task's slot."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

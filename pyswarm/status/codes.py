@@ -107,6 +107,15 @@ class Code(StrEnum):
     RUN_TOO_LATE = auto()
     RUN_WITHOUT_NODE = auto()
     RUNS_SKIPPED = auto()
+    RUN_LOST = auto()
+    RUN_INTERRUPTED = auto()
+    RUN_REPLACED = auto()
+    RUN_NOT_STARTED = auto()
+    RUN_AWAITS_NODE = auto()
+    RUN_MAY_OVERLAP = auto()
+    JOB_WITHOUT_REPLICAS = auto()
+    JOB_WITHOUT_NODE = auto()
+    JOB_WITHOUT_DEPENDENCY = auto()
 
     # Why a stack's revision has failed.
     SERVICE_FAILED = auto()

@@ -263,7 +263,7 @@ def _shortfall(found: Service, progress: Progress, state: Health, cluster: Clust
     per reason, however many tasks share it."""
     duration = f", for {_duration(cluster.now - state.since)}" if state.since else ""
     if found.spec.cron is not None:
-        yield f"The scheduled job is failing{duration}."
+        yield f"The scheduled job is {'failing' if state.level == 'unhealthy' else 'waiting'}{duration}."
         yield from map(_sentence, state.reasons)
         return
     done = f"{progress.running} of {progress.desired}"
@@ -275,7 +275,9 @@ def _shortfall(found: Service, progress: Progress, state: Health, cluster: Clust
     for each in progress.lagging:
         if each.reason:
             by_reason.setdefault(each.reason, []).append(each.name)
-    if progress.why and not by_reason:
+    if state.reasons and state.reasons[0].code in (Code.LAST_RUN_FAILED, Code.JOB_WITHOUT_NODE):
+        yield _sentence(state.reasons[0])
+    elif progress.why and not by_reason:
         yield f"{progress.why}."
     for text, names in by_reason.items():
         more = f" and {len(names) - 3} more" if len(names) > 3 else ""

@@ -8,22 +8,22 @@ its previous version runs."""
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Literal
 
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState, Volume, terminal
+from pyswarm.status import jobs
 from pyswarm.status.codes import Code
 from pyswarm.status.convergence.progress import Progress, assess
-from pyswarm.status.pending_reasons import end_reason
 from pyswarm.status.reasons import node_status, reason, task_error, task_waiting
 from pyswarm.status.startup import runs_unhealthy
 from pyswarm.status.tasks import (
-    SELF_ENDED,
     WENT_WRONG,
     by_slot,
-    ended_at,
     fits_nowhere,
     in_preflight,
+    is_job,
+    live,
     lost,
     running,
 )
@@ -63,7 +63,14 @@ def progress_of(service: Service, tasks: Iterable[Task], now: float, known: Know
 def of_service(service: Service, tasks: Sequence[Task], progress: Progress, known: Known) -> Health:
     """Return the health of a service, given its own tasks and its progress (see `progress_of`)."""
     if service.spec.cron is not None:
-        return _of_scheduled_job(service, tasks)
+        return _of_scheduled_job(service, tasks, known)
+    if obstacle := jobs.cannot_run(service, tasks, known):
+        return Health("unhealthy", (obstacle,))
+    may_be_lost = is_job(service) or progress.verdict == "going"
+    if may_be_lost and (interrupted := jobs.interrupted_tasks(service, tasks)):
+        task = interrupted[0]
+        failure = reason(Code.LAST_RUN_FAILED, jobs.interruption(task, known.node(task.node_id)))
+        return Health("unhealthy", (failure,), task.meta.updated_at)
     notice = _automatic_rollback(service)
     if progress.verdict == "stable":
         if errors := tuple(filter(None, (task_error(task.status) for task in filter(runs_unhealthy, tasks)))):
@@ -100,51 +107,32 @@ def _down_since(tasks: Iterable[Task], known: Known) -> float:
     return min(times, default=0.0)
 
 
-def _of_scheduled_job(service: Service, tasks: Sequence[Task]) -> Health:
-    """Return the health of a cron job. It is unhealthy if a run cannot be scheduled or was missed, or if the last
-    finished run has failed."""
-    if unplaced := next((task for task in tasks if fits_nowhere(task)), None):
+def _of_scheduled_job(service: Service, tasks: Sequence[Task], known: Known) -> Health:
+    """Return the health of a cron job. It is unhealthy if it cannot run, has missed a run, or its last run failed."""
+    failure = jobs.with_outcome(service, tasks, known.node).failure
+    missed, notice = missed_runs(service), jobs.possible_overlap(service, tasks, known)
+    if missed is not None and missed.code == Code.RUNS_SKIPPED:
+        missed, notice = None, notice or missed
+    unplaced = next((task_error(task.status) for task in tasks if fits_nowhere(task)), None)
+    obstacle = unplaced or jobs.cannot_run(service, tasks, known) or missed
+    if reasons := tuple(filter(None, (obstacle, failure))):
         return Health(
-            "unhealthy", tuple(filter(None, (task_error(unplaced.status),))), unplaced.meta.created_at
+            "unhealthy", reasons, min((why.since for why in reasons if why.since), default=0.0), notice
         )
-    failure = last_run_failure(service, tasks)
-    missed = missed_runs(service)
-    notice = missed if missed is not None and missed.code == Code.RUNS_SKIPPED else None
-    if reasons := tuple(filter(None, (None if notice else missed, failure))):
-        return Health("unhealthy", reasons, min(why.since for why in reasons), notice)
+    if waiting := next(filter(None, map(task_waiting, filter(live, tasks))), None):
+        return Health("converging", (waiting,), waiting.since, notice)
     return Health("healthy", notice=notice)
 
 
 def missed_runs(service: Service) -> Reason | None:
     """Return why a cron job has missed runs, or None if it has not."""
-    scheduled = service.spec.cron is not None and not (service.spec.stopped or service.pending_delete)
+    scheduled = service.spec.cron is not None and jobs.is_active(service)
     return service.job_status.missed if scheduled and service.job_status is not None else None
 
 
 def last_run_failure(service: Service, tasks: Sequence[Task]) -> Reason | None:
-    """Return why a cron job's last finished run failed, or None if it succeeded or no run has finished.
-
-    The reason's `since` is the time of the first of the consecutive failures."""
-    recorded = service.job_status.failure if service.job_status is not None else None
-    finished = [task for task in tasks if task.status.state in SELF_ENDED]
-    if not finished:
-        return recorded
-    last_run = max(task.job_iteration or 0 for task in finished)
-    if service.job_status is not None and service.job_status.timed_out >= max(last_run, 1):
-        return recorded
-    slots = by_slot(task for task in finished if (task.job_iteration or 0) == last_run)
-    failed = [last for slot in slots if (last := max(slot, key=ended_at)).status.state != TaskState.COMPLETE]
-    if not failed:
-        return None
-    if recorded is not None:
-        since = recorded.since
-    else:
-        successes = (ended_at(task) for task in finished if task.status.state == TaskState.COMPLETE)
-        succeeded_at = max(successes, default=0.0)
-        streak = failed + [task for task in finished if ended_at(task) > succeeded_at]
-        since = min(task.failing_since or ended_at(task) for task in streak)
-    latest = max(failed, key=lambda task: (ended_at(task), task.id))
-    return replace(reason(Code.LAST_RUN_FAILED, end_reason(latest)), since=since)
+    """Return why a cron job's last run failed, or None. New code should use `jobs.with_outcome`, which names nodes."""
+    return jobs.with_outcome(service, tasks, Known().node).failure
 
 
 def of_task(task: Task, node: Node | None) -> Health:

@@ -181,7 +181,9 @@ def _stack_state(
     if deploy_failed:
         return "deploy failed"
     if level == "converging":
-        return next((state for state in ("updating", "starting", "running") if state in states), "updating")
+        return next(
+            (state for state in ("updating", "starting", "waiting", "running") if state in states), "updating"
+        )
     if level != "healthy":
         return "needs attention"
     idle = ("scheduled", "stopped", "scaled to 0", "completed")
@@ -236,6 +238,8 @@ def _service_state(
             return level, "degraded" if up else "down"
         return ("warning", "update failed") if progress.outdated else (level, "unhealthy")
     if level == "converging":
+        if service.spec.cron is not None:
+            return level, "waiting"
         if not desired:
             return level, "running" if is_job(service) else "stopping"
         return level, "updating" if updating(service) or progress.outdated else "starting"
@@ -244,6 +248,8 @@ def _service_state(
     if notice is not None:
         if notice.code == Code.UPDATE_ROLLED_BACK:
             return "warning", "rolled back"
+        if notice.code == Code.RUN_MAY_OVERLAP:
+            return "warning", "may overlap"
         if notice.code != Code.RUNS_SKIPPED:
             return "warning", "check data"
     if service.spec.stopped:
@@ -265,7 +271,7 @@ def _service_problem(answer: Answer, level: Level, tasks: Sequence[Task]) -> Pro
         cause = f"its update was rolled back: {cause_text(state.notice)}"
         remedy = f"Fix the cause and deploy again. `pyswarm why {answer.about}` lists the failed tasks."
     else:
-        cause = str(state.notice)
+        cause, remedy = str(state.notice), remedy or advice(state.notice, name=answer.about)
     return Problem(
         about=answer.about,
         level=level,

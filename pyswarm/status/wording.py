@@ -180,6 +180,18 @@ TEXT: dict[str, Template] = {
     Code.RUN_TOO_LATE: "it has missed its runs since {due}, because none could start within `starting_deadline`",
     Code.RUN_WITHOUT_NODE: "it missed its run at {due}, because no available node met its placement constraints",
     Code.RUNS_SKIPPED: "it missed its runs from {due} while the cluster had no leader; only the latest was caught up",
+    Code.RUN_LOST: lambda fields: (
+        f"it was lost with node {fields['node']}" if fields["node"] else "it was lost with a removed node"
+    ),
+    Code.RUN_INTERRUPTED: "it was stopped before it had finished",
+    Code.RUN_REPLACED: "the next run replaced it before it had finished",
+    Code.RUN_NOT_STARTED: "its run of {due} has not started: {cause}",
+    Code.RUN_AWAITS_NODE: "its next run waits until {until}, because the previous run may still be working on "
+    "{node}, which is down",
+    Code.RUN_MAY_OVERLAP: "its runs may overlap: an earlier run may still be working on {node}, which is down",
+    Code.JOB_WITHOUT_REPLICAS: "it never runs, because it has 0 replicas",
+    Code.JOB_WITHOUT_NODE: "it cannot run, because no node meets its requirements",
+    Code.JOB_WITHOUT_DEPENDENCY: "it cannot run, because it depends on {service}, which is not deployed",
     # Revisions of stacks.
     Code.SERVICE_FAILED: "service {service}: {cause}",
     Code.NOT_CONVERGED: _not_converged,
@@ -355,6 +367,7 @@ def _volume_node_advice(fields: Fields) -> str:
     return f"{remedy} To run the service where its data is, change the constraint or the labels of {node}."
 
 
+_RUN_NOW = "To run it now, use `pyswarm service update --force {name}`."
 _UNPIN = (
     "If the node that the service is pinned to is gone permanently, remove it with `pyswarm node rm`, copy the "
     "directories that the service binds to another node, and run `pyswarm stack deploy` again. If your file sets the "
@@ -510,9 +523,19 @@ ADVICE: Mapping[str, Template] = {
     Code.OOM_KILLED: _MORE_MEMORY,
     Code.NODE_OUT_OF_MEMORY: "Reserve the memory that the service needs (`deploy.resources.reservations.memory`), "
     "set `limits.memory` on any service that keeps growing (see `pyswarm top`), or add memory.",
+    Code.JOB_WITHOUT_REPLICAS: "Set `replicas` to 1: a scheduled job has tasks only during its runs.",
+    Code.JOB_WITHOUT_NODE: "Compare its placement constraints, platform and reservations with `pyswarm node ls` "
+    "and `pyswarm node inspect`.",
+    Code.JOB_WITHOUT_DEPENDENCY: "Deploy {service}, or remove it from `depends_on`.",
+    Code.RUN_AWAITS_NODE: "Bring {node} back. If it is switched off, run the job now with "
+    "`pyswarm service update --force {name}`.",
+    Code.RUN_MAY_OVERLAP: "Bring {node} back. If it is gone permanently, run `pyswarm node rm {node}`.",
+    Code.RUN_REPLACED: "Schedule the runs further apart, or set `concurrency: forbid`.",
     Code.RUN_TIMED_OUT: "Check `pyswarm logs {name}`, or raise `x-pyswarm.schedule.timeout`.",
     Code.RUN_BLOCKED: "Check `pyswarm logs {name}`. Set `x-pyswarm.schedule.timeout` to stop runs that hang.",
-    Code.RUN_TOO_LATE: "To run it now, use `pyswarm service update --force {name}`.",
+    Code.RUN_TOO_LATE: _RUN_NOW,
+    Code.RUN_LOST: _RUN_NOW,
+    Code.RUN_INTERRUPTED: _RUN_NOW,
     Code.COMMAND_NOT_FOUND: _NOT_IN_IMAGE,
     Code.COMMAND_NOT_EXECUTABLE: "The command is not executable. Set its execute bit (`chmod +x`) in the image or "
     "the mounted directory.",

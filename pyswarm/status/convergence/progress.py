@@ -142,7 +142,7 @@ def assess(
 def _scheduled(service: Service, tasks: Sequence[Task]) -> Progress:
     """Return the progress of a cron job. It has converged as soon as it exists, because its next run may be a month
     away."""
-    up = sum(map(running, tasks))
+    up = sum(running(task) and wanted(task) for task in tasks)
     return Progress(
         name=service.spec.name, running=up, desired=up, verdict="stable", verb="running, scheduled"
     )

@@ -1,0 +1,132 @@
+"""A job is healthy only while its work is being done. Otherwise every view shows a problem, which is notified once."""
+
+from __future__ import annotations
+
+import pytest
+
+from manager.notifications import problems
+from pyswarm.objects import Service
+from pyswarm.status import diagnosis, health, stacks
+from pyswarm.status.tasks import iteration_of
+from pyswarm.status.up_to_date import Known
+from tests.golden.stage import Stage
+
+ONCE = "create dump image=a mode=job restart.condition=none"
+HOURLY = f"{ONCE} 'cron=@every 1h'"
+
+
+class Job:
+    """Plays commands, and checks after each that the views of the service `dump` agree."""
+
+    def __init__(self, *commands: str) -> None:
+        self.stage = Stage()
+        self.stage.do("node n1")
+        self.notified: list[str] = []
+        self.open: set[str] = set()
+        self.after(*commands)
+
+    def after(self, *commands: str) -> Job:
+        for command in commands:
+            self.stage.do(command)
+            view, now = self.stage.view, self.stage.now
+            known = Known({node.id: node for node in view.nodes()}, {s.id: s for s in view.services()})
+            cluster = diagnosis.Cluster(known=known, tasks=list(view.tasks()), now=now)
+            self.service = view.by_name(Service, "dump")
+            self.answer = diagnosis.service(self.service, cluster)
+            self.why = " ".join((*self.answer.said, *self.answer.todo))
+            self.summary = stacks.summarize_service(self.service, cluster)
+            self.running = health.progress_of(self.service, cluster.tasks, now, known).running
+            self.runs = iteration_of(self.service)
+            own = {k: p.notice for k, p in problems.find(view, {}, now).items() if self.service.id in k}
+            self.notified += [notice.title for key, notice in own.items() if notice and key not in self.open]
+            self.open = {key for key, notice in own.items() if notice or key in self.open}
+            assert bool(self.open) == bool(self.summary.problem), f"{command}: {self.why}"
+        return self
+
+
+@pytest.mark.parametrize(
+    "create",
+    [HOURLY, f"{HOURLY} history=0", f"{HOURLY} mode=global-job", ONCE, f"{ONCE} mode=replicated"],
+)
+@pytest.mark.parametrize(
+    "outage",
+    [
+        ("down n1", "up n1"),
+        ("down n1", "forget-node n1"),
+        ("availability n1 drain", "availability n1 active"),
+    ],
+)
+def test_a_run_that_does_not_finish_has_failed(create, outage):
+    job = Job(create, "tick 61m")
+    assert job.summary.problem is None
+    for command in outage:
+        job.after(command, "tick 5m")
+        assert (job.answer.health.level, job.running) == ("unhealthy", 0), job.why
+    assert job.notified == ["Service dump has failed"]
+
+
+@pytest.mark.parametrize("create", [HOURLY, ONCE])
+def test_success_on_other_nodes_does_not_hide_a_lost_task(create):
+    job = Job(f"{create} mode=global-job", "node n2", "tick 61m", "complete dump.n2", "down n1")
+    assert "lost with node n1" in job.why
+    assert job.after("forget-node n1").answer.well == (create == ONCE)
+
+
+def test_a_run_that_survives_or_is_retried_has_not_failed():
+    assert Job(HOURLY, "tick 61m", "down n1", "reconnect n1").answer.well
+    retried = Job(f"{HOURLY} restart.condition=on-failure", "tick 61m", "node n2", "availability n1 drain")
+    assert retried.answer.well and not retried.notified
+
+
+def test_a_deploy_repeats_a_lost_job():
+    assert Job(ONCE, "down n1", "up n1", "redeploy dump", "complete dump.1").answer.well
+
+
+@pytest.mark.parametrize(
+    ("create", "cause"),
+    [
+        (f"{HOURLY} total_completions=0", "0 replicas"),
+        (f"{HOURLY} constraint=node.labels.disk==ssd", "no node meets"),
+        (f"{HOURLY} memory=64", "no node meets"),
+        (f"{HOURLY} mode=global-job constraint=node.labels.disk==ssd", "no node meets"),
+        (f"{ONCE} mode=global-job constraint=node.labels.disk==ssd", "no node meets"),
+        (f"{HOURLY} depends=db:healthy", "not deployed"),
+    ],
+)
+def test_a_job_that_cannot_run_says_so_before_it_is_due(create, cause):
+    job = Job(create)
+    assert cause in job.why and cause in job.summary.problem.cause
+    assert job.after("tick 1h", "tick 3h").notified == ["Job dump cannot run"]
+
+
+@pytest.mark.parametrize("concurrency", ["allow", "forbid", "replace"])
+def test_a_run_that_waits_for_a_dependency_is_missed(concurrency):
+    job = Job(f"{HOURLY} concurrency={concurrency}", "create db image=a memory=64")
+    job.after("update dump depends=db:healthy", "tick 61m")
+    assert job.summary.state == "waiting" and not job.answer.well
+    assert "pyswarm why db" in job.after("tick 5m").why
+    assert job.after("tick 55m", "tick 2h").notified == ["Job dump has missed a run"]
+
+
+def test_a_run_that_is_replaced_has_failed():
+    job = Job(f"{HOURLY} concurrency=replace", "tick 61m", "complete dump.1", "tick 2h")
+    assert "next run replaced it" in job.why
+    assert job.after("complete dump.1").answer.well
+
+
+@pytest.mark.parametrize(
+    ("way_out", "may_overlap"),
+    [("up n1", False), ("forget-node n1", False), ("force dump", True), ("tick 10m", True)],
+)
+def test_forbid_waits_for_a_run_on_a_lost_node(way_out, may_overlap):
+    job = Job(HOURLY, "tick 115m", "node n2", "down n1", "tick 6m")
+    assert job.runs == 1 and "may still be working on n1" in job.why
+    assert job.notified == ["Service dump has failed"]
+    assert job.after(way_out).runs == 2
+    assert ("may still be working on n1" in job.why) == may_overlap
+
+
+def test_a_retry_beside_a_lost_task_is_reported():
+    job = Job(f"{HOURLY} restart.condition=on-failure", "tick 61m", "node n2", "down n1")
+    assert (job.summary.state, job.running) == ("may overlap", 1)
+    assert job.after("up n1").summary.state == "running"
