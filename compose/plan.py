@@ -29,6 +29,7 @@ from pyswarm.specs import (
     VolumeSpec,
     domain_secrets,
     with_container,
+    with_replicas,
 )
 from pyswarm.status.dns import by_type
 from pyswarm.transport.message import own_fields
@@ -414,8 +415,10 @@ def _service_change(spec: ServiceSpec, existing: Service, names: Mapping[str, st
         old = with_container(old, image=new.task.container.image)
     new = replace(new, task=replace(new.task, force_update=old.task.force_update))
     if spec.autoscale is not None and old.autoscale is not None and old.mode.kind == new.mode.kind:
-        within = spec.autoscale.min <= old.mode.replicas <= spec.autoscale.max
-        new = replace(new, mode=old.mode) if within else new
+        kept = replace(existing, spec=replace(existing.spec, autoscale=spec.autoscale))
+        old, new = with_replicas(old, existing.replicas), with_replicas(new, kept.replicas)
+    elif spec.autoscale is not None:
+        new = with_replicas(new, spec.autoscale.limited(max(existing.replicas, spec.mode.replicas)))
     fields = diff(old, new)
     base = Change(
         action="update" if fields else "unchanged",

@@ -119,6 +119,7 @@ from pyswarm.specs import (
     SecretSpec,
     ServiceSpec,
     VolumeSpec,
+    with_replicas,
 )
 from pyswarm.status.replica_counts import ServiceCounts, counts_of
 
@@ -158,6 +159,16 @@ _KIND: Mapping[type, Kind] = {
 def box(spec: Spec) -> SpecBox:
     """Wrap a spec in a SpecBox message."""
     return SpecBox(**{_BOX[type(spec)]: spec})  # pyright: ignore[reportArgumentType] - the table pairs them
+
+
+def _after_autoscaling(read: Object, now: Object, request: UpdateRequest) -> tuple[Object, UpdateRequest]:
+    """Return an object and its update as if the caller had read the autoscaler's latest count."""
+    if not (isinstance(read, Service) and isinstance(now, Service) and read.spec.autoscale):
+        return read, request
+    spec, count = request.spec.service, now.spec.mode.replicas
+    if spec is not None and spec.mode == read.spec.mode:
+        request = replace(request, spec=box(with_replicas(spec, count)))
+    return replace(read, spec=with_replicas(read.spec, count)), request
 
 
 def unbox(answer: ObjectBox) -> Object:
@@ -426,8 +437,9 @@ class Client:
         version."""
 
         def over(now: ObjectT) -> UpdateRequest:
-            same = all(getattr(now, name) == getattr(read, name) for name in guarded_fields)
-            return replace(request, version=(now if same else read).meta.version)
+            base, rebased = _after_autoscaling(read, now, request)
+            same = all(getattr(now, name) == getattr(base, name) for name in guarded_fields)
+            return replace(rebased, version=(now if same else read).meta.version)
 
         return await self._write(read, over)
 

@@ -522,6 +522,10 @@ class Autoscale(Message):
     """The stabilization window in seconds. The autoscaler scales down only to the highest replica count that it has
     recommended within this time."""
 
+    def limited(self, count: int) -> int:
+        """Return the nearest replica count between `min` and `max`."""
+        return max(self.min, min(self.max, count))
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Canary(Message):
@@ -664,6 +668,10 @@ def overlapping_updates(spec: ServiceSpec, *, update: bool, rollback: bool) -> S
         if wanted
     }
     return replace(spec, **changes)
+
+
+def with_replicas(spec: ServiceSpec, count: int) -> ServiceSpec:
+    return replace(spec, mode=replace(spec.mode, replicas=count))
 
 
 def with_container(spec: ServiceSpec, **changes: object) -> ServiceSpec:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, fields, replace
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from cli.compose import anonymous_volumes
@@ -92,7 +93,8 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
         specs = with_provider_variables(specs, project, await provide(project, found, "up"))
     if not specs.services:
         return []
-    specs = local.scaled(specs, local.parse_scales(options.scales))
+    counts = local.parse_scales(options.scales)
+    specs = local.scaled(specs, counts)
     local.check_ports(specs)
     if options.no_start:
         specs = replace(specs, services=tuple(_spec_for_create(scope, each) for each in specs.services))
@@ -114,6 +116,9 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
         return []
     await scope.refresh()
     selected = [service for service in scope.services if service.spec.name in wanted]
+    for service in selected:
+        if service.spec.autoscale and short_name(service) in counts:  # a deploy keeps the autoscaler's count
+            await scope.amend(service, partial(local.with_replicas, count=counts[short_name(service)]))
     if not options.no_start:
         await _recreate(scope, selected, previous, options)
     return [each.id for each in selected]

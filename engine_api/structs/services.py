@@ -97,7 +97,7 @@ def _mode(mode: ServiceMode) -> Struct:
     return go_struct("swarm.ServiceMode", body, {kind: None for kind in kinds if kind not in body})
 
 
-def _read_mode(value: object, where: str) -> ServiceMode:
+def _read_mode(value: object, where: str, default_replicas: int) -> ServiceMode:
     body = as_object(value, where)
     kinds = [
         kind for kind in ("Replicated", "Global", "ReplicatedJob", "GlobalJob") if body.get(kind) is not None
@@ -123,7 +123,9 @@ def _read_mode(value: object, where: str) -> ServiceMode:
             else as_int(total, f"{where}.ReplicatedJob.TotalCompletions"),
         )
     replicas = as_object(body.get("Replicated"), f"{where}.Replicated").get("Replicas")
-    return ServiceMode(replicas=1 if replicas is None else as_int(replicas, f"{where}.Replicated.Replicas"))
+    return ServiceMode(
+        replicas=default_replicas if replicas is None else as_int(replicas, f"{where}.Replicated.Replicas")
+    )
 
 
 def _update(config: UpdateConfig | None, defaults: bool) -> Struct | None:
@@ -294,7 +296,7 @@ def service_spec(body: object, base: ServiceSpec | None = None) -> ServiceSpec:
         task = attached(task, read_attachments(spec["Networks"], old.task.networks, "Networks"))
     task, stored = _read_image(task, old)
     stored = {**stored, **(_TOP_LEVEL_NETWORKS if top_level else {})}
-    mode = _read_mode(spec.get("Mode"), "Mode")
+    mode = _read_mode(spec.get("Mode"), "Mode", old.mode.replicas if old.autoscale else 1)
     policy = as_object(
         as_object(spec.get("TaskTemplate"), "TaskTemplate").get("RestartPolicy"), "RestartPolicy"
     )

@@ -1,4 +1,4 @@
-"""Removes confidential fields from objects before clients see them."""
+"""Prepares objects for clients, mainly by removing confidential fields."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from pyswarm.objects import (
     Task,
     kind_of,
 )
-from pyswarm.specs import ServiceSpec
+from pyswarm.specs import ServiceSpec, with_replicas
 
 
 def box(obj: Object) -> ObjectBox:
@@ -47,7 +47,7 @@ def redacted(obj: Object) -> Object:
                 public, image_verifications=(), unlock_key=b"", users=(), contexts=(), ui_link=None
             )
         case Service():
-            spec, previous = without_auth(obj.spec), obj.previous_spec
+            spec, previous = without_auth(with_current_count(obj)), obj.previous_spec
             previous = without_auth(previous) if previous is not None else None
             same = spec is obj.spec and previous is obj.previous_spec
             return obj if same else replace(obj, spec=spec, previous_spec=previous)
@@ -55,6 +55,11 @@ def redacted(obj: Object) -> Object:
             return replace(obj, spec=replace(obj.spec, registry_auth="")) if obj.spec.registry_auth else obj
         case _:
             return obj
+
+
+def with_current_count(service: Service) -> ServiceSpec:
+    """Return the service's spec with the count that the autoscaler has chosen. `changes.scaling` relies on this."""
+    return with_replicas(service.spec, service.replicas) if service.spec.autoscale else service.spec
 
 
 def without_auth(spec: ServiceSpec) -> ServiceSpec:

@@ -14,6 +14,7 @@ from manager.allocator import check_ports
 from manager.changes import handover
 from manager.changes.domains import check_domains
 from manager.changes.retry import retry_failed
+from manager.orchestrator.autoscale import carried_status
 from manager.orchestrator.canary import promoted
 from manager.orchestrator.jobs_state import only_retrying
 from manager.planner import Transaction
@@ -209,6 +210,7 @@ def _with_new_spec(
         spec=spec,
         spec_version=service.spec_version + 1,
         update_status=rollback,
+        autoscale_status=carried_status(service, spec, tx.now),
         job_status=_next_run(tx, service, spec),
     )
     unfinished = service.update_status is not None and service.update_status.state in ("updating", "paused")

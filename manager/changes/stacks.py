@@ -19,6 +19,7 @@ from manager.changes.desired import (
 from manager.changes.factory import ObjectFactory
 from manager.changes.removal import users_of
 from manager.changes.retry import retry_failed
+from manager.changes.scaling import with_stored_count
 from manager.changes.schedules import schedule_warnings
 from manager.changes.volumes import notes_on_protection, notes_on_volumes, with_new_spec
 from manager.orchestrator.config_gc import base_name, versions
@@ -311,7 +312,7 @@ def _deploy_service(tx: Transaction, spec: ServiceSpec) -> DeployAction:
         found = replace(found, retiring=False)
         tx.put(found)
     spec = replace(spec, task=replace(spec.task, force_update=found.spec.task.force_update))
-    if (changed := changed_service(tx, found, spec)) is not found:
+    if (changed := changed_service(tx, found, with_stored_count(found, spec))) is not found:
         if not is_project_service(spec):
             for volume in replica_volumes.project_records(tx.view, found):
                 tx.put(volume)

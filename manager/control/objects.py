@@ -13,7 +13,7 @@ from manager.auth import reserved_secrets
 from manager.auth.redaction import box, redacted
 from manager.backup_series import request_state_backup
 from manager.bundles.references import claim_bundles
-from manager.changes import desired, holds, nodes, removal, volumes
+from manager.changes import desired, holds, nodes, removal, scaling, volumes
 from manager.changes.factory import ObjectFactory
 from manager.changes.ui_certificate import with_ui_key
 from manager.changes.ui_domain import with_ui_link
@@ -237,7 +237,7 @@ class ObjectService:
             return desired.promote_service(tx, service)
         if request.spec.service is None:
             raise Invalid("the request to update the service contains no service spec")
-        spec = request.spec.service
+        service, spec = scaling.scale_by_hand(tx, service, request.spec.service)
         return desired.update_service(tx, service, spec, force=request.force)
 
     async def remove(self, request: RemoveRequest, peer: Peer) -> Empty:

@@ -5,7 +5,8 @@ The recommended replica count is ceil(tasks * usage / target), for the target th
 within 10% changes nothing. Tasks without metrics count as idle when scaling up, and as on target when scaling down.
 
 Scaling up is immediate, but one step at most doubles the replicas or adds 4, whichever is more. Scaling down goes no
-lower than the highest count recommended in the last `cooldown` seconds."""
+lower than the highest count recommended in the last `cooldown` seconds. A count that a user has set stays for at least
+one period, and 0 stays until the user changes it."""
 
 from __future__ import annotations
 
@@ -15,7 +16,7 @@ from dataclasses import dataclass, field, replace
 
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import AutoscaleStatus, ContainerStats, Service, Task
-from pyswarm.specs import AUTOSCALE_METRICS, Autoscale
+from pyswarm.specs import AUTOSCALE_METRICS, Autoscale, ServiceSpec
 from pyswarm.status.tasks import running, wanted
 
 PERIOD = 15.0
@@ -82,6 +83,17 @@ STALE_AFTER = 4 * PERIOD
 """Seconds after which a task's metrics count as missing."""
 
 
+def carried_status(service: Service, spec: ServiceSpec, now: float) -> AutoscaleStatus | None:
+    """Return the service's `autoscale_status` once it has this spec. Autoscaling starts from the running count, unless
+    the spec asks for more."""
+    if spec.autoscale is None:
+        return None
+    if service.spec.autoscale is not None:
+        return service.autoscale_status
+    count = spec.autoscale.limited(max(service.replicas, spec.mode.replicas))
+    return AutoscaleStatus.starting_at(count, now)
+
+
 class Autoscaler:
     """The reconciler that sets `autoscale_status`, and with it the replica count, for each service with autoscaling.
     `use` maps a task's id to its resource usage; the caller keeps it up to date."""
@@ -116,6 +128,8 @@ class Autoscaler:
 
     def _decide(self, view: View, service: Service, spec: Autoscale, now: float) -> AutoscaleStatus | None:
         status = service.autoscale_status or AutoscaleStatus()
+        if status.by_hand and (not status.desired or now < status.at[0] + PERIOD):
+            return status
         tasks = [t for t in view.tasks_of_service(service.id) if wanted(t) and running(t)]
         uses = {t.id: self._fresh(t, now) for t in tasks}
         ratios = [
@@ -128,10 +142,11 @@ class Autoscaler:
         replicas = service.replicas
         ratio = max(ratios)
         raw = replicas if abs(ratio - 1.0) <= TOLERANCE else math.ceil(round(ratio * len(tasks), 6))
-        recommended = max(spec.min, min(spec.max, raw, max(2 * replicas, replicas + STEP)))
+        recommended = spec.limited(min(max(raw, 1), max(2 * replicas, replicas + STEP)))
         status = _remember(status, recommended, now, spec.cooldown)
         desired = recommended if recommended >= replicas else min(replicas, max(status.replicas))
-        return replace(status, desired=desired)
+        cooling_down = recommended < desired == replicas
+        return replace(status, desired=desired, by_hand=status.by_hand and cooling_down)
 
     def _fresh(self, task: Task, now: float) -> TaskUse | None:
         use = self._use.get(task.id)

@@ -36,6 +36,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from manager.orchestrator import preflight
+from manager.orchestrator.autoscale import carried_status
 from manager.orchestrator.capacity import CapacityCheck
 from manager.orchestrator.slots import (
     ROLLED_OUT,
@@ -201,8 +202,16 @@ def _canary_slots(
     If the canary gets 20% of the requests (`weight`), then 20% of the slots, rounded up, get a canary task. Old and new
     tasks thus carry about the same load.
     """
-    needed = math.ceil(round(settings.weight * len(slots), 6)) - (len(slots) - len(todo))
+    count = sum(not _stays_empty(context, slot) for slot in slots)
+    needed = math.ceil(round(settings.weight * count, 6)) - (count - len(todo))
     return sorted(todo, key=_most_broken_first)[: max(0, needed)]
+
+
+def _stays_empty(context: ServiceContext, slot: Slot) -> bool:
+    """Return whether the slot had no running task to replace, and its new task fits on no node. It is no canary."""
+    return bool(slot.live) and all(
+        task.rollout != "replacing" and context.clean(task) and fits_nowhere(task) for task in slot.live
+    )
 
 
 def _can_resume(
@@ -429,6 +438,7 @@ def rolled_back(service: Service, cause: Reason, now: float) -> Service:
         previous_spec=None,
         previous_spec_version=0,
         update_status=replace(rollback, rollback_reason=rollback.reason),
+        autoscale_status=carried_status(service, service.previous_spec, now),
         in_canary=False,
     )
 

@@ -17,7 +17,7 @@ from pyswarm.anonymous_volumes import OWNER_SERVICE_LABEL
 from pyswarm.api import DeployAction, DeployRequest, RevisionContent, SourceFile, StackSources
 from pyswarm.errors import Invalid
 from pyswarm.objects import SLOT_OF_LABEL, Config, Meta, Network, Secret, Service, ServiceCount
-from pyswarm.specs import STACK_LABEL, ServiceSpec, domain_secrets
+from pyswarm.specs import STACK_LABEL, ServiceSpec, domain_secrets, with_replicas
 from pyswarm.status.revisions import recorded_stack
 from pyswarm.transport.wire import canonical_bytes, from_bytes, to_bytes
 
@@ -79,10 +79,6 @@ def specs_by_name(content: RevisionContent) -> dict[str, ServiceSpec]:
 def replica_counts(specs: Iterable[ServiceSpec]) -> tuple[ServiceCount, ...]:
     by_name = sorted(specs, key=lambda spec: spec.name)
     return tuple(ServiceCount(service=spec.name, count=spec.mode.replicas) for spec in by_name)
-
-
-def with_replicas(spec: ServiceSpec, count: int) -> ServiceSpec:
-    return replace(spec, mode=replace(spec.mode, replicas=count))
 
 
 def with_current_scale(

@@ -20,7 +20,7 @@ from manager.state import View
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse, RevisionContent
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.objects import GitSource, StackRevision, UpdateStatus, Volume
-from pyswarm.specs import STACK_LABEL, ServiceSpec, domain_secrets
+from pyswarm.specs import STACK_LABEL, ServiceSpec, domain_secrets, with_replicas
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
 from pyswarm.status.revisions import (
@@ -214,9 +214,7 @@ def _planned_content(
             keeps_count = count == running[name].mode.replicas != spec.mode.replicas
             if keeps_count and spec.mode.kind == "replicated" and not (plan.automatic or spec.autoscale):
                 notes.add(_kept_count_warning(spec, count))
-            spec = replace(
-                contents.with_replicas(spec, count), stopped=spec.stopped and running[name].stopped
-            )
+            spec = replace(with_replicas(spec, count), stopped=spec.stopped and running[name].stopped)
         if taken := _taken_routes(view, plan.target.stack, spec):
             notes.update(f"domain {address} stays with service {owner}" for address, owner in taken.items())
             spec = with_domains(spec, tuple(route for route in spec.domains if route.address not in taken))

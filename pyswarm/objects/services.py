@@ -96,6 +96,13 @@ class AutoscaleStatus(Message):
     replicas: tuple[int, ...] = ()
     desired: int = 0
     """The replica count that overrides the spec's; 0 until the autoscaler has decided."""
+    by_hand: bool = False
+    """Whether a user has set `desired`, and the autoscaler has not taken over yet. It never takes over from 0."""
+
+    @staticmethod
+    def starting_at(count: int, now: float, *, by_hand: bool = False) -> AutoscaleStatus:
+        """Return the status from which the autoscaler scales down only after a whole cooldown."""
+        return AutoscaleStatus(at=(now,), replicas=(count,), desired=count, by_hand=by_hand)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -141,10 +148,18 @@ class Service(Message):
         return replace(self.spec, domains=self.routes) if self.outgoing_routes else self.spec
 
     @property
+    def manual_replicas(self) -> int | None:
+        """Return the count to which a user has scaled this autoscaled service, until the autoscaler takes over."""
+        status = self.autoscale_status
+        return status.desired if self.spec.autoscale and status and status.by_hand else None
+
+    @property
     def replicas(self) -> int:
         """Return a replicated service's desired number of tasks, which the autoscaler decides if it is enabled."""
         scale, status = self.spec.autoscale, self.autoscale_status
         if scale is None:
             return self.spec.mode.replicas
+        if self.manual_replicas == 0:
+            return 0
         decided = status.desired if status is not None and status.desired else self.spec.mode.replicas
-        return max(scale.min, min(scale.max, decided))
+        return scale.limited(decided)

@@ -1328,14 +1328,16 @@ class JobStatus(_message.Message):
     def __init__(self, iteration: _Optional[int] = ..., last_execution: _Optional[float] = ..., scheduled_since: _Optional[float] = ..., failure: _Optional[_Union[Reason, _Mapping]] = ..., missed: _Optional[_Union[Reason, _Mapping]] = ..., timed_out: _Optional[int] = ..., ended_iteration: _Optional[int] = ..., ended_at: _Optional[float] = ..., interrupted_slot: _Optional[str] = ...) -> None: ...
 
 class AutoscaleStatus(_message.Message):
-    __slots__ = ("at", "replicas", "desired")
+    __slots__ = ("at", "replicas", "desired", "by_hand")
     AT_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     DESIRED_FIELD_NUMBER: _ClassVar[int]
+    BY_HAND_FIELD_NUMBER: _ClassVar[int]
     at: _containers.RepeatedScalarFieldContainer[float]
     replicas: _containers.RepeatedScalarFieldContainer[int]
     desired: int
-    def __init__(self, at: _Optional[_Iterable[float]] = ..., replicas: _Optional[_Iterable[int]] = ..., desired: _Optional[int] = ...) -> None: ...
+    by_hand: bool
+    def __init__(self, at: _Optional[_Iterable[float]] = ..., replicas: _Optional[_Iterable[int]] = ..., desired: _Optional[int] = ..., by_hand: _Optional[bool] = ...) -> None: ...
 
 class Service(_message.Message):
     __slots__ = ("id", "meta", "spec", "spec_version", "previous_spec", "previous_spec_version", "endpoint", "update_status", "job_status", "autoscale_status", "pending_delete", "same_updates", "in_canary", "replaces", "outgoing_routes", "retiring", "path_nodes")

@@ -131,3 +131,17 @@ def test_the_meter_forgets_finished_tasks() -> None:
         stats[f"t{number}"] = ContainerStats(task_id=f"t{number}", timestamp=100.0)
         meter.get(f"t{number}")
     assert len(meter._before) <= 3  # pyright: ignore[reportPrivateUsage]
+
+
+@pytest.mark.parametrize(
+    ("count", "load", "seconds", "replicas"),
+    [(2, 1.0, 0, 2), (2, 1.0, PERIOD, 4), (2, 0.0, PERIOD, 2), (0, 1.0, 3600, 0)],
+)
+def test_a_count_set_by_hand(count: int, load: float, seconds: float, replicas: int) -> None:
+    status = AutoscaleStatus.starting_at(count, NOW - seconds, by_hand=True)
+    scaled = replace(service(1, Autoscale(cpu=0.5)), autoscale_status=status)
+    assert decide(scaled, cores(load, load), 2).replicas == replicas
+
+
+def test_an_idle_service_keeps_one_replica() -> None:
+    assert decide(service(2, Autoscale(min=0, cpu=0.5)), cores(0, 0), 2).replicas == 1
