@@ -47,7 +47,10 @@ def missing_images(cluster: diagnosis.Cluster, node_id: str) -> dict[str, str]:
 def unconverged(cluster: diagnosis.Cluster) -> list[tuple[Service, Progress]]:
     services = sorted(cluster.known.services.values(), key=lambda service: service.spec.name)
     assessed = (
-        (service, assess(service, cluster.tasks, cluster.now, cluster.known, rolling_back=True))
+        (
+            service,
+            assess(service, cluster.tasks, cluster.now, cluster.known, rolling_back=True, every_replica=True),
+        )
         for service in services
     )
     return [(service, progress) for service, progress in assessed if progress.running < progress.desired]

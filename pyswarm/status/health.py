@@ -56,8 +56,9 @@ def progress_of(service: Service, tasks: Iterable[Task], now: float, known: Know
     """Return the service's progress towards its current spec, for judging its health.
 
     A deploy reports a completed rollback as a failure. This function does not, because the service is running again.
+    Unlike a deploy, it also misses replicas that the autoscaler added and that fit on no node.
     """
-    return assess(service, tasks, now, known, rolling_back=True)
+    return assess(service, tasks, now, known, rolling_back=True, every_replica=True)
 
 
 def of_service(service: Service, tasks: Sequence[Task], progress: Progress, known: Known) -> Health:

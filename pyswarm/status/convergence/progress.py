@@ -4,8 +4,8 @@
 date and which will be replaced.
 
 A service has converged when no update is running, and every slot either runs an up-to-date task or has completed a task
-that runs only once. Two things do not delay convergence: a stopping task on a node that is down, and an outdated task
-of a global service on a paused node.
+that runs only once. Three things do not delay convergence: a stopping task on a node that is down, an outdated task
+of a global service on a paused node, and a replica that the autoscaler added and that fits on no node.
 
 The verdict is `failed` if the service's update was rolled back, if a task has stopped and will not be restarted, if
 the program of its health check is missing, or if the registry has refused its image to every replica."""
@@ -111,6 +111,8 @@ class Progress:
     """The number of slots that run only a task with an earlier spec."""
     causes: tuple[Cause, ...] = ()
     """The failures that a wait has found so far, oldest first. `assess` leaves this empty."""
+    excused: int = 0
+    """The number of desired slots that are not awaited, and not `lagging` (see `excused_slots`)."""
 
     @property
     def works(self) -> bool:
@@ -127,16 +129,22 @@ def monitor(service: Service) -> float:
 
 
 def assess(
-    service: Service, tasks: Iterable[Task], now: float, known: Known, *, rolling_back: bool = False
+    service: Service,
+    tasks: Iterable[Task],
+    now: float,
+    known: Known,
+    *,
+    rolling_back: bool = False,
+    every_replica: bool = False,
 ) -> Progress:
     """Return how far the service has converged to its spec.
 
     A service whose update was rolled back normally counts as `failed`. A caller that is waiting for the rollback itself
-    sets `rolling_back`, so that a completed rollback is not a failure."""
+    sets `rolling_back`, so that a completed rollback is not a failure. With `every_replica`, no slot is excused."""
     if service.spec.cron is not None:
         return _scheduled(service, [task for task in tasks if task.service_id == service.id])
     snapshot = _Snapshot(service, now, known, of_service(service, tasks))
-    return _with_verdict(snapshot, _progress(snapshot), rolling_back)
+    return _with_verdict(snapshot, _progress(snapshot, every_replica), rolling_back)
 
 
 def _scheduled(service: Service, tasks: Sequence[Task]) -> Progress:
@@ -241,12 +249,24 @@ class _Snapshot:
         return self._matcher.clean(newest) and not followed(newest, self.service)
 
 
-def _progress(snapshot: _Snapshot) -> Progress:
+def excused_slots(service: Service, slots: Sequence[list[Task]]) -> list[list[Task]]:
+    """Return the slots that fit on no node, up to the number that the autoscaler has added. No command asked for them,
+    so none waits for them. A slot that still has a task on a node is never excused."""
+    if service.spec.autoscale is None:
+        return []
+    added = service.replicas - max(1, service.spec.autoscale.min, service.manual_replicas or 0)
+    unplaced = [slot for slot in slots if fits_nowhere(slot[0]) and not any(map(holds_resources, slot))]
+    return unplaced[-added:] if added > 0 else []
+
+
+def _progress(snapshot: _Snapshot, every_replica: bool) -> Progress:
     """Count the service's converged slots (replicas) and list the others, without deciding whether it has converged or
     failed."""
     found = [(slot, snapshot.done(slot)) for slot in snapshot.slots]
     done = [task for _, task in found if task is not None]
     rest = [slot for slot, task in found if task is None and snapshot.left(slot)]
+    excused = set[str]() if every_replica else {slot[0].id for slot in excused_slots(snapshot.service, rest)}
+    rest = [slot for slot in rest if slot[0].id not in excused]
     desired = snapshot.desired()
     completed = len(done) >= desired > 0 and not rest and not any(map(running, done))
     failed = [task for task in snapshot.tasks if task.status.state in (TaskState.FAILED, TaskState.REJECTED)]
@@ -263,7 +283,8 @@ def _progress(snapshot: _Snapshot) -> Progress:
         since=max((running_since(task) for task in done if running(task)), default=0.0),
         failing_task=max(failed, key=lambda t: (t.status.timestamp, t.id)).id if failed else "",
         verb="completed" if is_job(snapshot.service) or completed else "running",
-        notes=tuple(_notes(snapshot)),
+        notes=(*_notes(snapshot), *_autoscaling_notes(snapshot.service, len(excused))),
+        excused=len(excused),
         outdated=sum(map(snapshot.runs_outdated, rest)),
         phase=_phase(snapshot.service),
         restart_loop=reason(Code.KEEPS_COMPLETING) if loops else None,
@@ -305,7 +326,7 @@ def _with_verdict(snapshot: _Snapshot, base: Progress, rolling_back: bool) -> Pr
             return replace(base, verdict="failed", why=failure.text, failure=failure)
     if not updating(snapshot.service) and (failure := _refused_image(snapshot, base)):
         return replace(base, verdict="failed", why=failure.text, failure=failure)
-    if updating(snapshot.service) or base.running < base.desired or base.lagging:
+    if updating(snapshot.service) or base.running + base.excused < base.desired or base.lagging:
         return base
     return replace(base, verdict="stable")
 
@@ -402,6 +423,15 @@ def _previous_error(slot: Sequence[Task], task: Task) -> Reason | None:
     """Return the most recent error among the slot's other tasks with the same spec."""
     failed = (other for other in slot if other.status.err and other is not task)
     return next((task_error(other.status) for other in failed if other.spec == task.spec), None)
+
+
+def _autoscaling_notes(service: Service, excused: int) -> Iterable[str]:
+    if service.manual_replicas == 0:
+        yield "scaled to 0 by hand: autoscaling resumes when you scale it up"
+    elif service.manual_replicas:
+        yield f"scaled to {service.replicas} by hand: autoscaling continues from there"
+    if excused:
+        yield f"no node has room for {excused} of the {service.replicas} replicas that autoscaling asks for"
 
 
 def _notes(snapshot: _Snapshot) -> Iterable[str]:
