@@ -6,7 +6,7 @@ from dataclasses import asdict
 from typing import Any
 
 from pyswarm.status.diagnosis import Answer
-from pyswarm.status.stacks import ServiceSummary, StackSummary
+from pyswarm.status.stacks import ServiceSummary, StackSummary, State
 
 # `Any`: JSON.
 
@@ -49,6 +49,6 @@ def problem_lines(service: ServiceSummary, answer: Answer) -> tuple[str, ...]:
     cause = f"{cause[:1].upper()}{cause[1:]}."
     if answer.well:
         return (cause,)
-    still_serves = service.state == "update failed"
+    still_serves = service.state == State.UPDATE_FAILED
     effect = "The update failed, and the earlier version still runs." if still_serves else answer.said[0]
     return tuple(dict.fromkeys((effect, cause, *answer.of_data)))

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from enum import StrEnum
 from typing import Literal
 
 from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL, PATH_LABEL
@@ -35,6 +36,37 @@ _NO_ENTRANCE = Entrance()
 Kind = Literal["service", "stack", "volume", "domain", "node", "backup"]
 
 
+class State(StrEnum):
+    """The state of a service or stack. The values are shown to users, and are part of `status --format json`."""
+
+    HEALTHY = "healthy"
+    SCHEDULED = "scheduled"
+    RUNNING = "running"
+    COMPLETED = "completed"
+    STOPPED = "stopped"
+    SCALED_TO_0 = "scaled to 0"
+    DEPLOYING = "deploying"
+    STARTING = "starting"
+    UPDATING = "updating"
+    WAITING = "waiting"
+    STOPPING = "stopping"
+    REMOVING = "removing"
+    RESTARTING = "restarting"
+    NOT_READY = "not ready"
+    UPDATE_FAILED = "update failed"
+    DEPLOY_FAILED = "deploy failed"
+    ROLLED_BACK = "rolled back"
+    CHECK_DATA = "check data"
+    MAY_OVERLAP = "may overlap"
+    NEEDS_ATTENTION = "needs attention"
+    DEGRADED = "degraded"
+    DOWN = "down"
+    CUT_OFF = "cut off"
+    UNHEALTHY = "unhealthy"
+    FAILED = "failed"
+    JOB_FAILED = "job failed"
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Problem:
     kind: Kind = "service"
@@ -58,8 +90,7 @@ class ServiceSummary:
     """The name within its stack."""
     level: Level
     """`warning` if an update has failed, but all replicas still run an earlier version."""
-    state: str
-    """One or two words, such as `healthy`, `down`, `update failed` or `scheduled`."""
+    state: State
     running: int
     """The replicas that run, in any version. It is never above `desired`."""
     desired: int
@@ -99,8 +130,7 @@ class RevisionSummary:
 class StackSummary:
     name: str
     level: Level
-    state: str
-    """A few words without counts, such as `healthy`, `deploying`, `down`, `degraded` or `update failed`."""
+    state: State
     running: int
     desired: int
     is_compose_project: bool
@@ -144,7 +174,9 @@ def summarize(name: str, cluster: Cluster, entrance: Entrance = _NO_ENTRANCE) ->
     level = worst(
         [*(each.level for each in (*services, *problems)), "converging" if deploying else "healthy"]
     )
-    wanted_services = (service for service in services if service.state not in ("scaled to 0", "stopped"))
+    wanted_services = (
+        service for service in services if service.state not in (State.SCALED_TO_0, State.STOPPED)
+    )
     all_addresses = dict.fromkeys(address for service in wanted_services for address in service.addresses)
     return StackSummary(
         name=name,
@@ -165,29 +197,34 @@ def summarize(name: str, cluster: Cluster, entrance: Entrance = _NO_ENTRANCE) ->
 
 def _stack_state(
     services: Sequence[ServiceSummary], level: Level, deploying: bool, deploy_failed: bool
-) -> str:
+) -> State:
     states = {service.state for service in services}
-    if states == {"removing"}:
-        return "removing"
+    if states == {State.REMOVING}:
+        return State.REMOVING
     if failing := [service for service in services if service.level == "unhealthy"]:
         if not any(service.desired for service in failing):
-            return "job failed"
-        return "degraded" if any(service.running for service in services) else "down"
+            return State.JOB_FAILED
+        return State.DEGRADED if any(service.running for service in services) else State.DOWN
     if deploying:
-        return "deploying"
-    for state in ("update failed", "rolled back", "restarting", "not ready"):
+        return State.DEPLOYING
+    for state in (State.UPDATE_FAILED, State.ROLLED_BACK, State.RESTARTING, State.NOT_READY):
         if state in states:
             return state
     if deploy_failed:
-        return "deploy failed"
+        return State.DEPLOY_FAILED
     if level == "converging":
         return next(
-            (state for state in ("updating", "starting", "waiting", "running") if state in states), "updating"
+            (
+                state
+                for state in (State.UPDATING, State.STARTING, State.WAITING, State.RUNNING)
+                if state in states
+            ),
+            State.UPDATING,
         )
     if level != "healthy":
-        return "needs attention"
-    idle = ("scheduled", "stopped", "scaled to 0", "completed")
-    return next(state for state in idle if state in states) if states and states <= {*idle} else "healthy"
+        return State.NEEDS_ATTENTION
+    idle = (State.SCHEDULED, State.STOPPED, State.SCALED_TO_0, State.COMPLETED)
+    return next(state for state in idle if state in states) if states and states <= {*idle} else State.HEALTHY
 
 
 # ---------------------------------------------------------------------------------------------- services
@@ -207,9 +244,9 @@ def summarize_service(
     level, state = _service_state(service, progress, answer, up, desired)
     problem = _service_problem(answer, level, tasks) if level in ("warning", "unhealthy") else None
     if problem is None and desired and (problem := _crash_loop(spec.name, tasks, cluster.now)):
-        level, state = problem.level, "restarting"
+        level, state = problem.level, State.RESTARTING
     if problem is None and desired and (problem := _obstacle(spec.name, tasks, cluster.now)):
-        level, state = problem.level, "not ready"
+        level, state = problem.level, State.NOT_READY
     return ServiceSummary(
         id=service.id,
         name=spec.name,
@@ -227,38 +264,38 @@ def summarize_service(
 
 def _service_state(
     service: Service, progress: Progress, answer: Answer, up: int, desired: int
-) -> tuple[Level, str]:
+) -> tuple[Level, State]:
     level, notice = answer.health.level, answer.health.notice
     if service.pending_delete:
-        return "converging", "removing"
+        return "converging", State.REMOVING
     if level == "unhealthy":
         if not desired:
-            return level, "failed"
+            return level, State.FAILED
         if up < desired:
-            return level, "degraded" if up else "down"
-        return ("warning", "update failed") if progress.outdated else (level, "unhealthy")
+            return level, State.DEGRADED if up else State.DOWN
+        return ("warning", State.UPDATE_FAILED) if progress.outdated else (level, State.UNHEALTHY)
     if level == "converging":
         if service.spec.cron is not None:
-            return level, "waiting"
+            return level, State.WAITING
         if not desired:
-            return level, "running" if is_job(service) else "stopping"
-        return level, "updating" if updating(service) or progress.outdated else "starting"
+            return level, State.RUNNING if is_job(service) else State.STOPPING
+        return level, State.UPDATING if updating(service) or progress.outdated else State.STARTING
     if not answer.well:
-        return "unhealthy", "cut off"
+        return "unhealthy", State.CUT_OFF
     if notice is not None:
         if notice.code == Code.UPDATE_ROLLED_BACK:
-            return "warning", "rolled back"
+            return "warning", State.ROLLED_BACK
         if notice.code == Code.RUN_MAY_OVERLAP:
-            return "warning", "may overlap"
+            return "warning", State.MAY_OVERLAP
         if notice.code != Code.RUNS_SKIPPED:
-            return "warning", "check data"
+            return "warning", State.CHECK_DATA
     if service.spec.stopped:
-        return level, "stopped"
+        return level, State.STOPPED
     if service.spec.cron is not None:
-        return level, "running" if progress.running else "scheduled"
+        return level, State.RUNNING if progress.running else State.SCHEDULED
     if desired:
-        return level, "healthy"
-    return level, "completed" if progress.desired else "scaled to 0"
+        return level, State.HEALTHY
+    return level, State.COMPLETED if progress.desired else State.SCALED_TO_0
 
 
 def _service_problem(answer: Answer, level: Level, tasks: Sequence[Task]) -> Problem:
