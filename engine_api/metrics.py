@@ -103,6 +103,7 @@ def families(scrape: Scrape) -> Iterator[Metric]:
     yield from _cluster(scrape)
     yield from _services(scrape)
     yield from _service_health(scrape)
+    yield _paused_jobs(scrape)
     yield from _volumes(scrape)
     yield from certificate_families(scrape.domains)
     yield from traffic_families(scrape.domains)
@@ -190,6 +191,16 @@ def _services(scrape: Scrape) -> Iterator[Metric]:
         running.add_metric(values, count.running)
     yield desired
     yield running
+
+
+def _paused_jobs(scrape: Scrape) -> Metric:
+    metric = GaugeMetricFamily(
+        "pyswarm_job_paused", "Whether the job's schedule is paused", labels=("service_name",)
+    )
+    for service in scrape.services:
+        if service.spec.cron is not None:
+            metric.add_metric((service.spec.name,), service.schedule_paused)
+    return metric
 
 
 def _service_health(scrape: Scrape) -> Iterator[Metric]:

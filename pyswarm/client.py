@@ -88,7 +88,7 @@ from pyswarm.api import (
     VariablesRequest,
     methods,
 )
-from pyswarm.compatibility import Feature
+from pyswarm.compatibility import Feature, manager_without
 from pyswarm.container_ids import task_reference
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
 from pyswarm.objects import (
@@ -393,6 +393,23 @@ class Client:
         in its canary phase."""
         request = UpdateRequest(kind="service", id=service.id, promote=True)
         return await self._update_unless_changed(service, request, "spec")
+
+    async def pause_schedule(self, job: Service) -> Service:
+        """Start no scheduled run of the job until `resume_schedule`. An active run continues.
+
+        Raises Invalid if the service has no schedule, or if a manager is too old to respect the pause."""
+        if outdated := manager_without(await self.nodes(), Feature.PAUSED_SCHEDULES):
+            raise Invalid(
+                f"service {job.spec.name} cannot be paused, because manager {outdated.hostname_or_id} is older "
+                f"than {Feature.PAUSED_SCHEDULES.release}: run `pyswarm upgrade`"
+            )
+        request = UpdateRequest(kind="service", id=job.id, schedule_paused=True)
+        return cast("Service", unbox(await self._stub.unary(methods.UPDATE, request)))
+
+    async def resume_schedule(self, job: Service) -> Service:
+        """Let a paused job run from its next scheduled time. Raises Invalid if the service has no schedule."""
+        request = UpdateRequest(kind="service", id=job.id, schedule_paused=False)
+        return cast("Service", unbox(await self._stub.unary(methods.UPDATE, request)))
 
     async def hold_replica(self, task: Task) -> Service:
         """Stop the replica that a task belongs to, until it is released, deployed or updated."""

@@ -148,3 +148,5 @@ class Feature:
     DNS_RECORDS = _by_version("0.5.0", "with such a manager, `domain dns` is refused")
     DNS_STATUS = Refused("0.5.0", "a drain or `leave` does not wait for DNS", UnknownRequest)
     HELD_REPLICAS = Refused("0.5.0", "`docker stop` of a Compose-style replica is refused", Invalid)
+
+    PAUSED_SCHEDULES = _by_version("0.6.0", "with such a manager, `service pause` is refused")

@@ -48,6 +48,8 @@ CLIENT_METHODS: Mapping[str, str] = {
     "update": "Replace an object's spec; raises `Conflict` if it has changed since you read it",
     "amend": "Change a service by applying a function to its spec, retrying on conflicts",
     "rollback": "Return a service to its previous spec",
+    "pause_schedule": "Pause a scheduled job",
+    "resume_schedule": "Resume it from its next scheduled time",
     "remove": "Remove an object",
     "deploy": "Create or update a stack in one transaction",
     "remove_stack": "Remove a stack",

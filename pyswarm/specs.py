@@ -504,6 +504,10 @@ class CronSchedule(Message):
     timeout: float | None = None
     """Seconds after which a run is stopped and counts as failed; None means unlimited."""
 
+    def is_too_late(self, due: float, now: float) -> bool:
+        """Return whether the run that was scheduled for `due` may no longer start."""
+        return self.starting_deadline is not None and now - due > self.starting_deadline
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Autoscale(Message):

@@ -218,6 +218,8 @@ def _differences(service: Service, before: Service) -> Iterator[str]:
     if before.replicas != service.replicas:
         yield f"replicas {before.replicas} → {service.replicas}"
         covered |= {"mode"}
+    if new.cron and before.schedule_paused != service.schedule_paused:
+        yield "schedule paused" if service.schedule_paused else "schedule resumed"
     for part in own_fields(new):
         if part.name not in covered and getattr(old, part.name) != getattr(new, part.name):
             yield f"{_PARTS.get(part.name, part.name.replace('_', ' '))} changed"

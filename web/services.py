@@ -63,6 +63,14 @@ async def roll_back(call: Call) -> web.StreamResponse:
     return json_response({"id": (await call.client.rollback(await call.get_object(Service))).id})
 
 
+async def pause(call: Call) -> web.StreamResponse:
+    return json_response({"id": (await call.client.pause_schedule(await call.get_object(Service))).id})
+
+
+async def resume(call: Call) -> web.StreamResponse:
+    return json_response({"id": (await call.client.resume_schedule(await call.get_object(Service))).id})
+
+
 async def promote(call: Call) -> web.StreamResponse:
     return json_response({"id": (await call.client.promote(await call.get_object(Service))).id})
 
@@ -95,6 +103,8 @@ ROUTES = (
     Route("POST", "/api/services/{id}/restart", restart, needs="operator"),
     Route("POST", "/api/services/{id}/rollback", roll_back, needs="operator"),
     Route("POST", "/api/services/{id}/promote", promote, needs="operator"),
+    Route("POST", "/api/services/{id}/pause", pause, needs="operator"),
+    Route("POST", "/api/services/{id}/resume", resume, needs="operator"),
     Route("POST", "/api/services/{id}/stop", stop, needs="operator"),
     Route("POST", "/api/services/{id}/start", start, needs="operator"),
     Route("DELETE", "/api/services/{id}", remove, needs="operator"),

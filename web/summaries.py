@@ -38,6 +38,7 @@ def of_service(service: ServiceSummary) -> dict[str, Any]:
         "running": service.running,
         "desired": service.desired,
         "addresses": [asdict(address) for address in service.addresses],
+        **({"schedule": asdict(service.schedule)} if service.schedule else {}),
     }
 
 

@@ -41,6 +41,8 @@ def event_attributes(event: EventMessage) -> dict[str, str]:
         found["image"] = service.spec.task.container.image
         if service.spec.mode.kind == "replicated":
             found["replicas"] = str(service.spec.mode.replicas)
+        if service.spec.cron is not None:
+            found["schedule"] = "paused" if service.schedule_paused else "active"
         if service.update_status is not None:
             found["updatestate"] = service.update_status.state
     if (volume := event.object.volume) is not None:

@@ -1,4 +1,4 @@
-"""`pyswarm service`: create, ls, ps, inspect, logs, scale, update, rollback, rm."""
+"""`pyswarm service`: create, ls, ps, inspect, logs, scale, update, rollback, pause, resume, rm."""
 
 from __future__ import annotations
 
@@ -42,7 +42,13 @@ if TYPE_CHECKING:
 
 @click.group(
     cls=LazyGroup,
-    suggestions={"restart": "update --force", "stop": "scale SERVICE=0", "delete": "rm"},
+    suggestions={
+        "restart": "update --force",
+        "stop": "scale SERVICE=0",
+        "delete": "rm",
+        "suspend": "pause",
+        "unpause": "resume",
+    },
     entries={
         "create": Entry("cli.commands.service_edit:create", "Create a new service"),
         "logs": Entry("cli.commands.logs:logs", "Fetch the logs of a service or task"),
@@ -189,6 +195,29 @@ async def promote(client: Client, name: str, **options: Any) -> None:
     changed = await client.promote(await client.get(Service, name))
     click.echo(name)
     await converge(client, [changed.id], options)
+
+
+@service.command()
+@name_argument("name", SERVICE, metavar="SERVICE", shell_complete=complete("service"))
+@connected
+async def pause(client: Client, name: str) -> None:
+    """Pause a scheduled job.
+
+    An active run continues, and you can still start runs by hand. Deploys and rollbacks keep the pause."""
+    job = await client.pause_schedule(await client.get(Service, name))
+    click.echo(f"{job.spec.name} is paused until `pyswarm service resume {job.spec.name}`")
+
+
+@service.command()
+@name_argument("name", SERVICE, metavar="SERVICE", shell_complete=complete("service"))
+@connected
+async def resume(client: Client, name: str) -> None:
+    """Resume a paused job from its next scheduled time."""
+    from pyswarm.status.schedule_summary import summarize_schedule
+
+    job, now = await client.resume_schedule(await client.get(Service, name)), current_app().now()
+    if schedule := summarize_schedule(job, now):
+        click.echo(f"{job.spec.name} is resumed. Next run: {schedule.facts(now)['Next run']}")
 
 
 def _scale(text: str) -> tuple[str, int]:

@@ -8,6 +8,7 @@ from pyswarm.docker import human
 from pyswarm.docker.gotemplate import duration_text
 from pyswarm.objects import Config, Network, Node, Secret, Service
 from pyswarm.specs import Autoscale, ContainerSpec, Healthcheck, Resources, ServiceSpec, UpdateConfig
+from pyswarm.status.schedule_summary import summarize_schedule
 
 
 def _labels(labels: Mapping[str, str], head: str = "Labels:", mark: str = " - ") -> list[str]:
@@ -30,6 +31,8 @@ def service(found: Service, networks: Mapping[str, Network], now: float) -> str:
         *_labels(spec.labels, mark=" "),
         *_mode(found),
     ]
+    if schedule := summarize_schedule(found, now):
+        lines += [f" {label}:\t{text}" for label, text in schedule.facts(now).items()]
     lines += _update_status(found, now)
     lines += _placement(spec)
     if "job" not in spec.mode.kind:

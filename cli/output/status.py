@@ -11,6 +11,7 @@ import click
 from cli.output.wrap import paragraph
 from pyswarm.status.health import Level
 from pyswarm.status.overview import Overview
+from pyswarm.status.schedule_summary import ScheduleSummary
 from pyswarm.status.stacks import Problem, ServiceSummary, StackSummary
 
 _COLORS: Mapping[Level, str] = {
@@ -71,10 +72,12 @@ def cluster_screen(overview: Overview, now: float) -> str:
         *(problem for stack in overview.stacks for problem in _root_problems(stack)),
         *(service.problem for service in overview.services if service.problem),
     ]
+    members = (service for stack in overview.stacks for service in stack.services)
     empty = "Nothing is deployed. Run `pyswarm deploy` beside a Compose file."
     return _sections(
         _table(("STACK", "STATE", "DEPLOYED", "URL"), stack_rows),
         _table(("SERVICE", "STATE", "URL"), service_rows),
+        _job_table({service.name: service for service in (*members, *overview.services)}, now),
         [] if stack_rows or service_rows else [empty],
         *(_problem(problem, ()) for problem in dict.fromkeys(problems)),
     )
@@ -99,8 +102,31 @@ def stack_screen(stack: StackSummary, now: float, logs: Mapping[str, Sequence[st
         [f"{click.style(stack.name, bold=True)}: {_colored_state(stack)}", *_revision(stack, now)],
         _table(("URL", "SERVICE"), addresses),
         _table(("SERVICE", "STATE", "NODES", "IMAGE"), services),
+        _job_table({service.short_name: service for service in stack.services}, now),
         _table(("VOLUME", "NODE", "BACKED UP", "COPIED"), volumes),
         *(_problem(problem, logs.get(problem.log_of, ())) for problem in stack.problems),
+    )
+
+
+def _job_table(services: Mapping[str, ServiceSummary], now: float) -> Iterator[str]:
+    rows = [
+        (
+            (name, f"{job.last_outcome} {_ago(job.last_ended_at, now)}".strip(), _next_run(job, now)),
+            [job.expression],
+        )
+        for name, service in services.items()
+        if (job := service.schedule)
+    ]
+    return _table(("JOB", "LAST RUN", "NEXT RUN", "SCHEDULE"), rows)
+
+
+def _next_run(job: ScheduleSummary, now: float) -> str:
+    if not job.next_run_at:
+        return "paused" if job.paused_at else "none"
+    return (
+        f"in {_span(job.next_run_at - now)}"
+        if job.next_run_at >= now
+        else f"due {_ago(job.next_run_at, now)}"
     )
 
 
@@ -114,13 +140,14 @@ def _colored_state(summary: StackSummary | ServiceSummary) -> str:
 
 def _ago(moment: float, now: float) -> str:
     """Return a short age, such as `17m ago`, or "" for the time 0."""
-    if not moment:
-        return ""
-    seconds = max(0, now - moment)
+    return f"{_span(max(0, now - moment))} ago" if moment else ""
+
+
+def _span(seconds: float) -> str:
     for unit, length, start in (("d", 86400, 2 * 86400), ("h", 3600, 3600), ("m", 60, 60)):
         if seconds >= start:
-            return f"{int(seconds // length)}{unit} ago"
-    return f"{int(seconds)}s ago"
+            return f"{int(seconds // length)}{unit}"
+    return f"{int(seconds)}s"
 
 
 def _deployed(stack: StackSummary, now: float) -> str:

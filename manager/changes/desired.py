@@ -211,7 +211,7 @@ def _with_new_spec(
         spec_version=service.spec_version + 1,
         update_status=rollback,
         autoscale_status=carried_status(service, spec, tx.now),
-        job_status=_next_run(tx, service, spec),
+        job_status=_next_run(tx, service, spec, rolling_back=rollback is not None),
     )
     unfinished = service.update_status is not None and service.update_status.state in ("updating", "paused")
     if rollback is not None or not unfinished or service.previous_spec is None:
@@ -255,7 +255,9 @@ def with_previous_login(spec: ServiceSpec, view: View) -> ServiceSpec:
     return with_login(spec, replace(service, spec=service.previous_spec))
 
 
-def _next_run(tx: Transaction, service: Service, spec: ServiceSpec) -> JobStatus | None:
+def _next_run(
+    tx: Transaction, service: Service, spec: ServiceSpec, *, rolling_back: bool
+) -> JobStatus | None:
     """Return the `JobStatus` that a job should have once its spec is updated to `spec`, or None if the service is not a
     job.
 
@@ -268,8 +270,8 @@ def _next_run(tx: Transaction, service: Service, spec: ServiceSpec) -> JobStatus
         job, iteration=job.iteration + 1, last_execution=tx.now, scheduled_since=0.0, missed=None
     )
     if after is None:
-        return next_run if before is None else job
-    if spec.task.force_update > service.spec.task.force_update:
+        return next_run if before is None else replace(job, paused_at=0.0)
+    if spec.task.force_update > service.spec.task.force_update and not rolling_back:
         if after.concurrency == "forbid" and not only_retrying(tx.view.tasks_of_service(service.id)):
             raise Conflict(
                 f"service {spec.name}: the job is still running and its concurrency is `forbid`: try again when "

@@ -1,14 +1,31 @@
-"""Warns a deploy about jobs that cannot run. Does no I/O."""
+"""Pauses and resumes scheduled jobs, and warns a deploy about those that will not run. Does no I/O."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
+from manager.planner import Transaction
 from manager.state import View
+from pyswarm.errors import Invalid
 from pyswarm.objects import Service
 from pyswarm.status.jobs import cannot_run
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.wording import advice
+
+
+def set_paused(tx: Transaction, service: Service, paused: bool) -> Service:
+    """Pause or resume a job's schedule. The runs that fell into a pause are neither caught up nor reported."""
+    job = service.job_status
+    if service.spec.cron is None or job is None:
+        raise Invalid(
+            f"service {service.spec.name} has no schedule: only scheduled jobs can be paused and resumed"
+        )
+    if paused != service.schedule_paused:
+        job = replace(job, paused_at=tx.now if paused else 0.0, scheduled_since=tx.now, missed=None)
+        service = replace(service, job_status=job)
+        tx.put(service)
+    return service
 
 
 def schedule_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
@@ -16,5 +33,7 @@ def schedule_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
     for service in (service for service in services if service.spec.cron is not None):
         name = service.spec.name
         known = Known({node.id: node for node in view.nodes()}, {s.id: s for s in view.services()})
-        if cause := cannot_run(service, (), known):
+        if service.schedule_paused:
+            yield f"job {name} stays paused: resume it with `pyswarm service resume {name}`"
+        elif cause := cannot_run(service, (), known):
             yield f"job {name}: {cause}. {advice(cause, name=name)}".removesuffix(".")

@@ -13,7 +13,7 @@ from manager.auth import reserved_secrets
 from manager.auth.redaction import box, redacted
 from manager.backup_series import request_state_backup
 from manager.bundles.references import claim_bundles
-from manager.changes import desired, holds, nodes, removal, scaling, volumes
+from manager.changes import desired, holds, nodes, removal, scaling, schedules, volumes
 from manager.changes.factory import ObjectFactory
 from manager.changes.ui_certificate import with_ui_key
 from manager.changes.ui_domain import with_ui_link
@@ -233,6 +233,8 @@ class ObjectService:
         if request.release_task:
             holds.release(tx, service, request.release_task)
             return service
+        if request.schedule_paused is not None:
+            return schedules.set_paused(tx, service, request.schedule_paused)
         if request.promote:
             return desired.promote_service(tx, service)
         if request.spec.service is None:

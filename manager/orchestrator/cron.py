@@ -18,7 +18,7 @@ from pyswarm.objects import JobStatus, Node, Reason, Service, Task
 from pyswarm.specs import CronSchedule
 from pyswarm.status.codes import Code
 from pyswarm.status.domains import utc
-from pyswarm.status.jobs import is_active, may_still_work
+from pyswarm.status.jobs import is_active, may_still_work, schedule_start
 from pyswarm.status.reasons import reason, task_waiting
 from pyswarm.status.tasks import (
     age_order,
@@ -80,7 +80,7 @@ def _schedule(view: View, service: Service, key: Key, plan: Plan, now: float) ->
     except Invalid:
         return  # the control API refuses an invalid schedule; one that is stored anyway never runs
     job = service.job_status or JobStatus()
-    last = max(job.last_execution, job.scheduled_since) or service.meta.created_at or now
+    last = schedule_start(service, now)
     due = schedule.latest_until(last, now)
     first = schedule.next_after(last)
     status = replace(job, missed=_still_reported(job.missed, now))
@@ -126,9 +126,7 @@ def _obstacle(view: View, service: Service, cron: CronSchedule, due: float, now:
         tasks = view.tasks_of_service(service.id)
         if not only_retrying(tasks) or _awaited_nodes(view, service, now):
             return Code.RUN_BLOCKED
-    if cron.starting_deadline is not None and now - due > cron.starting_deadline:
-        return Code.RUN_TOO_LATE
-    return None
+    return Code.RUN_TOO_LATE if cron.is_too_late(due, now) else None
 
 
 def _awaited_nodes(view: View, service: Service, now: float) -> list[Node]:

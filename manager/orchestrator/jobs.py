@@ -154,7 +154,7 @@ def old_iterations_to_remove(
 def _run_iteration(context: ServiceContext, tasks: Sequence[Task], new: bool) -> None:
     slots = group(_kept(context, tasks))
     if is_global(context.service):
-        _global(context, slots, new)
+        _global(context, slots, new and not (slots and context.service.schedule_paused))
     else:
         _replicated(context, slots, new)
 

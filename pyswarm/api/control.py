@@ -182,6 +182,8 @@ class UpdateRequest(Message):
     """For services: stop the slot (replica) of the task with this id, and keep it stopped. `spec` is ignored."""
     release_task: str = ""
     """For services: undo `hold_task`, which gives the slot a new task. `spec` is ignored."""
+    schedule_paused: bool | None = None
+    """For scheduled jobs: pause or resume the schedule. `spec` is ignored."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -85,6 +85,8 @@ class JobStatus(Message):
     """When that run ended; 0 if none has."""
     interrupted_slot: str = ""
     """If that run failed because a task was stopped or lost, the key of the task's slot."""
+    paused_at: float = 0.0
+    """When a user paused the schedule; 0 if it is not paused. It is not in the spec, so that deploys keep it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -136,6 +138,10 @@ class Service(Message):
     """Whether a deploy has removed the service from its stack. It runs until it has no `outgoing_routes`."""
     path_nodes: StrMap = field(default_factory=dict[str, str])
     """For each node path that ties the service to a node, the id of the node on which it last used that path."""
+
+    @property
+    def schedule_paused(self) -> bool:
+        return self.job_status is not None and bool(self.job_status.paused_at)
 
     @property
     def routes(self) -> tuple[Route, ...]:

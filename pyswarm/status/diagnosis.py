@@ -40,6 +40,7 @@ from pyswarm.status.peer_paths import PathMap
 from pyswarm.status.pending_reasons import end_reason
 from pyswarm.status.reasons import task_error
 from pyswarm.status.restarts import STABLE
+from pyswarm.status.schedule_summary import summarize_schedule
 from pyswarm.status.skipped_workers import notes_on_platforms, notes_on_sockets
 from pyswarm.status.tasks import PAUSED_UPDATE, WENT_WRONG, is_job, lost, running, running_since, wanted
 from pyswarm.status.up_to_date import Known
@@ -190,6 +191,8 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     hosts = {task.node_id for task in tasks if not terminal(task.status.state)}
     nodes = [node for node in cluster.known.nodes.values() if node.id in hosts]
     notice = (*notice, *map(_sentence, limit_warnings(nodes, [found])))
+    if schedule := summarize_schedule(found, cluster.now):
+        notice = (*notice, *(f"{label}: {text}" for label, text in schedule.facts(cluster.now).items()))
     if state.healthy:
         nodes = cluster.known.nodes.values()
         skipped = map(
@@ -238,6 +241,11 @@ def _notice(notice: Reason) -> str:
 
 
 def _healthy(found: Service, progress: Progress, cluster: Cluster) -> str:
+    if found.schedule_paused:
+        active = " A run is still active." if progress.running else ""
+        return f"Paused until `pyswarm service resume {found.spec.name}`.{active}"
+    if found.spec.cron is not None and found.spec.stopped:
+        return "Stopped: no run is scheduled until it is started again."
     if progress.desired == 0:
         idle = (
             "waiting for its next scheduled run" if found.spec.cron is not None else "no tasks are requested"

@@ -33,7 +33,17 @@ NodeLookup = Callable[[str], Node | None]
 
 def is_active(service: Service) -> bool:
     """Return whether the service is meant to start tasks by itself."""
-    return not (service.spec.stopped or service.pending_delete)
+    return not (service.spec.stopped or service.pending_delete or service.schedule_paused)
+
+
+def has_replicas(service: Service) -> bool:
+    return is_global(service) or service.spec.mode.total_completions > 0
+
+
+def schedule_start(service: Service, now: float) -> float:
+    """Return the time after which the job's scheduled runs are still to start."""
+    job = service.job_status or JobStatus()
+    return max(job.last_execution, job.scheduled_since) or service.meta.created_at or now
 
 
 # ---------------------------------------------------------------------------------------------- outcomes
@@ -150,7 +160,7 @@ def cannot_run(service: Service, tasks: Sequence[Task], known: Known) -> Reason 
         unplaced = is_global(service) and not of_service(service, tasks)
         stuck = unplaced and not any(takes_new_tasks(node, service) for node in nodes)
         return reason(Code.JOB_WITHOUT_NODE) if stuck else None
-    if not is_global(service) and not spec.mode.total_completions:
+    if not has_replicas(service):
         return reason(Code.JOB_WITHOUT_REPLICAS)
     if nodes and not any(_could_host(node, service) for node in nodes):
         return reason(Code.JOB_WITHOUT_NODE)

@@ -25,6 +25,7 @@ from pyswarm.status.failed_releases import advice_for
 from pyswarm.status.health import Level
 from pyswarm.status.pending_reasons import end_reason
 from pyswarm.status.replica_counts import count_tasks
+from pyswarm.status.schedule_summary import ScheduleSummary, summarize_schedule
 from pyswarm.status.tasks import is_job, lost, running, updating, wanted
 from pyswarm.status.volume_state import copied_at
 from pyswarm.status.wording import advice
@@ -41,6 +42,7 @@ class State(StrEnum):
 
     HEALTHY = "healthy"
     SCHEDULED = "scheduled"
+    PAUSED = "paused"
     RUNNING = "running"
     COMPLETED = "completed"
     STOPPED = "stopped"
@@ -100,6 +102,7 @@ class ServiceSummary:
     """The host names of the nodes that run its tasks."""
     addresses: tuple[Address, ...]
     problem: Problem | None
+    schedule: ScheduleSummary | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -223,7 +226,7 @@ def _stack_state(
         )
     if level != "healthy":
         return State.NEEDS_ATTENTION
-    idle = (State.SCHEDULED, State.STOPPED, State.SCALED_TO_0, State.COMPLETED)
+    idle = (State.SCHEDULED, State.PAUSED, State.STOPPED, State.SCALED_TO_0, State.COMPLETED)
     return next(state for state in idle if state in states) if states and states <= {*idle} else State.HEALTHY
 
 
@@ -259,6 +262,7 @@ def summarize_service(
         nodes=tuple(sorted({cluster.host(task.node_id) for task in serving}, key=human.natural)),
         addresses=() if service.pending_delete else addresses.of_service(service, tasks, nodes, entrance),
         problem=problem,
+        schedule=summarize_schedule(service, cluster.now),
     )
 
 
@@ -292,7 +296,8 @@ def _service_state(
     if service.spec.stopped:
         return level, State.STOPPED
     if service.spec.cron is not None:
-        return level, State.RUNNING if progress.running else State.SCHEDULED
+        idle = State.PAUSED if service.schedule_paused else State.SCHEDULED
+        return level, State.RUNNING if progress.running else idle
     if desired:
         return level, State.HEALTHY
     return level, State.COMPLETED if progress.desired else State.SCALED_TO_0

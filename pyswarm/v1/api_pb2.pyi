@@ -136,7 +136,7 @@ class CreateRequest(_message.Message):
     def __init__(self, spec: _Optional[_Union[SpecBox, _Mapping]] = ..., idempotency_key: _Optional[str] = ..., resolve_image: _Optional[str] = ...) -> None: ...
 
 class UpdateRequest(_message.Message):
-    __slots__ = ("kind", "id", "version", "spec", "rollback", "node", "move", "back_up", "snapshot", "only", "force", "resolve_image", "previous_login", "promote", "external_addrs", "take_over", "new_repository", "hold_task", "release_task")
+    __slots__ = ("kind", "id", "version", "spec", "rollback", "node", "move", "back_up", "snapshot", "only", "force", "resolve_image", "previous_login", "promote", "external_addrs", "take_over", "new_repository", "hold_task", "release_task", "schedule_paused")
     KIND_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -156,6 +156,7 @@ class UpdateRequest(_message.Message):
     NEW_REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     HOLD_TASK_FIELD_NUMBER: _ClassVar[int]
     RELEASE_TASK_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULE_PAUSED_FIELD_NUMBER: _ClassVar[int]
     kind: str
     id: str
     version: int
@@ -175,7 +176,8 @@ class UpdateRequest(_message.Message):
     new_repository: bool
     hold_task: str
     release_task: str
-    def __init__(self, kind: _Optional[str] = ..., id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[SpecBox, _Mapping]] = ..., rollback: _Optional[bool] = ..., node: _Optional[str] = ..., move: _Optional[bool] = ..., back_up: _Optional[bool] = ..., snapshot: _Optional[str] = ..., only: _Optional[bool] = ..., force: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., previous_login: _Optional[bool] = ..., promote: _Optional[bool] = ..., external_addrs: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., take_over: _Optional[bool] = ..., new_repository: _Optional[bool] = ..., hold_task: _Optional[str] = ..., release_task: _Optional[str] = ...) -> None: ...
+    schedule_paused: bool
+    def __init__(self, kind: _Optional[str] = ..., id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[SpecBox, _Mapping]] = ..., rollback: _Optional[bool] = ..., node: _Optional[str] = ..., move: _Optional[bool] = ..., back_up: _Optional[bool] = ..., snapshot: _Optional[str] = ..., only: _Optional[bool] = ..., force: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., previous_login: _Optional[bool] = ..., promote: _Optional[bool] = ..., external_addrs: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., take_over: _Optional[bool] = ..., new_repository: _Optional[bool] = ..., hold_task: _Optional[str] = ..., release_task: _Optional[str] = ..., schedule_paused: _Optional[bool] = ...) -> None: ...
 
 class RemoveRequest(_message.Message):
     __slots__ = ("kind", "ref", "force")

@@ -14,6 +14,7 @@ from functools import partial
 from manager.allocator import Allocator
 from manager.changes.desired import create_service, promote_service, rollback_service, update_service
 from manager.changes.retry import retry_failed
+from manager.changes.schedules import set_paused
 from manager.changes.volumes import bind_volume, restore_volume
 from manager.dispatcher.records import register
 from manager.dispatcher.task_dependencies import preflight_successors
@@ -373,6 +374,12 @@ class Stage:
     def do_rollback(self, names: list[str], options: Mapping[str, str]) -> None:
         service = self._service(names[0])
         self._change(lambda tx: rollback_service(tx, service))
+
+    def do_pause(self, names: list[str], options: Mapping[str, str]) -> None:
+        self._change(lambda tx: set_paused(tx, self._service(names[0]), True))
+
+    def do_resume(self, names: list[str], options: Mapping[str, str]) -> None:
+        self._change(lambda tx: set_paused(tx, self._service(names[0]), False))
 
     def do_promote(self, names: list[str], options: Mapping[str, str]) -> None:
         service = self._service(names[0])

@@ -34,6 +34,8 @@ export async function rollBack(service) {
   if (yes) await act("POST", urlOf(service, "rollback"), {}, `Rolling back ${service.spec.name}.`);
 }
 
+export const pause = (service) => act("POST", urlOf(service, "pause"), {}, `Paused the schedule of ${service.spec.name}.`);
+export const resume = (service) => act("POST", urlOf(service, "resume"), {}, `Resumed the schedule of ${service.spec.name}.`);
 export const promote = (service) => act("POST", urlOf(service, "promote"), {}, `Continuing the update of ${service.spec.name}.`);
 
 export async function stop(service) {

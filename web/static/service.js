@@ -1,6 +1,6 @@
 // The view of one service: its status, configuration and actions.
 
-import { promote, remove, restart, rollBack, scale, start, stop, updateImage } from "./actions.js";
+import { pause, promote, remove, restart, resume, rollBack, scale, start, stop, updateImage } from "./actions.js";
 import { showCores } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
@@ -63,6 +63,7 @@ customElements.define(
           ["replicated", "replicated-job"].includes(kind) && h("button", { key: "scale", class: "button", onclick: () => scale(service) }, icon("scale"), "Scale"),
           h("button", { key: "image", class: "button", onclick: () => updateImage(service) }, icon("image"), "Image"),
           h("button", { key: "restart", class: "button", onclick: () => restart(service) }, icon("restart"), "Restart"),
+          service.spec.cron && (service.job_status?.paused_at ? h("button", { key: "resume", class: "button primary", onclick: () => resume(service) }, icon("start"), "Resume") : h("button", { key: "pause", class: "button", onclick: () => pause(service) }, icon("stop"), "Pause")),
           service.in_canary && h("button", { key: "promote", class: "button primary", onclick: () => promote(service) }, icon("good"), "Promote"),
           service.previous_spec_version && h("button", { key: "back", class: "button", onclick: () => rollBack(service) }, icon("back"), "Roll back"),
           kind === "replicated" && (stopped ? h("button", { key: "start", class: "button primary", onclick: () => start(service) }, icon("start"), "Start") : h("button", { key: "stop", class: "button", onclick: () => stop(service) }, icon("stop"), "Stop")),
@@ -169,6 +170,7 @@ customElements.define(
       const container = service.spec.task?.container ?? {};
       const placement = service.spec.task?.placement ?? {};
       const cron = service.spec.cron;
+      const schedule = cluster.status("service", service.id).summary?.schedule;
       return h(
         "section",
         { class: "card", key: "facts", "aria-label": "Details" },
@@ -177,6 +179,8 @@ customElements.define(
           ["Image", [h("span", {}, written), digest && h("p", { class: "small muted mono break" }, digest)]],
           ["Mode", { replicated: "", global: "Global: one task on every eligible node", "replicated-job": `Job with ${plural(mode.total_completions ?? 1, "completion")}`, "global-job": "Global job: once on every eligible node" }[mode.kind ?? "replicated"]],
           ["Schedule", cron && `${cron.schedule}${cron.time_zone ? ` (${cron.time_zone})` : ""}`],
+          ["Last run", schedule && [schedule.last_outcome, schedule.last_ended_at > 0 && [" ", since(schedule.last_ended_at), " ago"]]],
+          ["Next run", schedule && (schedule.next_run_at ? new Date(schedule.next_run_at * 1000).toLocaleString() : "none")],
           ["Autoscaling", service.spec.autoscale && `between ${service.spec.autoscale.min ?? 1} and ${service.spec.autoscale.max ?? 10}`],
           ["Depends on", (service.spec.depends_on ?? []).map((dep) => h("p", { key: dep.service }, h("a", { href: `/services/${encodeURIComponent(dep.service)}` }, dep.service), h("span", { class: "muted" }, ` (${(dep.condition ?? "service_started").replace("service_", "").replaceAll("_", " ")})`)))],
           ["Constraints", (placement.constraints ?? []).map((each) => h("p", { key: each }, h("code", {}, each)))],

@@ -139,7 +139,20 @@ def test_every_command_has_help() -> None:
 def test_help_lists_each_command_once(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["service", "--help"]) == 0
     rows = [line.split()[0] for line in capsys.readouterr().out.partition("Commands:\n")[2].splitlines()]
-    assert rows == ["create", "inspect", "logs", "ls", "promote", "ps", "rm", "rollback", "scale", "update"]
+    assert rows == [
+        "create",
+        "inspect",
+        "logs",
+        "ls",
+        "pause",
+        "promote",
+        "ps",
+        "resume",
+        "rm",
+        "rollback",
+        "scale",
+        "update",
+    ]
 
 
 @pytest.mark.parametrize(

@@ -130,3 +130,23 @@ def test_a_retry_beside_a_lost_task_is_reported():
     job = Job(f"{HOURLY} restart.condition=on-failure", "tick 61m", "node n2", "down n1")
     assert (job.summary.state, job.running) == ("may overlap", 1)
     assert job.after("up n1").summary.state == "running"
+
+
+@pytest.mark.parametrize(
+    ("halt", "go_on"),
+    [("pause dump", "resume dump"), ("update dump stopped=true", "update dump stopped=false")],
+)
+def test_runs_that_fall_into_a_pause_are_not_caught_up(halt, go_on):
+    job = Job(f"{HOURLY} image=once", "tick 61m", halt, "tick 5h")
+    assert "Healthy" not in job.why
+    assert (job.summary.schedule.last_outcome, job.summary.schedule.next_run_at) == ("succeeded", 0)
+    wait = job.after(go_on).summary.schedule.next_run_at - job.stage.now
+    assert job.after(f"tick {wait - 1}").runs == 1
+    assert job.after("tick 1").runs == 2 and not job.notified
+
+
+def test_a_paused_job_runs_only_by_hand():
+    job = Job(f"{HOURLY} mode=global-job", "pause dump", "force dump")
+    assert job.running == 1
+    job.after("complete dump.n1", "rollback dump", "rollback dump", "node n2", "tick 2h")
+    assert (job.runs, job.summary.state) == (1, "paused")

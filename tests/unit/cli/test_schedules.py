@@ -1,0 +1,42 @@
+"""The commands that show, pause and resume a scheduled job."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+
+from tests.unit.stack_releases import project, service, swarm, write
+
+__all__ = ["project", "swarm"]
+
+YEARLY = {"x-pyswarm": {"schedule": "0 3 1 7 *"}}
+
+
+def deploy(swarm, project, version, replicas=1):
+    write(project, {"dump": {**service(version), **YEARLY, "deploy": {"replicas": replicas}}})
+    return swarm("stack", "deploy", "shop").output
+
+
+def test_a_pause_is_shown_and_survives_releases(swarm, project):
+    deploy(swarm, project, 1)
+    swarm("service", "pause", "shop_dump")
+    assert "stays paused" in deploy(swarm, project, 2)
+    swarm("stack", "rollback", "shop")
+    for command in ("status", "status shop", "why shop_dump", "service inspect --pretty shop_dump"):
+        shown = swarm(*command.split(), code=None).stdout
+        assert "0 3 1 7 *" in shown and "paused" in shown
+    assert "-07-01 03:00 UTC" in swarm("service", "resume", "shop_dump").stdout
+    (job,) = json.loads(swarm("status", "shop", "--format", "json").stdout)["services"]
+    assert (job["state"], job["schedule"]["last_outcome"]) == ("scheduled", "none")
+
+
+def test_a_deploy_warns_about_a_job_without_replicas(swarm, project):
+    assert "0 replicas" in deploy(swarm, project, 1, replicas=0)
+    assert "0 replicas" in swarm("why", "shop_dump", code=1).stdout
+
+
+def test_a_pause_is_refused_if_a_manager_would_ignore_it(swarm, project):
+    deploy(swarm, project, 1)
+    manager = swarm.objects(lambda view: next(node for node in view.nodes() if node.role == "manager"))
+    swarm.note(manager, description=replace(manager.description, engine_version="0.5.0"))
+    assert "pyswarm upgrade" in swarm("service", "pause", "shop_dump", code=1).stderr
