@@ -16,6 +16,7 @@ from compose.project import Project
 from compose.short_syntax import MAX_PORTS
 from compose.support import without_effect
 from compose.tree import child_path
+from pyswarm import sops
 from pyswarm.anonymous_volumes import DISCARD_LABEL
 from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import Invalid
@@ -755,6 +756,8 @@ class _Converter:
                 else:
                     self._report.warn(f"skipped because no service uses it: {content.missing}", path, at)
                 continue
+            if warning := sops.file_warning(entry.file or f"{kind} {key}", content.data):
+                self._report.warn(warning, path, at)
             if len(content.data) > limit:
                 self._report.error(
                     f"the data is {len(content.data)} bytes, above the limit of {limit}", path, at

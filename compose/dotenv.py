@@ -15,6 +15,7 @@ from typing import cast
 from compose.budget import Budget, byte_size
 from compose.errors import ComposeErrors, Position, Source, refusal
 from compose.interpolate import Substitution, TemplateError
+from pyswarm import sops
 
 Lookup = Callable[[str], "str | None"]
 _SPACES = "\t\v\f\r \x85\xa0"
@@ -65,7 +66,33 @@ def parse(
     that values refer to are added to `blank`. `budget` is that of the load; without it, the file gets its own.
     """
     source = _with_line_feeds(source)
+    _refuse_encrypted(source)
     return _Parser(source, lookup, above or {}, set() if blank is None else blank, budget or Budget()).parse()
+
+
+def parse_for_interpolation(
+    source: Source, lookup: Lookup, above: Mapping[str, str], budget: Budget
+) -> dict[str, str]:
+    """Like `parse`, but return encrypted values as `sops.Ciphertext`, which the loader refuses where they are used.
+
+    A project may leave them unused, or override them as `sops exec-env` does."""
+    source = _with_line_feeds(source)
+    try:
+        values = _Parser(source, lookup, above, set(), budget).parse()
+    except ComposeErrors:
+        _refuse_encrypted(source)
+        raise
+    earlier = (value.file for value in above.values() if isinstance(value, sops.Ciphertext))
+    file = source.name if sops.is_encrypted(source.text) else next(earlier, "")
+    return {
+        name: sops.Ciphertext(value, file) if file and sops.MARK in value else value
+        for name, value in values.items()
+    }
+
+
+def _refuse_encrypted(source: Source) -> None:
+    if sops.is_encrypted(source.text):
+        raise refusal(sops.env_file_error(source.name))
 
 
 def render(values: Mapping[str, str]) -> str:
@@ -82,6 +109,7 @@ def parse_raw(source: Source, lookup: Lookup = nothing, budget: Budget | None = 
     found: dict[str, str] = {}
     budget = budget or Budget()
     source = _with_line_feeds(source)
+    _refuse_encrypted(source)
     for number, line in enumerate(source.text.split("\n"), 1):
         position = Position(source, number, 1)
         if "\r" in line.strip():

@@ -36,6 +36,7 @@ from compose.start import read_env_file as read_env_file
 from compose.start import read_file as read_file
 from compose.tree import Node, below, child_path, mapping, plain, sequence
 from compose.typed import Typed
+from pyswarm import sops
 from pyswarm.docker.ports import parse_port_range
 
 MAX_FILES = 200
@@ -250,11 +251,15 @@ class _Loader:
     def load(
         self, name: str | None, profiles: Sequence[str], strict: bool, use: Callable[[Project], object] | None
     ) -> Project:
-        root, name = self._merged(name)
+        try:
+            root, name = self._merged(name)
+        finally:  # ciphertext also explains an invalid value
+            self._refuse_ciphertext(self._variables)
         root, disabled = self._profiles(root, profiles)
         if self._passes.env_files:
             root = self._environment_files(root)
         passed = _passed_through(mapping(root.get("services")).values())
+        self._refuse_ciphertext(variable for variable, _ in passed)
         self._report.blank_variables |= {variable for variable, _ in passed} - self._environment.keys()
         for service in (*mapping(root.get("services")).values(), *disabled.values()):
             self._spend_later_expansions(service)
@@ -275,6 +280,12 @@ class _Loader:
         if strict and self._report.warnings:
             raise ComposeErrors(self._report.warnings)
         return self._project(root, disabled_node, name)
+
+    def _refuse_ciphertext(self, used: Iterable[str]) -> None:
+        """Raise ComposeErrors if one of these variables is still encrypted."""
+        for value in map(self._environment.get, used):
+            if isinstance(value, sops.Ciphertext):
+                raise refusal(sops.env_file_error(value.file))
 
     def _spend_later_expansions(self, service: Node) -> None:
         """Count the variables that `normalize` will fill in, and the published ranges that the conversion will list."""
@@ -607,7 +618,14 @@ class _Loader:
         try:
             for file in files:
                 source = read_env_file(file, entry.pos, self._disk, self._budget)
-                found |= dotenv.parse(source, layer.environment.get, found, budget=self._budget)
+                found |= dotenv.parse_for_interpolation(source, layer.environment.get, found, self._budget)
+            for name, value in found.items():
+                if (
+                    isinstance(value, sops.Ciphertext)
+                    and name != "sops_mac"
+                    and name not in layer.environment
+                ):
+                    raise refusal(sops.env_file_error(value.file))
         except OverBudget:
             raise
         except ComposeErrors as error:
@@ -660,6 +678,7 @@ class _Loader:
     def _env_files(self, service: Node, path: str) -> dict[str, Node]:
         def lookup(name: str) -> str | None:
             if name in self._environment:
+                self._refuse_ciphertext([name])
                 return self._environment[name]
             declared = below(service, "environment", name)
             return declared.value if declared is not None and isinstance(declared.value, str) else None
@@ -774,6 +793,7 @@ class _Loader:
         if content is not None:
             return Content(content.text().encode())
         if variable is not None:
+            self._refuse_ciphertext([variable.text()])
             value = self._environment.get(variable.text())
             if value is None:
                 return Content(missing=f"variable {variable.text()} is not set")

@@ -202,7 +202,7 @@ def read_variables(
     budget = budget or Budget()
     for path in map(str, paths):
         if path != "/dev/null":
-            variables |= dotenv.parse(
+            variables |= dotenv.parse_for_interpolation(
                 read_env_file(path, None, disk, budget), environ.get, variables, budget=budget
             )
     return variables

@@ -18,12 +18,14 @@ from cli.app import (
     inspect_format_option,
     quiet_option,
     read_only,
+    warn,
 )
 from cli.commands.completion import complete
 from cli.lazy import LazyGroup
 from cli.output import inspection
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
+from pyswarm import sops
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
@@ -114,6 +116,8 @@ def _create(noun: Noun[T]) -> click.Command:
             )
         spec = noun.spec(name, label, data, driver, template_driver)
         _validate(spec)
+        if warning := sops.file_warning("standard input" if file == "-" else file, data):
+            warn(f"warning: {warning}")
         click.echo((await client.create(spec)).id)
 
     return driver(create) if noun.kind == "secret" else create

@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Literal, cast
 
+from pyswarm import sops
 from pyswarm.docker.ports import parse_port_range, split_port_mapping
 from pyswarm.docker.units import parse_size
 from pyswarm.errors import Invalid
@@ -74,6 +75,8 @@ def _env_file(path: str) -> list[str]:
         text = Path(path).read_text(encoding="utf-8-sig")
     except (OSError, UnicodeDecodeError) as error:
         raise Invalid(f"cannot read the environment file {path}: {error}") from None
+    if sops.is_encrypted(text):
+        raise Invalid(sops.env_file_error(path))
     lines = (line.lstrip() for line in text.splitlines())
     return [line for line in lines if line and not line.startswith("#")]
 
