@@ -22,7 +22,7 @@ def with_renewal(
     def counted(spec: ServiceSpec) -> ServiceSpec:
         count = previous.get(spec.name, 0)
         if replaced is not None:
-            count = 1 + max([count, *(renewal_count(volume.spec.labels) for volume in replaced)])
+            count = 1 + max([count, *(volume.owner.renewed for volume in replaced if volume.owner)])
         labels = {**spec.task.container.labels, RENEWED_LABEL: str(count)}
         return with_container(spec, labels=labels) if count else spec
 

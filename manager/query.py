@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from manager import replica_volumes
 from manager.state import View
-from pyswarm.anonymous_volumes import OWNER_SERVICE_LABEL, mounts_of
+from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api import Filter, StackSize, TaskCounts
 from pyswarm.docker.labels import carries
 from pyswarm.docker.names import did_you_mean, part_of
@@ -94,6 +94,11 @@ def find(view: View, kind: Kind, ref: str, visible: Callable[[Object], bool] = l
     named = view.by_name(Service, ref) if kind == "service" else None
     if named is not None and named.spec.name == ref and visible(named) and not removed(named):
         return named
+    if kind == "volume" and (inherited := list(filter(visible, replica_volumes.named(view, ref)))):
+        if len(inherited) > 1:
+            names = ", ".join(sorted(volume.spec.name for volume in inherited))
+            raise Conflict(f"volume {ref} is ambiguous: use one of the names {names}")
+        return inherited[0]
     everything = [each for each in objects(view, kind) if visible(each) and not removed(each)]
     for matches in (
         _prefer_up(
@@ -272,7 +277,7 @@ def services_with_volume(view: View, volume: Volume) -> list[Service]:
 def _keeps(view: View, service: Service, volume: Volume) -> bool:
     """Return whether the volume is an anonymous volume of one of the service's replicas, or will be when the service
     is scaled up from 0."""
-    if volume.spec.labels.get(OWNER_SERVICE_LABEL) != service.spec.name:
+    if volume.owner is None or volume.owner.service != service.spec.name:
         return False
     tasks = [task for task in view.tasks_of_service(service.id) if task.desired_state < TaskState.REMOVE]
     if owner := replica_volumes.owner(view, volume):

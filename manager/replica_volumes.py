@@ -8,23 +8,20 @@ from dataclasses import replace
 
 from manager.state import View
 from pyswarm.anonymous_volumes import (
-    OWNER_REPLICA_LABEL,
-    OWNER_SERVICE_LABEL,
-    PATH_LABEL,
-    RENEWED_LABEL,
     clean_path,
     generated_name,
-    inherited_spec,
     is_anonymous,
+    may_declare,
     mounts_of,
     renewal_count,
 )
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL
-from pyswarm.objects import Service, Task, Volume, volume_name
+from pyswarm.objects import Service, Task, Volume, VolumeOwner, volume_name
 from pyswarm.project_volumes import project_volumes
-from pyswarm.specs import STACK_LABEL, VolumeSpec
+from pyswarm.specs import STACK_LABEL
 from pyswarm.status.node_paths import pinned_node
 from pyswarm.status.tasks import age_order, ended_at, holds_resources, live, lost, slot_key
+from pyswarm.volume_owners import answers_to, inherited_volume, with_owner
 from pyswarm.workloads import is_project_service, keeps_anonymous_volumes
 
 
@@ -34,14 +31,14 @@ def new_records(view: View, task: Task) -> Iterator[Volume]:
         name = generated_name(task.id, path)
         if not keeps_anonymous_volumes(task) or view.by_name(Volume, name) is not None:
             continue
-        spec = inherited_spec(
-            name,
-            stack=task.service_labels.get(STACK_LABEL, ""),
+        owner = VolumeOwner(
             service=task.service_name,
             replica=str(task.slot or task.node_id),
             path=path,
+            renewed=renewal_count(task.spec.container.labels),
         )
-        yield _record(view, spec, task.node_id, renewal_count(task.spec.container.labels))
+        volume = inherited_volume(name, task.service_labels.get(STACK_LABEL, ""), owner)
+        yield replace(volume, id=view.new_id(), node_id=task.node_id)
 
 
 def project_records(view: View, service: Service) -> list[Volume]:
@@ -53,20 +50,13 @@ def project_records(view: View, service: Service) -> list[Volume]:
         if task.status.started_at:
             nodes[task.slot] = task.node_id
     # They hold newer data than the volumes of an earlier stack of this name, so they must not rank below those.
-    renewed = max(
-        (renewal_count(v.spec.labels) for v in view.inherited_volumes(service.spec.name)), default=0
-    )
+    renewed = max((v.owner.renewed for v in view.inherited_volumes(service.spec.name) if v.owner), default=0)
     return [
-        _record(view, spec, node_id, renewed)
+        with_owner(replace(volume, id=view.new_id(), node_id=node_id), replace(volume.owner, renewed=renewed))
         for slot, node_id in sorted(nodes.items())
-        for spec in project_volumes(service.spec, slot)
-        if view.by_name(Volume, spec.name) is None
+        for volume in project_volumes(service.spec, slot)
+        if volume.owner and view.by_name(Volume, volume.spec.name) is None
     ]
-
-
-def _record(view: View, spec: VolumeSpec, node_id: str, renewed: int) -> Volume:
-    labels = {**spec.labels, RENEWED_LABEL: str(renewed)} if renewed else spec.labels
-    return Volume(id=view.new_id(), spec=replace(spec, labels=labels), node_id=node_id)
 
 
 def changed_files(view: View, task: Task) -> Iterator[Volume]:
@@ -90,52 +80,71 @@ def of_service(view: View, service: Service, replica: str = "") -> list[Volume]:
     return [
         volume
         for volume in view.inherited_volumes(spec.name, replica)
-        if (labels := volume.spec.labels).get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
-        and renewal_count(labels) >= renewal_count(container.labels)
-        and labels.get(PATH_LABEL, "/") not in {"/", *covered}
+        if volume.owner is not None
+        and volume.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
+        and volume.owner.renewed >= renewal_count(container.labels)
+        and volume.owner.path not in {"/", *covered}
     ]
+
+
+def tasks_of(view: View, service: Service, slot: int, node_id: str) -> list[Task]:
+    """Return a replica's tasks, including those that have ended."""
+    return list(view.tasks_in_slot(slot_key(Task(id="", service_id=service.id, slot=slot, node_id=node_id))))
 
 
 def of_replica(view: View, service: Service, slot: int, node_id: str) -> dict[str, str]:
     """Return the names of the volumes that a replica's next task mounts, by path.
 
     Tasks that overlapped may each have written a volume for the same path. The one that was used last wins. A task
-    that is stopping still uses its volume, unless its node is lost."""
+    that is stopping still uses its volume, unless its node is lost.
+
+    Only a node knows which paths an image declares. Until a task has started with the current spec, the result may
+    therefore have other paths, which the node does not mount."""
     replica = str(slot or node_id)
     volumes = of_service(view, service, replica) if replica else []
     if not volumes:
         return {}
     last_use: dict[str, tuple[bool, bool, float]] = {}
     never = False, False, 0.0
-    for task in view.tasks_in_slot(slot_key(Task(id="", service_id=service.id, slot=slot, node_id=node_id))):
-        for mount in mounts_of(task) if task.status.started_at else ():
+    started = [task for task in tasks_of(view, service, slot, node_id) if task.status.started_at]
+    for task in started:
+        for mount in mounts_of(task):
             mounted = holds_resources(task) and not lost(view.node(task.node_id))
             until = live(task), mounted, 0.0 if mounted else ended_at(task)
             name = volume_name(task, mount)
             last_use[name] = max(until, last_use.get(name, never))
 
     def rank(volume: Volume) -> tuple[int, tuple[bool, bool, float], float, str]:
-        renewed = renewal_count(volume.spec.labels)
+        renewed = volume.owner.renewed if volume.owner else 0
         return renewed, last_use.get(volume.spec.name, never), volume.meta.created_at, volume.id
 
-    return {volume.spec.labels[PATH_LABEL]: volume.spec.name for volume in sorted(volumes, key=rank)}
+    names = {volume.owner.path: volume.spec.name for volume in sorted(volumes, key=rank) if volume.owner}
+    current = [task for task in started if task.spec == service.spec.task]
+    return {
+        path: name
+        for path, name in names.items()
+        if not current or any(may_declare(task, path) for task in current)
+    }
 
 
 def owner(view: View, volume: Volume) -> tuple[Service, int] | None:
     """Return the service and the slot number (0 in a global service) whose next task would mount the volume."""
-    if (replica := labelled_replica(view, volume)) is None:
+    if (replica := recorded_replica(view, volume)) is None:
         return None
     service, slot, node_id = replica
-    named = (spec.name for spec in project_volumes(service.spec, slot))
+    named = (record.spec.name for record in project_volumes(service.spec, slot))
     mounted = {*of_replica(view, service, slot, node_id).values(), *named}
     return (service, slot) if volume.spec.name in mounted else None
 
 
-def labelled_replica(view: View, volume: Volume) -> tuple[Service, int, str] | None:
-    """Return the service, slot number and (in a global service) node id that an inherited volume's labels name."""
-    labels = volume.spec.labels
-    service = view.by_name(Service, labels[OWNER_SERVICE_LABEL]) if OWNER_SERVICE_LABEL in labels else None
-    if service is None:
+def recorded_replica(view: View, volume: Volume) -> tuple[Service, int, str] | None:
+    """Return the service, slot number and (in a global service) node id of an inherited volume's owner."""
+    if volume.owner is None or (service := view.by_name(Service, volume.owner.service)) is None:
         return None
-    replica = labels.get(OWNER_REPLICA_LABEL, "")
-    return (service, int(replica), "") if replica.isdecimal() else (service, 0, replica)
+    return service, volume.owner.slot, volume.owner.node_id
+
+
+def named(view: View, ref: str) -> list[Volume]:
+    """Return the volumes that `SERVICE[.REPLICA]:PATH` may mean. One that is in use hides those that it superseded."""
+    volumes = [volume for volume in view.volumes() if answers_to(volume, ref)]
+    return [volume for volume in volumes if owner(view, volume)] or volumes

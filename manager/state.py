@@ -13,7 +13,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Generic, Protocol, TypeVar, cast, overload
 
-from pyswarm.anonymous_volumes import owner_key, owner_keys
 from pyswarm.clock import IdSource
 from pyswarm.objects import (
     KINDS,
@@ -133,7 +132,10 @@ class Tables:
         self.services_by_config = self._index(Service, lambda s: _ids(s.spec.task.container.configs))
         self.services_by_volume = self._index(Service, lambda s: named_volumes(s.spec.task))
         self.services_by_dependency = self._index(Service, lambda s: [d.service for d in s.spec.depends_on])
-        self.volumes_by_owner = self._index(Volume, lambda volume: owner_keys(volume.spec.labels))
+        self.volumes_by_owner = self._index(
+            Volume,
+            lambda v: (f"{v.owner.service}/", f"{v.owner.service}/{v.owner.replica}") if v.owner else (),
+        )
         self.revisions_by_stack = self._index(StackRevision, lambda revision: (revision.stack,))
         self.revisions_by_file = self._index(StackRevision, lambda revision: revision.files)
 
@@ -304,7 +306,7 @@ class View:
 
     def inherited_volumes(self, service_name: str, replica: str = "") -> list[Volume]:
         """Return the inherited volumes of a service, or of one of its replicas."""
-        return self._tables.volumes_by_owner.get(owner_key(service_name, replica))
+        return self._tables.volumes_by_owner.get(f"{service_name}/{replica}")
 
     def revisions(self, stack: str) -> list[StackRevision]:
         """Return the stack's history, oldest first."""

@@ -2,7 +2,7 @@
 
 An anonymous volume starts as its task's own, and is deleted with it. Once a task of a Compose-style stack has written
 to it, it becomes an inherited volume: the agent reports it (`TaskStatus.written_volumes`), the managers record it as an
-ordinary volume, and the replica's later tasks mount it by name (`Task.inherited_volumes`)."""
+ordinary volume with a `Volume.owner`, and the replica's later tasks mount it by name (`Task.inherited_volumes`)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pyswarm.specs import STACK_LABEL, Driver, Mount, VolumeSpec
+from pyswarm.specs import Mount
 
 if TYPE_CHECKING:
     from pyswarm.objects.tasks import Task
@@ -45,39 +45,10 @@ def generated_name(owner: str, path: str) -> str:
     return hashlib.sha256(f"{owner} {path}".encode()).hexdigest()
 
 
-def inherited_spec(name: str, *, stack: str, service: str, replica: str, path: str) -> VolumeSpec:
-    """Return the spec of the inherited volume that a replica mounts at a normalized path."""
-    labels = {
-        STACK_LABEL: stack,
-        OWNER_SERVICE_LABEL: service,
-        OWNER_REPLICA_LABEL: replica,
-        PATH_LABEL: path,
-    }
-    return VolumeSpec(name=name, labels=labels, driver=Driver(name="local"))
-
-
 def renewal_count(labels: Mapping[str, str]) -> int:
     """Return the value of `RENEWED_LABEL` in a container's or a volume's labels, or 0 if it is missing or invalid."""
     text = labels.get(RENEWED_LABEL, "")
     return int(text) if text.isdecimal() and len(text) < 10 else 0
-
-
-def owner_key(service_name: str, replica: str = "") -> str:
-    """Return the index key of a service's inherited volumes, or of those of one replica."""
-    return f"{service_name}/{replica}"
-
-
-def owner_keys(labels: Mapping[str, str]) -> set[str]:
-    """Return the index keys of a volume with these labels. Only an inherited volume has any."""
-    if (service_name := labels.get(OWNER_SERVICE_LABEL)) is None:
-        return set()
-    return {owner_key(service_name), owner_key(service_name, labels.get(OWNER_REPLICA_LABEL, ""))}
-
-
-def inherited_at(labels: Mapping[str, str]) -> str:
-    """Return how messages describe the inherited volume with these labels, or "" for any other volume."""
-    service_name = labels.get(OWNER_SERVICE_LABEL)
-    return f"the anonymous volume of {service_name} at {labels.get(PATH_LABEL, '')}" if service_name else ""
 
 
 def uncovered_paths(image_volumes: Iterable[str], mounts: Iterable[Mount]) -> list[str]:
@@ -95,9 +66,26 @@ def is_anonymous(mount: Mount) -> bool:
     return mount.type == "volume" and not mount.source
 
 
-def is_inherited(mount: Mount) -> bool:
+def is_inherited(task: Task, mount: Mount) -> bool:
     """Return whether `mounts_of` has given this mount the name of an inherited volume."""
-    return OWNER_SERVICE_LABEL in mount.volume_labels
+    return mount.source in _inherited_names(task).values()
+
+
+def may_declare(task: Task, path: str) -> bool:
+    """Return whether the task's spec or image has an anonymous volume at the path. Any path may, until the task's
+    node has read the image."""
+    status, mounts = task.status, task.spec.container.mounts
+    declared = (
+        *status.image_volumes,
+        *status.written_volumes,
+        *(m.target for m in mounts if is_anonymous(m)),
+    )
+    return not status.image_id or path in map(clean_path, declared)
+
+
+def _inherited_names(task: Task) -> dict[str, str]:
+    written = {path: generated_name(task.id, path) for path in task.status.written_volumes}
+    return written | {path: name for path, name in task.inherited_volumes.items() if may_declare(task, path)}
 
 
 def mounts_of(task: Task) -> Sequence[Mount]:
@@ -105,8 +93,7 @@ def mounts_of(task: Task) -> Sequence[Mount]:
     mounts = task.spec.container.mounts
     if not task.inherited_volumes and not task.status.written_volumes:
         return mounts
-    names = {path: generated_name(task.id, path) for path in task.status.written_volumes}
-    names.update(task.inherited_volumes)
+    names = _inherited_names(task)
 
     def with_name(mount: Mount) -> Mount:
         if not is_anonymous(mount) or not (name := names.get(clean_path(mount.target))):

@@ -122,6 +122,7 @@ from pyswarm.specs import (
     with_replicas,
 )
 from pyswarm.status.replica_counts import ServiceCounts, counts_of
+from pyswarm.volume_owners import as_reported
 
 if TYPE_CHECKING:
     from pyswarm.remote.change_notifier import ChangeNotifier
@@ -176,7 +177,7 @@ def unbox(answer: ObjectBox) -> Object:
     for name in _KIND.values():
         obj = getattr(answer, name)
         if obj is not None:
-            return cast("Object", obj)
+            return as_reported(obj) if isinstance(obj, Volume) else cast("Object", obj)
     raise Unavailable(
         "the manager sent an empty response: check that its version and this client's are at most one release apart"
     )
@@ -320,7 +321,7 @@ class Client:
         return (await self.list("network", filters)).networks
 
     async def volumes(self, filters: Sequence[tuple[str, str]] = ()) -> tuple[Volume, ...]:
-        return (await self.list("volume", filters)).volumes
+        return tuple(map(as_reported, (await self.list("volume", filters)).volumes))
 
     async def secrets(self, filters: Sequence[tuple[str, str]] = ()) -> tuple[Secret, ...]:
         return (await self.list("secret", filters)).secrets

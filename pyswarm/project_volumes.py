@@ -6,24 +6,24 @@ it. See `pyswarm.anonymous_volumes`."""
 
 from __future__ import annotations
 
-from pyswarm.anonymous_volumes import SLOT, clean_path, inherited_spec
+from pyswarm.anonymous_volumes import SLOT, clean_path
 from pyswarm.docker.labels import ANONYMOUS
-from pyswarm.specs import STACK_LABEL, ServiceSpec, VolumeSpec
+from pyswarm.objects import Volume, VolumeOwner
+from pyswarm.specs import STACK_LABEL, ServiceSpec
+from pyswarm.volume_owners import inherited_volume
 from pyswarm.workloads import is_project_service
 
 
-def project_volumes(service: ServiceSpec, slot: int) -> list[VolumeSpec]:
-    """Return the specs of one replica's anonymous volumes, or none if the service is not a Compose project's."""
+def project_volumes(service: ServiceSpec, slot: int) -> list[Volume]:
+    """Return records for one replica's anonymous volumes, or none if the service is not a Compose project's."""
     if not is_project_service(service):
         return []
     suffix = f".{slot}" if service.volumes_per_slot else ""
     return [
-        inherited_spec(
+        inherited_volume(
             mount.source.replace(SLOT, str(slot)) + suffix,
-            stack=service.labels.get(STACK_LABEL, ""),
-            service=service.name,
-            replica=str(slot),
-            path=clean_path(mount.target),
+            service.labels.get(STACK_LABEL, ""),
+            VolumeOwner(service=service.name, replica=str(slot), path=clean_path(mount.target)),
         )
         for mount in service.task.container.mounts
         if ANONYMOUS in mount.volume_labels and mount.source.endswith(SLOT)

@@ -13,15 +13,17 @@ from typing import TYPE_CHECKING
 from cli.app import warn
 from cli.backups.images import chunks
 from pyswarm.api.node_commands import LoadVolume, SaveVolume
+from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure
 from pyswarm.status.unsaved_data import unsaved_data
-from pyswarm.validation.volume_groups import group_of, replica_specs, users_by_volume
+from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:
+    from manager.state import View
     from manager.store.backup_images import Writer
     from pyswarm.client import Client
 
@@ -49,16 +51,20 @@ async def groups(client: Client) -> Sequence[Sequence[Volume]]:
 
     Only volumes whose data is stored on one particular node are included.
     """
-    volumes = {volume.spec.name: volume for volume in await client.volumes() if volume.node_id}
-    services = [service.spec for service in await client.services()]
-    users = users_by_volume([*services, *replica_specs(services, volumes.values())])
-    found: list[Sequence[Volume]] = []
-    seen: set[str] = set()
-    for volume in volumes.values():
-        if volume.id not in seen:
-            found.append(group_of(volume, volumes.get, lambda name: users.get(name, ())))
-            seen.update(each.id for each in found[-1])
-    return found
+    from manager.orchestrator import volume_replication
+
+    return list(volume_replication.groups(await cluster_view(client), lambda volume: bool(volume.node_id)))
+
+
+async def cluster_view(client: Client) -> View:
+    """Return the objects that decide the volumes' groups, so that the leader's own rules can be applied to them."""
+    from manager.state import State
+
+    state = State(RandomIds())
+    state.load(
+        [*await client.volumes(), *await client.services(), *await client.tasks(), *await client.nodes()], 0
+    )
+    return state.view
 
 
 async def save(client: Client, writer: Writer) -> Sequence[str]:
@@ -87,7 +93,7 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
         while pending:  # an agent before 0.3.0 sends one volume per request
             written = await _write_archives(client, writer, pending)
             pending = [volume for volume in pending if volume.spec.name not in written]
-        saved += [volume.spec.name for volume in group]
+        saved += map(display_name, group)
     if left_out := await per_node_volumes(client):
         warn(f"These per-node volumes are not in the backup, because each node has its own data: {left_out}")
     for text in unsaved_data([service.spec for service in await client.services()], await client.volumes()):
@@ -125,7 +131,7 @@ async def per_node_volumes(client: Client) -> str:
 
 
 def _names(volumes: Sequence[Volume]) -> str:
-    return ", ".join(volume.spec.name for volume in volumes)
+    return ", ".join(map(display_name, volumes))
 
 
 async def load(client: Client, name: str, archive: Iterator[bytes]) -> None:

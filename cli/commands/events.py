@@ -11,7 +11,6 @@ from cli.app import connected, current_app, filter_option
 from cli.lazy import GoCommand
 from cli.output.table import executed, parsed
 from cli.parsing import values
-from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL
 from pyswarm.api import HISTORY_SECONDS, EventMessage
 from pyswarm.clock import rfc3339, rfc3339_nanos
 from pyswarm.docker.gotemplate import Struct
@@ -68,11 +67,10 @@ def event_attributes(event: EventMessage) -> dict[str, str]:
 
 def _empty_start(volume: Volume) -> str:
     """Describe the last time that an inherited volume's replica started without its data. Nodes are named by id."""
-    if not (earlier := left_on(volume)):
+    if volume.owner is None or not (earlier := left_on(volume)):
         return ""
-    labels = volume.spec.labels
     return (
-        f"{labels.get(OWNER_SERVICE_LABEL)}.{labels.get(OWNER_REPLICA_LABEL)} left its data on node {earlier[-1]}; "
+        f"{volume.owner.service}.{volume.owner.replica} left its data on node {earlier[-1]}; "
         f"`pyswarm volume update --node {earlier[-1]} {volume.spec.name}` returns to it"
     )
 

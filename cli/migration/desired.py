@@ -65,11 +65,11 @@ def anonymous_volumes(stack: Stack, specs: StackSpecs) -> list[VolumeSpec]:
     """Return the inherited volumes that get the data of a Compose project's anonymous volumes."""
     copied = {volume.name for volume in stack.volumes}
     return [
-        volume
+        volume.spec
         for service in specs.services
         for slot in range(1, len(stack.containers) + 1)
         for volume in project_volumes(service, slot)
-        if volume.name in copied
+        if volume.spec.name in copied
     ]
 
 

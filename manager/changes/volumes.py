@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from manager import query, replica_volumes
@@ -13,6 +13,7 @@ from manager.orchestrator.volume_replication import (
     consistency_group,
     copy_on,
     replica_shortfall,
+    restore_group,
     started_from_copy,
     with_new_series,
 )
@@ -26,7 +27,6 @@ from manager.scheduler.volume_affinity import (
     writers,
 )
 from manager.state import View
-from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL, inherited_at
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict
@@ -40,6 +40,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.left_data import left_on, with_left_on
 from pyswarm.status.volume_state import SLOW_FREEZE, lacks_reflinks
 from pyswarm.status.wording import advice
+from pyswarm.volume_owners import display_name, inherited_at
 
 
 def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
@@ -76,10 +77,8 @@ def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
 
 def _choose_for_replica(tx: Transaction, chosen: Volume, node_id: str) -> None:
     """Apply the choice between an inherited volume's earlier and new data to its replica's other volumes."""
-    labels = chosen.spec.labels
-    for other in list(
-        tx.view.inherited_volumes(labels.get(OWNER_SERVICE_LABEL, ""), labels.get(OWNER_REPLICA_LABEL, ""))
-    ):
+    owner = chosen.owner
+    for other in list(tx.view.inherited_volumes(owner.service, owner.replica)) if owner else ():
         if other.id != chosen.id and left_on(other) and node_id in (other.node_id, *left_on(other)):
             tx.put(with_left_on(replace(other, node_id=node_id, move=None), ()))
 
@@ -144,7 +143,7 @@ def restore_volume(
 ) -> Volume:
     """Start restoring a volume from `snapshot`, a `BackupReference`. Tasks keep running until it is downloaded.
 
-    Unless `only` is set, the other volumes of the same services are restored to the same point in time. The data is
+    Unless `only` is set, the other volumes of its `restore_group` are restored to the same point in time. The data is
     restored on `node`. The default is the node that has the volume now, or else any node on which its services can run.
 
     Raises Conflict if the volume has no backup configured, or if there is no suitable node.
@@ -155,14 +154,14 @@ def restore_volume(
     source = source_named(tx.view, volume, reference.volume)
     if not destination_of(tx.view, source):
         raise _no_backup(tx.view.get(Volume, source.id) or volume)
-    members = [volume] if only else consistency_group(tx.view, volume)
+    wanted = query.find(tx.view, "node", node).id if node else volume.node_id
+    members = [volume] if only else restore_group(tx.view, volume)
     names = sources(tx.view, volume, reference.volume, members)
     group = [each for each in members if each.id in names]
     if moving := next((each for each in group if each.move is not None and not each.move.snapshot), None):
         raise Conflict(
             f"volume {moving.spec.name} is moving to another node: restore it when the move has finished"
         )
-    wanted = query.find(tx.view, "node", node).id if node else volume.node_id
     eligible = _eligible_nodes(tx.view, volume)
     to = tx.view.get(Node, wanted) or next(iter(eligible), None)
     if to is None:
@@ -186,6 +185,8 @@ def restore_volume(
         )
     if in_use and to.id != volume.node_id and (reason := stranded_service(tx.view, group, to)):
         raise Conflict(f"volume {name} cannot be restored on node {hostname}: {reason}")
+    if to.id != volume.node_id and not only:
+        _refuse_split(tx.view, volume, members, hostname)
     # A group always fetches first, so that no volume is replaced unless all backups are there.
     phase = "copying" if len(group) > 1 or (in_use and not in_final_sync(volume)) else "stopping"
     absent = tx.view.by_name(Volume, source.spec.name) is None
@@ -200,6 +201,16 @@ def restore_volume(
             )
         )
     return tx.view.get(Volume, volume.id) or volume
+
+
+def _refuse_split(view: View, volume: Volume, restored: Sequence[Volume], hostname: str) -> None:
+    """Raise Conflict if a restore on another node would part volumes that a service reads together."""
+    if staying := [other for other in consistency_group(view, volume) if other not in restored]:
+        name = display_name(volume)
+        raise Conflict(
+            f"volume {name} cannot be restored on node {hostname}: it must share a node with "
+            f"{display_name(staying[0])}, which is not restored. Run `pyswarm volume move {name} {hostname}` first"
+        )
 
 
 def _eligible_nodes(view: View, volume: Volume) -> list[Node]:
@@ -240,7 +251,9 @@ def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:
     """Return the volume with its spec replaced by `spec`. No data is moved.
 
     If the new spec turns on `per_node` (a separate volume on each node), the volume is no longer assigned to one node.
+    An inherited volume becomes a named one.
     """
+    volume = replace(volume, owner=None)
     if volume.spec.per_node == spec.per_node:
         released = holds_changed_file(volume) and UNTIL_CHANGED_LABEL not in spec.labels
         if not released:
@@ -315,7 +328,7 @@ def _protection_notes(view: View, volume: Volume) -> Iterable[str]:
     group = consistency_group(view, volume)
     for each in group:
         backed_up = destination_of(view, each)
-        if (place := inherited_at(each.spec.labels)) and (spec.copies > 1 or not backed_up):
+        if (place := inherited_at(each)) and (spec.copies > 1 or not backed_up):
             yield (
                 f"{place} has no {'copies' if backed_up else 'copies or backups'}, although it is used together "
                 f"with {spec.name}: mount a named volume there"

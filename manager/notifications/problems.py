@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from manager.certificates import status as certificates
 from manager.routing.reachability import UNREACHABLE
 from manager.state import View
-from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL
 from pyswarm.api import Domain, StateBackup
 from pyswarm.objects import (
     DnsName,
@@ -331,9 +330,9 @@ def _cluster_backup_problems(view: View, state: StateBackup | None, now: float) 
 
 def _empty_starts(cluster: Cluster) -> Iterator[Problem]:
     for volume in cluster.volumes:
-        if notices := left_data.notices(volume, cluster.known.nodes):
+        if volume.owner and (notices := left_data.notices(volume, cluster.known.nodes)):
             labels = volume.spec.labels
-            replica = f"{labels.get(OWNER_SERVICE_LABEL)}.{labels.get(OWNER_REPLICA_LABEL)}"
+            replica = f"{volume.owner.service}.{volume.owner.replica}"
             notice = Notice(
                 topic="service",
                 level="warning",

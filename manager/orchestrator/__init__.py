@@ -25,6 +25,7 @@ from manager.orchestrator.services import ServiceOrchestrator
 from manager.orchestrator.volume_discovery import HomeFinder
 from manager.orchestrator.volume_drain import IdleVolumeDrain
 from manager.orchestrator.volume_migration import VolumeMoves
+from manager.orchestrator.volume_owners import VolumeOwners
 from manager.orchestrator.volume_rejoin import RejoinedNodes
 from manager.orchestrator.volume_replication import VolumeFailover
 from manager.scheduler.path_affinity import PathRecorder
@@ -47,6 +48,7 @@ def reconcilers(
     """
     return (
         ClockSkewReconciler(),
+        VolumeOwners(),
         RejoinedNodes(),
         HomeFinder(),
         PathRecorder(),

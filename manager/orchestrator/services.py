@@ -184,7 +184,7 @@ def _keys_of_node(change: Changed, view: View, node: Node) -> list[Key]:
 
 def _inheriting_slots(view: View, volumes: Iterable[Volume]) -> list[Key]:
     """Return the slots (replicas) that may inherit these volumes. A task that lacks them may have to be replaced."""
-    replicas = filter(None, (replica_volumes.labelled_replica(view, volume) for volume in volumes))
+    replicas = filter(None, (replica_volumes.recorded_replica(view, volume) for volume in volumes))
     return [("slot", Slot.empty(service, slot, node_id).key) for service, slot, node_id in replicas]
 
 

@@ -31,7 +31,7 @@ from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.usage import Usage, volumes_of
 from manager.scheduler.volume_affinity import Homes, is_unbound
 from manager.state import Changed, Key, Plan, View
-from pyswarm.anonymous_volumes import OWNER_SERVICE_LABEL, mounts_of
+from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.objects import (
     SLOT_OF_LABEL,
     MovePhase,
@@ -50,6 +50,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.left_data import left_on, with_left_on
 from pyswarm.status.reasons import reason, with_move_failure
 from pyswarm.status.tasks import holds_resources, live
+from pyswarm.validation.volume_groups import connected
 from pyswarm.workloads import RUN, workload_of
 
 UNREACHABLE_TIMEOUT = 60.0
@@ -66,7 +67,7 @@ class VolumeMoves:
             if obj.move is not None:
                 return (("move", obj.move.group),)
             rehomed = isinstance(change.before, Volume) and change.before.node_id != obj.node_id
-            return self.everything(view) if rehomed or OWNER_SERVICE_LABEL in obj.spec.labels else ()
+            return self.everything(view) if rehomed or obj.owner else ()
         if isinstance(obj, Task) and _waits_with_inherited_volumes(obj):
             return (("gather", obj.service_name),)
         if isinstance(obj, Node) and obj.spec.availability == "active":
@@ -80,8 +81,8 @@ class VolumeMoves:
         for volume in view.volumes():
             if volume.move is not None:
                 keys["move", volume.move.group] = None
-            elif owner := volume.spec.labels.get(OWNER_SERVICE_LABEL):
-                keys["gather", owner] = None
+            elif volume.owner is not None:
+                keys["gather", volume.owner.service] = None
         return list(keys)
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
@@ -156,15 +157,12 @@ def move_group(view: View, volume: Volume) -> Sequence[Volume]:
 
     Two volumes on the same node move together if one task mounts both, or will when its service runs again. This rule
     is applied transitively."""
-    found, pending = {volume.spec.name: volume}, [volume.spec.name]
-    while pending:
-        name = pending.pop()
-        for task in (*users(view, name, volume.node_id), *future_tasks(view, found[name])):
-            for other in local_volumes(view, task):
-                if other.spec.name not in found:
-                    found[other.spec.name] = other
-                    pending.append(other.spec.name)
-    return list(found.values())
+
+    def mounted_with(member: Volume) -> Iterable[Volume]:
+        for task in (*users(view, member.spec.name, volume.node_id), *future_tasks(view, member)):
+            yield from local_volumes(view, task)
+
+    return connected(volume, mounted_with)
 
 
 def future_tasks(view: View, volume: Volume) -> Iterable[Task]:

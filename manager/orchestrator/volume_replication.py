@@ -21,7 +21,6 @@ from manager.orchestrator.volume_migration import eligible_targets, users
 from manager.scheduler.filters import node_reason
 from manager.scheduler.usage import volumes_of
 from manager.state import Changed, Key, Plan, View
-from pyswarm.anonymous_volumes import inherited_at
 from pyswarm.objects import (
     Node,
     NodeState,
@@ -37,12 +36,10 @@ from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL, ServiceSpec
 from pyswarm.status.backups import backup_settings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure, copy_failure, reason, same, with_copy_failure
-from pyswarm.status.tasks import holds_resources
+from pyswarm.status.tasks import holds_resources, lost
 from pyswarm.validation.volume_groups import (
     failover_obstacle,
-    forms_groups,
     group_of,
-    replica_specs,
     unfenced,
 )
 
@@ -105,7 +102,7 @@ class VolumeFailover:
         # An inherited volume blocks a failover until it is removed, or its service stops using it.
         if isinstance(obj, Service) and view.inherited_volumes(obj.spec.name):
             return self.everything(view)
-        if isinstance(obj, Volume) and inherited_at(obj.spec.labels):
+        if isinstance(obj, Volume) and obj.owner:
             return self.everything(view)
         if isinstance(obj, Volume):
             return (("failover", obj.id),) if obj.spec.failover is not None else ()
@@ -194,20 +191,28 @@ def started_from_copy(volume: Volume, node_id: str) -> Volume:
     )
 
 
-def consistency_group(view: View, volume: Volume) -> Sequence[Volume]:
-    """Return the volumes that are replicated, backed up, failed over and restored together with this one."""
-    return group_of(volume, partial(view.by_name, Volume), partial(_services_with, view))
+def consistency_group(view: View, volume: Volume, *, readers: bool = True) -> Sequence[Volume]:
+    """Return the volumes that are replicated, backed up and failed over together with this one. See `group_of`."""
+
+    def inherited(service: str, replica: str) -> Iterable[Volume]:
+        return (v for v in view.inherited_volumes(service, replica) if replica_volumes.owner(view, v))
+
+    find, services_with = partial(view.by_name, Volume), partial(_services_with, view)
+    return group_of(volume, find, services_with, inherited, readers=readers)
+
+
+def restore_group(view: View, volume: Volume) -> Sequence[Volume]:
+    """Return the volumes that go back in time together with this one: those that services write together.
+
+    If their node is lost, the volumes that services only read with them have to come from a backup too."""
+    return consistency_group(view, volume, readers=bool(volume.node_id) and lost(view.node(volume.node_id)))
 
 
 def _services_with(view: View, name: str) -> Iterable[ServiceSpec]:
-    for service in view.services_with_volume(name):
-        if not service.pending_delete:
-            yield service.spec
-            inherited = (
-                v for v in view.inherited_volumes(service.spec.name) if replica_volumes.owner(view, v)
-            )
-            if forms_groups(service.spec) and not service.spec.volumes_per_slot:
-                yield from replica_specs([service.spec], inherited)
+    services, volume = list(view.services_with_volume(name)), view.by_name(Volume, name)
+    if volume is not None and (owner := replica_volumes.owner(view, volume)):
+        services.append(owner[0])
+    return [service.spec for service in services if not service.pending_delete]
 
 
 def groups(view: View, wanted: Callable[[Volume], bool]) -> Iterable[Sequence[Volume]]:

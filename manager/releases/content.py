@@ -13,7 +13,6 @@ from typing import TypeVar
 
 from manager.changes.factory import ObjectFactory
 from manager.state import View
-from pyswarm.anonymous_volumes import OWNER_SERVICE_LABEL
 from pyswarm.api import DeployAction, DeployRequest, RevisionContent, SourceFile, StackSources
 from pyswarm.errors import Invalid
 from pyswarm.objects import SLOT_OF_LABEL, Config, Meta, Network, Secret, Service, ServiceCount
@@ -43,9 +42,7 @@ def snapshot(view: View, stack: str) -> RevisionContent:
     secrets = [*(each.source_id for c in containers for each in c.secrets), *(s.id for s in routed if s)]
     networks = (each.spec for each in view.networks() if not each.pending_delete)
     volumes = (
-        each.spec
-        for each in view.volumes()
-        if {SLOT_OF_LABEL, OWNER_SERVICE_LABEL}.isdisjoint(each.spec.labels)
+        each.spec for each in view.volumes() if each.owner is None and SLOT_OF_LABEL not in each.spec.labels
     )
     return RevisionContent(
         services=tuple(with_network_names(view, spec) for spec in services),

@@ -23,7 +23,7 @@ from dataclasses import replace
 
 from manager import replica_volumes
 from manager.state import View
-from pyswarm.anonymous_volumes import OWNER_SERVICE_LABEL, is_inherited, mounts_of
+from pyswarm.anonymous_volumes import is_inherited, mounts_of
 from pyswarm.changed_files import holds_changed_file
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Service, Task, Volume, volume_name
@@ -81,12 +81,12 @@ class Homes:
         if known is not None and known.node_id == task.node_id:
             return None
         record = known or Volume(id=self._view.new_id(), spec=self._spec(task, name, mount))
-        if record.node_id and is_inherited(mount):  # one of several replicas leaves a lost node
+        if record.node_id and is_inherited(task, mount):  # one of several replicas leaves a lost node
             moved = replace(record, node_id=task.node_id, anywhere=False)
             return with_left_on(moved, [*left_on(record), record.node_id])
         if task.slot_volumes or record.node_id:  # its home is elsewhere: `volumes_move_after` has expired
             return replace(record, node_id=task.node_id, anywhere=False)
-        if known is not None and is_inherited(mount):
+        if known is not None and is_inherited(task, mount):
             return replace(known, node_id=task.node_id, anywhere=False)
         if not writers(self._view, name):
             return None
@@ -130,7 +130,7 @@ def is_unbound(volume: Volume | None, mount: Mount) -> bool:
     if volume is not None and volume.spec.per_node is not None:
         return volume.spec.per_node and not holds_changed_file(volume)
     if ANONYMOUS in mount.volume_labels:  # unless it is recorded as an inherited volume
-        return volume is None or OWNER_SERVICE_LABEL not in volume.spec.labels
+        return volume is None or volume.owner is None
     if volume is not None and volume.scattered:
         return True
     driver = volume.spec.driver if volume is not None else mount.volume_driver

@@ -32,12 +32,17 @@ class Preparation:
         self.network_owner: RunningTask | None = None
         """The task whose network namespace this task shares."""
 
-    def expanded_task(self, task: Task) -> tuple[Task, Sequence[str]]:
+    def expanded_task(self, task: Task, image: ImageConfig | None = None) -> tuple[Task, Sequence[str]]:
         """Expand the templates in a task's container spec, and apply its legacy links (`--link`).
 
         Returns the new task, and the environment variables that describe the linked containers. Raises Invalid for
-        settings that this agent does not support.
+        settings that this agent does not support. Given the `image`, it leaves out the inherited volumes at paths
+        that neither the spec nor the image declares.
         """
+        if image is not None:
+            task = replace(
+                task, status=replace(task.status, image_id=image.id, image_volumes=tuple(image.volumes))
+            )
         spec = expand_container(task, self._context.node)
         task, variables = replace(task, spec=replace(task.spec, container=spec)), ()
         if workload_of(task) is RUN:

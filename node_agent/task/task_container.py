@@ -95,6 +95,8 @@ class TaskContainer:
         image = await self._ensure_image(
             await self._preparation.pinned_to_layer_image(task), task.spec.registry_auth
         )
+        if task.inherited_volumes:
+            task, variables = self._preparation.expanded_task(self._assigned.task, image)
         self.image = image
         self.image_ids = (image.id,)
         self.health_policy()  # An invalid health check rejects the task before it starts.

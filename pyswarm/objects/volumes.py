@@ -115,6 +115,30 @@ class RemovedNode(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class VolumeOwner(Message):
+    """The replica that inherits an anonymous volume. See `pyswarm.anonymous_volumes`."""
+
+    service: str
+    """The service's name, which outlasts `stack rm`."""
+    replica: str
+    """The slot number, or the node's id in a global service."""
+    path: str
+    """The normalized path at which the volume is mounted."""
+    renewed: int = 0
+    """The service's count of `--renew-anon-volumes` when the volume was first written."""
+
+    @property
+    def slot(self) -> int:
+        """Return the slot number, which is 0 in a global service."""
+        return int(self.replica) if self.replica.isdecimal() and len(self.replica) < 10 else 0
+
+    @property
+    def node_id(self) -> str:
+        """Return the id of the replica's node in a global service, and "" in any other."""
+        return "" if self.slot else self.replica
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Volume(Message):
     id: str
     meta: Meta = field(default_factory=Meta)
@@ -154,6 +178,8 @@ class Volume(Message):
     """Details of the node that held the volume's data (its home node), recorded when that node was removed from the
     cluster. They are out of date once the field `node_id` names a different node."""
     verification: Verification = field(default_factory=Verification)
+    owner: VolumeOwner | None = None
+    """Set on an inherited volume. Only the managers write it, because it decides what a service mounts."""
 
 
 SLOT_OF_LABEL = "pyswarm.slot-of"
@@ -167,4 +193,4 @@ def volume_name(task: Task, mount: Mount) -> str:
         return ""
     # The name of a Compose project's anonymous volume. Other templates are left to the agent.
     name = mount.source.replace(SLOT, str(task.slot)) if ANONYMOUS in mount.volume_labels else mount.source
-    return f"{name}.{task.slot}" if task.slot_volumes and not is_inherited(mount) else name
+    return f"{name}.{task.slot}" if task.slot_volumes and not is_inherited(task, mount) else name

@@ -11,10 +11,6 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 
 from pyswarm.anonymous_volumes import (
     DISCARD_LABEL,
-    OWNER_REPLICA_LABEL,
-    OWNER_SERVICE_LABEL,
-    PATH_LABEL,
-    RENEWED_LABEL,
     clean_path,
     mounts_of,
     writable_paths,
@@ -24,7 +20,7 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Reason, Service, Task, Volume, volume_name
-from pyswarm.specs import ServiceSpec, VolumeSpec
+from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.held_volumes import title
 from pyswarm.status.node_paths import SHARED_LABEL, bound_device, recorded_nodes
@@ -101,22 +97,14 @@ def unused_inherited_volume(
     service: Service, tasks: Sequence[Task], volumes: Iterable[Volume]
 ) -> Reason | None:
     """Return a notice if a replica has a second inherited volume for a path, besides the one that its task mounts."""
-    owned = [
-        volume.spec for volume in volumes if volume.spec.labels.get(OWNER_SERVICE_LABEL) == service.spec.name
-    ]
+    owned = {v.spec.name: v.owner for v in volumes if v.owner and v.owner.service == service.spec.name}
     if len(owned) < 2:
         return None
     mounted = _mounted_volumes(tasks)
-
-    def place(spec: VolumeSpec) -> tuple[str | None, ...]:
-        return tuple(map(spec.labels.get, (OWNER_REPLICA_LABEL, PATH_LABEL, RENEWED_LABEL)))
-
-    taken = {place(spec) for spec in owned if spec.name in mounted}
-    for spec in owned:
-        if spec.name not in mounted and place(spec) in taken:
-            return reason(
-                Code.INHERITED_VOLUME_UNUSED, volume=spec.name, path=spec.labels.get(PATH_LABEL, "")
-            )
+    taken = [owner for name, owner in owned.items() if name in mounted]
+    for name, owner in owned.items():
+        if name not in mounted and owner in taken:
+            return reason(Code.INHERITED_VOLUME_UNUSED, volume=name, path=owner.path)
     return None
 
 
@@ -234,11 +222,11 @@ def drain_notices(
     mounted = _mounted_volumes(tasks)
     for volume in (each for each in volumes if each.node_id == node.id):
         name, users = volume.spec.name, _users(volume, services)
-        if OWNER_SERVICE_LABEL in volume.spec.labels and name not in mounted and volume.move is None:
+        if volume.owner and name not in mounted and volume.move is None:
             users = ""  # an anonymous volume that was renewed, or whose replica is gone
         if volume.move is not None and users:
             move, its = ("move", "their") if ", " in users else ("moves", "its")
-            what = title(volume) if OWNER_SERVICE_LABEL in volume.spec.labels else f"{its} volume {name}"
+            what = title(volume) if volume.owner else f"{its} volume {name}"
             notices.append(f"{users} {move} to {hosts.get(volume.move.to, '?')}, with {what}")
         elif users:
             notices.append(
@@ -295,7 +283,7 @@ def _per_node_project_paths(service: Service, node: Node, volumes: Iterable[Volu
 def _users(volume: Volume, services: Iterable[Service]) -> str:
     """Return the names of the services that mount the volume, joined by commas."""
     source = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)
-    owner = volume.spec.labels.get(OWNER_SERVICE_LABEL)
+    owner = volume.owner.service if volume.owner else None
     mounting = (
         s
         for s in services

@@ -6,12 +6,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL, inherited_at, mounts_of
+from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api.dispatcher import HeldVolume, HeldVolumesResponse
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Service, Task, Volume, volume_name
 from pyswarm.status.tasks import holds_resources, wanted
 from pyswarm.status.wording import MOVE_STEPS
+from pyswarm.volume_owners import inherited_at
 from pyswarm.workloads import FOLLOWS_AVAILABILITY, keeps_anonymous_volumes
 
 
@@ -88,7 +89,7 @@ def services_needing(volume: Volume, services: Sequence[Service], tasks: Sequenc
             service.spec.name
             for service in services
             if any(mount.source == source for mount in service.spec.task.container.mounts)
-            or (service.spec.name == labels.get(OWNER_SERVICE_LABEL) and _inherits(service, volume, tasks))
+            or _inherits(service, volume, tasks)
         )
     )
 
@@ -96,10 +97,10 @@ def services_needing(volume: Volume, services: Sequence[Service], tasks: Sequenc
 def _inherits(service: Service, volume: Volume, tasks: Sequence[Task]) -> bool:
     """Return whether a replica of the service still needs its anonymous volume. It does not once its task mounts
     another one. The volume of a global service belongs to its node, and is of no use elsewhere."""
-    slot = volume.spec.labels.get(OWNER_REPLICA_LABEL, "")
-    if not slot.isdecimal() or not keeps_anonymous_volumes(service.spec):
+    slot = volume.owner.slot if volume.owner and volume.owner.service == service.spec.name else 0
+    if not slot or not keeps_anonymous_volumes(service.spec):
         return False
-    in_slot = [task for task in tasks if task.service_id == service.id and task.slot == int(slot)]
+    in_slot = [task for task in tasks if task.service_id == service.id and task.slot == slot]
     if not any(map(wanted, in_slot)):
         return True
     current = (task for task in in_slot if wanted(task) or holds_resources(task))
@@ -111,7 +112,7 @@ def _inherits(service: Service, volume: Volume, tasks: Sequence[Task]) -> bool:
 
 def title(volume: Volume) -> str:
     """Return `volume NAME`, or the service, path and short name of an anonymous volume."""
-    anonymous = inherited_at(volume.spec.labels)
+    anonymous = inherited_at(volume)
     return f"{anonymous} ({volume.spec.name[:12]})" if anonymous else f"volume {volume.spec.name}"
 
 

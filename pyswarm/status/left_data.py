@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from pyswarm.anonymous_volumes import LEFT_ON_LABEL, OWNER_REPLICA_LABEL, PATH_LABEL
+from pyswarm.anonymous_volumes import LEFT_ON_LABEL
 from pyswarm.objects import Node, Reason, Volume
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -26,16 +26,16 @@ def with_left_on(volume: Volume, node_ids: Iterable[str]) -> Volume:
 
 def notices(volume: Volume, nodes: Mapping[str, Node]) -> list[Reason]:
     """Return a notice for each node of the cluster that has earlier data of the volume."""
-    home, labels = nodes.get(volume.node_id), volume.spec.labels
+    home, owner = nodes.get(volume.node_id), volume.owner
     return [
         reason(
             Code.REPLICA_STARTED_EMPTY,
-            replica=labels.get(OWNER_REPLICA_LABEL, ""),
-            path=labels.get(PATH_LABEL, ""),
+            replica=owner.replica,
+            path=owner.path,
             volume=volume.spec.name,
             node=nodes[node_id].description.hostname,
             home=home.description.hostname,
         )
         for node_id in left_on(volume)
-        if home is not None and node_id in nodes
+        if owner is not None and home is not None and node_id in nodes
     ]

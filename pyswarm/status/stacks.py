@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Literal
 
-from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL, PATH_LABEL
 from pyswarm.api import Domain
 from pyswarm.docker import human
 from pyswarm.objects import Reason, Service, StackRevision, Task, Volume
@@ -29,6 +28,7 @@ from pyswarm.status.schedule_summary import ScheduleSummary, summarize_schedule
 from pyswarm.status.tasks import is_job, lost, running, updating, wanted
 from pyswarm.status.volume_state import copied_at
 from pyswarm.status.wording import advice
+from pyswarm.volume_owners import display_name
 from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
 
 _SEVERITY: Sequence[Level] = ("healthy", "converging", "warning", "unhealthy")
@@ -437,19 +437,10 @@ def _volumes(stack: str, services: Sequence[Service], cluster: Cluster) -> list[
     return sorted(volumes, key=lambda volume: human.natural(volume.spec.name))
 
 
-def _volume_display_name(volume: Volume) -> str:
-    labels = volume.spec.labels
-    if not (service := labels.get(OWNER_SERVICE_LABEL)):
-        return volume.spec.name
-    replica = labels.get(OWNER_REPLICA_LABEL, "")
-    slot = f".{replica}" if replica.isdecimal() else ""  # a global service's replica is a node's id
-    return f"{service.removeprefix(labels.get(STACK_LABEL, '') + '_')}{slot}:{labels.get(PATH_LABEL, '')}"
-
-
 def _volume_summary(volume: Volume, cluster: Cluster) -> VolumeSummary:
     return VolumeSummary(
         name=volume.spec.name,
-        display_name=_volume_display_name(volume),
+        display_name=display_name(volume),
         level=health.of_volume(volume, cluster.now).level,
         node=cluster.host(volume.node_id) if volume.node_id else "",
         backed_up_at=volume.backups.at,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from pathlib import PurePosixPath
 
-from pyswarm.anonymous_volumes import PATH_LABEL, clean_path
+from pyswarm.anonymous_volumes import clean_path
 from pyswarm.objects import Volume
 from pyswarm.project_volumes import project_volumes
 from pyswarm.specs import ServiceSpec
@@ -24,11 +24,11 @@ def unsaved_data(services: Sequence[ServiceSpec], volumes: Collection[Volume]) -
     recorded = {volume.spec.name for volume in volumes}
     binds = [f"{path} ({service.name})" for service in services for path in node_paths(service, volumes)]
     anonymous = [
-        f"{spec.labels[PATH_LABEL]} ({service.name})"
+        f"{volume.owner.path} ({service.name})"
         for service in services
         for slot in range(1, service.mode.replicas + 1)
-        for spec in project_volumes(service, slot)
-        if spec.name not in recorded
+        for volume in project_volumes(service, slot)
+        if volume.owner and volume.spec.name not in recorded
     ]
     warnings: list[str] = []
     if binds:

@@ -10,14 +10,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL, PATH_LABEL, inherited_at
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import SLOT_OF_LABEL, Volume
-from pyswarm.specs import Mount, ServiceSpec, TaskSpec, VolumeSpec, with_container
+from pyswarm.specs import Mount, ServiceSpec, TaskSpec, VolumeSpec
+from pyswarm.volume_owners import inherited_at
 from pyswarm.workloads import RUN, workload_of
 
 ServicesWith = Callable[[str], Iterable[ServiceSpec]]
 """A function that returns the services that mount the volume with a given name."""
+Inherited = Callable[[str, str], Iterable[Volume]]
+"""A function that returns the inherited volumes in use, given a service's name and a replica, or "" for all."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,27 +40,49 @@ def forms_groups(service: ServiceSpec) -> bool:
     return service.mode.kind == "replicated" and workload_of(service) is not RUN
 
 
-def group_of(
-    volume: Volume, find: Callable[[str], Volume | None], services_with: ServicesWith
-) -> Sequence[Volume]:
-    """Return the volume's consistency group: the volumes that are replicated, backed up and failed over together with
-    it, because services use them together. They are sorted by name, and all are on the same node."""
-    found, pending = {volume.spec.name: volume}, [volume]
+def connected(volume: Volume, mounted_with: Callable[[Volume], Iterable[Volume]]) -> list[Volume]:
+    """Return the volume, and those on its node that are mounted with it, directly or through others."""
+    group, pending = {volume.spec.name: volume}, [volume]
     while pending:
-        spec = pending.pop().spec
-        source = spec.labels.get(SLOT_OF_LABEL, spec.name)
-        slot = spec.name.removeprefix(source)
+        for other in mounted_with(pending.pop()):
+            if other.spec.name not in group and other.node_id == volume.node_id:
+                group[other.spec.name] = other
+                pending.append(other)
+    return list(group.values())
+
+
+def group_of(
+    volume: Volume,
+    find: Callable[[str], Volume | None],
+    services_with: ServicesWith,
+    inherited: Inherited = lambda *_: (),
+    *,
+    readers: bool = True,
+) -> Sequence[Volume]:
+    """Return the volume's consistency group: the named and inherited volumes that replicas use together with it. They
+    are sorted by name, and all are on the same node. Without `readers`, a read-only mount connects nothing."""
+
+    def sources(service: ServiceSpec) -> list[str]:
+        mounts = _named_mounts(service) if forms_groups(service) else ()
+        return [mount.source for mount in mounts if readers or not mount.read_only]
+
+    def of_replica(service: ServiceSpec, replica: str) -> Iterator[Volume]:
+        yield from inherited(service.name, replica)
+        suffix = f".{replica}" if service.volumes_per_slot else ""
+        for named in filter(None, (find(source + suffix) for source in sources(service))):
+            if suffix or not (named.scattered or _on_every_node(named.spec)):
+                yield named
+
+    def mounted_with(member: Volume) -> Iterator[Volume]:
+        source = member.spec.labels.get(SLOT_OF_LABEL, member.spec.name)
+        slot = member.spec.name.removeprefix(source).removeprefix(".")
         for service in services_with(source):
-            if not forms_groups(service) or service.volumes_per_slot != bool(slot):
-                continue
-            for mount in _named_mounts(service):
-                other = find(mount.source + slot)
-                if other is None or other.spec.name in found or other.node_id != volume.node_id:
-                    continue
-                if slot or not (other.scattered or _on_every_node(other.spec)):
-                    found[other.spec.name] = other
-                    pending.append(other)
-    return [found[name] for name in sorted(found)]
+            if member.owner is not None and member.owner.service == service.name:
+                yield from of_replica(service, member.owner.replica)
+            elif source in sources(service) and service.volumes_per_slot == bool(slot):
+                yield from of_replica(service, slot)
+
+    return sorted(connected(volume, mounted_with), key=lambda member: member.spec.name)
 
 
 def users_by_volume(services: Iterable[ServiceSpec]) -> Mapping[str, Sequence[ServiceSpec]]:
@@ -68,23 +92,6 @@ def users_by_volume(services: Iterable[ServiceSpec]) -> Mapping[str, Sequence[Se
         for name in dict.fromkeys(mount.source for mount in _named_mounts(service)):
             users.setdefault(name, []).append(service)
     return users
-
-
-def replica_specs(services: Iterable[ServiceSpec], volumes: Iterable[Volume]) -> Iterator[ServiceSpec]:
-    """Yield a spec for each replica that has inherited volumes, which mounts them by name. With these specs,
-    `group_of` includes them in their service's group."""
-    by_name = {service.name: service for service in services}
-    inherited: dict[tuple[str, str], list[Mount]] = {}
-    for spec in (volume.spec for volume in volumes):
-        owner = spec.labels.get(OWNER_SERVICE_LABEL, ""), spec.labels.get(OWNER_REPLICA_LABEL, "")
-        if owner[0] in by_name:
-            inherited.setdefault(owner, []).append(
-                Mount(source=spec.name, target=spec.labels.get(PATH_LABEL, ""))
-            )
-    for (name, _), mounts in inherited.items():
-        service = by_name[name]
-        shared = _named_mounts(service) if forms_groups(service) and not service.volumes_per_slot else ()
-        yield with_container(ServiceSpec(name=name), mounts=(*shared, *mounts))
 
 
 def problems(volumes: Sequence[VolumeSpec], services: Sequence[ServiceSpec]) -> Iterator[Problem]:
@@ -131,7 +138,7 @@ def failover_obstacle(group: Sequence[Volume], services_with: ServicesWith) -> s
     """Return a message if the configuration prevents this group of volumes from failing over together, or "" if it does
     not. The message gives the cause and the fix. Whether the replicas are up to date is not checked."""
     for volume in group:
-        if place := inherited_at(volume.spec.labels):
+        if place := inherited_at(volume):
             return (
                 f"{place} has data, but no copies. Mount a named volume there, or set "
                 "`x-pyswarm: {keep_anonymous_volumes: false}` on the service if it may start empty"

@@ -125,7 +125,7 @@ def test_a_service_without_data_may_leave_its_node(swarm, project):
 def test_a_recorded_volume_is_in_use_by_its_project_and_goes_with_it(swarm, project):
     spec, _ = as_project(swarm, project, ["/uploads"])
     for number, volume in enumerate(project_volumes(spec, 1)):
-        swarm._call(lambda tx, n=number, v=volume: tx.put(Volume(id=str(n) * 25, spec=v, node_id=NODE1)))
+        swarm._call(lambda tx, n=number, v=volume: tx.put(Volume(id=str(n) * 25, spec=v.spec, node_id=NODE1)))
     assert swarm.objects(lambda view: [query.in_use(v, view) for v in view.volumes()]) == [True, True]
     swarm("compose", "-p", "blog", "down", "-v")
     assert swarm.objects(lambda view: list(view.volumes())) == []
@@ -135,7 +135,7 @@ def test_a_project_whose_volume_was_restored_elsewhere_is_told_how_to_follow(swa
     spec, _ = as_project(swarm, project, [])
     other = next(node.id for node in NODES if node.id != NODE1)
     (volume,) = project_volumes(spec, 1)
-    swarm._call(lambda tx: tx.put(Volume(id="v" * 25, spec=volume, node_id=other)))
+    swarm._call(lambda tx: tx.put(Volume(id="v" * 25, spec=volume.spec, node_id=other)))
     swarm("service", "update", "-d", "--force", "blog_web")
     why = swarm.wait_for(lambda view: next((t.status.reason for t in view.tasks() if fits_nowhere(t)), None))
     assert why.code == Code.WAITING_FOR_VOLUME_NODE
@@ -156,7 +156,7 @@ def test_a_backup_names_what_it_leaves_out(swarm, project):
     binds, anonymous = unsaved_data([spec], [])
     assert f"nodes: {project}/data (blog_web). " in binds
     assert ": /uploads (blog_web), /of-image (blog_web). " in anonymous
-    assert unsaved_data([spec], [Volume(id=v.name, spec=v) for v in project_volumes(spec, 1)]) == [binds]
+    assert unsaved_data([spec], project_volumes(spec, 1)) == [binds]
 
 
 def test_a_service_that_is_tied_to_a_lost_node_is_told_how_to_move():

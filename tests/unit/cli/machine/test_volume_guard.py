@@ -12,10 +12,9 @@ from cli.machine import volume_guard
 from cli.machine.status_line import StatusLine
 from manager.changes.nodes import volumes_held_by
 from manager.changes.removal import remove
-from pyswarm.anonymous_volumes import OWNER_REPLICA_LABEL, OWNER_SERVICE_LABEL, PATH_LABEL
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Unavailable, UnknownRequest
-from pyswarm.objects import Node, Volume, VolumeMove
+from pyswarm.objects import Node, Volume, VolumeMove, VolumeOwner
 from pyswarm.specs import VolumeSpec
 from pyswarm.status.data_loss import drain_notices
 from tests.unit.cli_manager import CliManager
@@ -141,9 +140,9 @@ def test_the_manager_removes_a_node_with_the_only_copy_only_by_force():
 
 def test_a_drain_names_an_anonymous_volume_by_service_and_path():
     view = staged(*DATABASE).view
-    labels = {OWNER_SERVICE_LABEL: "db", OWNER_REPLICA_LABEL: "1", PATH_LABEL: "/wal"}
-    spec, move = VolumeSpec(name="f" * 64, labels=labels), VolumeMove(to="n2", group="g")
-    volume = Volume(id="v", spec=spec, node_id="n1", move=move)
+    owner = VolumeOwner(service="db", replica="1", path="/wal")
+    spec, move = VolumeSpec(name="f" * 64), VolumeMove(to="n2", group="g")
+    volume = Volume(id="v", spec=spec, node_id="n1", move=move, owner=owner)
     notices = drain_notices(view.node("n1"), list(view.nodes()), [volume], list(view.services()), [])
     assert notices == ["db moves to n2, with the anonymous volume of db at /wal (ffffffffffff)"]
 

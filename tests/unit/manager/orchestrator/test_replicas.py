@@ -14,9 +14,15 @@ from manager.changes.data_warnings import data_warnings
 from manager.changes.nodes import volumes_held_by
 from manager.changes.volumes import notes_on_protection, request_backup, with_new_spec
 from manager.dispatcher.records import merged, report
-from manager.orchestrator.volume_replication import replica_shortfall
+from manager.orchestrator.volume_replication import consistency_group, replica_shortfall
 from manager.replica_volumes import new_records, of_replica
-from pyswarm.anonymous_volumes import DISCARD_LABEL, generated_name
+from pyswarm.anonymous_volumes import (
+    DISCARD_LABEL,
+    OWNER_REPLICA_LABEL,
+    OWNER_SERVICE_LABEL,
+    PATH_LABEL,
+    generated_name,
+)
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, TaskStatus, TaskStatusUpdate, Volume
@@ -350,7 +356,10 @@ async def test_a_backup_saves_each_replicas_volumes_from_one_snapshot(stage, opt
     play(stage, "update db image=a:2")
     specs = [volume.spec for volume in stage.view.volumes()]
     client = AsyncMock(
-        **{f"{kind}.return_value": list(getattr(stage.view, kind)()) for kind in ("volumes", "services")}
+        **{
+            f"{kind}.return_value": list(getattr(stage.view, kind)())
+            for kind in ("volumes", "services", "tasks", "nodes")
+        }
     )
     saved = [sorted(volume.spec.name for volume in group) for group in await groups(client)]
     assert sorted(saved) == sorted(sorted(source for source, _ in mounted(task)) for task in running(stage))
@@ -433,3 +442,62 @@ def test_a_node_can_leave_with_an_anonymous_volume_that_was_superseded(stage):
     used = write(stage, new)
     reconnect_after_write(stage, old)
     assert (held_by(stage, "n1"), held_by(stage, new.node_id)) == ([], [used])
+
+
+FORGED = {STACK_LABEL: "shop", OWNER_SERVICE_LABEL: "db", OWNER_REPLICA_LABEL: "1", PATH_LABEL: "/opt"}
+
+
+@pytest.mark.parametrize("name", ["shop_mine", "f" * 64])
+@pytest.mark.parametrize("before_upgrade", [False, True])
+def test_labels_give_a_volume_to_no_service(stage, name, before_upgrade):
+    play(stage, "create db image=a:1")
+    write(stage, running(stage)[0], started_at=1.0)
+    stage._has_leader = not before_upgrade
+    stage._put(Volume(id="v", spec=VolumeSpec(name=name, labels=FORGED), node_id="n1"))
+    play(stage, "new-leader", "fail db.1")
+    assert [path for _, path in mounted(running(stage)[0])] == ["/data"]
+    assert stage.view.get(Volume, "v").spec.labels == {STACK_LABEL: "shop"}
+
+
+@pytest.mark.parametrize("lines", [[], [f"update db image=a:{n}" for n in range(2, 10)], ["remove db"]])
+def test_a_volume_of_0_5_gets_its_owner_and_keeps_its_labels(stage, lines):
+    play(stage, "create db image=a:1")
+    volume = stage.view.by_name(Volume, write(stage, running(stage)[0], started_at=1.0))
+    play(stage, *lines)
+    stage._has_leader = False
+    stage._put(replace(volume, owner=None))
+    play(stage, "new-leader")
+    upgraded = stage.view.get(Volume, volume.id)
+    assert (upgraded.owner, upgraded.spec.labels) == (volume.owner, {**FORGED, PATH_LABEL: "/data"})
+
+
+def test_only_declared_paths_are_inherited(stage):
+    play(stage, "create db image=a:1")
+    name = write(stage, running(stage)[0], paths=("/data", "/opt"))
+    play(stage, "update db image=a:2")
+    (task,) = running(stage)
+    status = replace(task.status, image_id="a2", image_volumes=("/data/",), started_at=1.0)
+    stage._put(replace(task, status=status))
+    assert mounted(running(stage)[0]) == [(name, "/data")]
+    play(stage, "fail db.1")
+    assert running(stage)[0].inherited_volumes == {"/data": name}
+    play(stage, "update db image=a:1")
+    assert len(mounted(running(stage)[0])) == 2
+
+
+@pytest.mark.parametrize("options", ["", "volume=rows", "volume=rows replicas=4 volumes_per_slot=true"])
+def test_each_of_a_replicas_volumes_leads_to_the_same_group(stage, options):
+    play(stage, f"create db image=a:1 {options}")
+    for task in running(stage):
+        write(stage, task, paths=("/keys", "/wal"))
+    play(stage, "update db image=a:2")
+    names = sorted(name for name, _ in mounted(running(stage)[0]))
+    for name in names:
+        assert [v.spec.name for v in consistency_group(stage.view, stage.view.by_name(Volume, name))] == names
+
+
+@pytest.mark.parametrize(("ref", "slot"), [("db:/data", 1), ("db.1:/data/", 1), ("db.2:/data", 2)])
+def test_a_volume_is_found_by_its_service_and_path(stage, ref, slot):
+    play(stage, "create db image=a:1 replicas=2")
+    names = {task.slot: write(stage, task) for task in running(stage)}
+    assert query.find(stage.view, "volume", ref).spec.name == names[slot]

@@ -9,7 +9,8 @@ import pytest
 from manager.changes.volumes import bind_volume, notes_on_protection, restore_volume
 from manager.orchestrator.volume_discovery import HomeFinder
 from manager.orchestrator.volume_replication import backups_due, consistency_group, due, replica_shortfall
-from pyswarm.errors import NotFound
+from manager.planner import Transaction
+from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Node, Volume, VolumeBackups, VolumeCopy
 from pyswarm.specs import BackupSpec, VolumeSpec
 from pyswarm.status.backups import choose_group
@@ -165,3 +166,26 @@ def test_a_lost_volume_record_is_rebuilt_on_the_node_with_the_data(name: str) ->
     stage._change(lambda tx: tx.delete(lost))
     (rebuilt,) = finder.plan(stage.view, list(finder.everything(stage.view)), stage.now).puts
     assert (rebuilt.spec, rebuilt.node_id) == (lost.spec, lost.node_id)
+
+
+def test_a_reader_ties_restores_together_only_when_the_node_is_lost() -> None:
+    stage = _stage(
+        "create dumps image=a:1 reads=data+wal",
+        "create db image=a:1 volume=data",
+        "create web image=a:1 volume=wal",
+    )
+    for volume in list(stage.view.volumes()):
+        stage._put(replace(volume, node_id="n1", spec=replace(volume.spec, backup=BACKUP)))
+
+    def restored(node: str) -> list[str]:
+        tx = Transaction(stage._state, stage.now)
+        restore_volume(tx, _volume(stage, "wal"), "latest", node)
+        names = [change.obj.spec.name for change in tx.changes]
+        tx.undo()
+        return names
+
+    assert restored("") == ["wal"]
+    with pytest.raises(Conflict, match="must share a node with data"):
+        restored("n2")
+    stage.do("down n1")
+    assert restored("n2") == ["data", "wal"]

@@ -6,13 +6,13 @@ from dataclasses import replace
 
 import pytest
 
-from pyswarm.anonymous_volumes import inherited_spec
-from pyswarm.objects import NodeState, NodeStatus, TaskState, UpdateStatus, Volume, VolumeBackups
+from pyswarm.objects import NodeState, NodeStatus, TaskState, UpdateStatus, Volume, VolumeBackups, VolumeOwner
 from pyswarm.specs import STACK_LABEL, BackupSpec, EndpointSpec, PortConfig, ServiceMode, VolumeSpec
 from pyswarm.status.addresses import Entrance
 from pyswarm.status.diagnosis import Cluster
 from pyswarm.status.stacks import summarize
 from pyswarm.status.up_to_date import Known
+from pyswarm.volume_owners import inherited_volume
 from tests.unit.pyswarm.status.test_cli_convergence import FAILED, NODES, RUNNING, service, task
 
 LABELS = {STACK_LABEL: "shop"}
@@ -115,8 +115,10 @@ def test_a_stack_does_not_offer_the_address_of_a_service_without_replicas():
     assert (stack.state, stack.addresses) == ("scaled to 0", ())
 
 
-@pytest.mark.parametrize(("replica", "shown"), [("2", "web.2:/data"), ("n1", "web:/data")])
+@pytest.mark.parametrize(("replica", "shown"), [("2", "shop_web.2:/data"), ("1", "shop_web:/data")])
 def test_an_anonymous_volume_is_shown_by_its_service_and_path(replica, shown):
-    spec = inherited_spec("0eb2" * 16, stack="shop", service="shop_web", replica=replica, path="/data")
-    (volume,) = summary([UP], volumes=[Volume(id="v", spec=spec, node_id="n1")]).volumes
-    assert (volume.name, volume.display_name) == (spec.name, shown)
+    record = inherited_volume(
+        "0eb2" * 16, "shop", VolumeOwner(service="shop_web", replica=replica, path="/data")
+    )
+    (volume,) = summary([UP], volumes=[replace(record, node_id="n1")]).volumes
+    assert (volume.name, volume.display_name) == (record.spec.name, shown)
