@@ -204,7 +204,7 @@ def _stored_request(spec: ServiceSpec) -> Json:
 
 def _image(spec: ServiceSpec) -> str:
     """Return the image name to show to clients. The spec stores the image with a tag and a digest. If the client gave
-    the name without a tag, that original name is shown, because clients compare it with what they sent."""
+    the name without a digest, that original name is shown, because clients compare it with what they sent."""
     image, requested = spec.task.container.image, _stored_request(spec).get("Image", "")
     return requested if requested and image.partition("@")[0] in (requested, tagged(requested)) else image
 
@@ -213,17 +213,19 @@ def _read_image(task: TaskSpec, base: ServiceSpec) -> tuple[TaskSpec, Json]:
     """Decide which image a service uses after a create or update request.
 
     `task` comes from the request, and `base` is the service's current spec. An update often repeats the image name that
-    `inspect` returned. The service then keeps its pinned digest, unless the client forces an update.
+    `inspect` returned. The service then keeps its pinned digest, unless the client forces an update or changes the
+    container. As with dockerd, the new tasks then get the image that the name has now.
 
     Returns the task spec with the chosen image, and a JSON object to save in `ServiceSpec.asked`. If the client wrote
-    the image name without a tag, that object records the name as written."""
+    the image name without a digest, that object records the name as written."""
     image = task.container.image
     if image != _image(base):
-        return task, {"Image": image} if image != tagged(image) else {}
+        return task, {"Image": image} if image and "@" not in image else {}
     kept = {name: value for name, value in _stored_request(base).items() if name == "Image"}
-    if task.force_update != base.task.force_update:
+    pinned = replace(task.container, image=base.task.container.image)
+    if task.force_update != base.task.force_update or pinned != base.task.container:
         return task, kept
-    return replace(task, container=replace(task.container, image=base.task.container.image)), kept
+    return replace(task, container=pinned), kept
 
 
 def service_spec_json(spec: ServiceSpec, *, defaults: bool = False) -> Struct:

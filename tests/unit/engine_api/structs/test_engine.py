@@ -191,7 +191,7 @@ def test_the_host_and_none_networks_become_a_network_mode(name: str) -> None:
     assert structs.service_spec(shown, spec).task.container.network_mode == ""
 
 
-def test_an_image_without_a_tag_is_shown_as_it_was_named() -> None:
+def test_an_image_is_shown_as_it_was_named() -> None:
     """Ansible compares the name with its playbook. The stored image is still pinned to a digest."""
 
     def pinned(spec: ServiceSpec, digest: str) -> ServiceSpec:
@@ -212,4 +212,11 @@ def test_an_image_without_a_tag_is_shown_as_it_was_named() -> None:
     assert shown(pinned(again, "b")) == "busybox"
     assert shown(structs.service_spec(body("nginx:1"), stored)) == "nginx:1"
     tagged = pinned(structs.service_spec(body("busybox:latest")), "a")
-    assert shown(tagged) == tagged.task.container.image
+    assert shown(tagged) == "busybox:latest"
+    assert structs.service_spec(body("busybox:latest"), tagged) == tagged
+    assert structs.service_spec(body(shown(tagged), force=1), tagged).task.container.image == "busybox:latest"
+    with_user = body("busybox:latest")
+    with_user["TaskTemplate"]["ContainerSpec"]["User"] = "app"
+    assert structs.service_spec(with_user, tagged).task.container.image == "busybox:latest"
+    digest = tagged.task.container.image
+    assert shown(structs.service_spec(body(digest), tagged)) == digest
