@@ -25,6 +25,7 @@ from pyswarm.errors import PyswarmError
 from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState, Volume
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import health
+from pyswarm.status.container_state import is_lost, is_up
 from pyswarm.status.domains import has_domains
 from pyswarm.status.replica_counts import ServiceCounts, counts_of
 from pyswarm.status.up_to_date import Known
@@ -274,7 +275,7 @@ def _desired_tasks(service: Service, counts: ServiceCounts) -> int:
 
 
 def _containers(scrape: Scrape) -> Iterator[Metric]:
-    tasks = {task.id: task for task in scrape.tasks}
+    tasks = {task.id: task for task in scrape.tasks if not is_lost(task.status)}
     rows = [(_labels(tasks[use.task_id]), use) for use in scrape.stats if use.task_id in tasks]
     for kind, table in ((CounterMetricFamily, _COUNTERS), (GaugeMetricFamily, _GAUGES)):
         for name, help, value in table:
@@ -297,7 +298,7 @@ def _containers(scrape: Scrape) -> Iterator[Metric]:
 
 def _limits(scrape: Scrape) -> Iterator[Metric]:
     """Yield the resource limits and start times of running containers, whether or not they have reported stats."""
-    running = [task for task in scrape.tasks if task.status.state == TaskState.RUNNING]
+    running = [task for task in scrape.tasks if is_up(task.status)]
     for name, help, value in _SPECS:
         metric = GaugeMetricFamily(f"container_{name}", help, labels=_LABELS)
         for task in running:

@@ -23,7 +23,8 @@ from cli.project import TASK, NameArgument
 from pyswarm import api
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
-from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState
+from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task
+from pyswarm.status.container_state import is_up
 from pyswarm.status.replica_counts import counts_of
 
 if TYPE_CHECKING:
@@ -86,7 +87,7 @@ class Watch:
         machines: Iterable[api.Use] = (),
     ) -> str:
         """Render the screen of `pyswarm top`: the nodes, then as many services as fit, highest CPU usage first."""
-        running = {task.id: task for task in tasks if task.status.state == TaskState.RUNNING}
+        running = {task.id: task for task in tasks if is_up(task.status)}
         by_node: dict[str, ResourceUsage] = {node.id: ResourceUsage() for node in nodes}
         by_service: dict[str, ResourceUsage] = {service.id: ResourceUsage() for service in services}
         seen = {sample.task_id: sample for sample in stats}

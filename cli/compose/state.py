@@ -13,6 +13,7 @@ from cli.compose.local import ONEOFF_LABEL, SERVICE_LABEL
 from pyswarm.docker import human
 from pyswarm.objects import Service, Task, TaskState, terminal
 from pyswarm.specs import STACK_LABEL, ServiceSpec
+from pyswarm.status import container_state
 from pyswarm.status.restarts import followed
 from pyswarm.status.tasks import by_slot, last_made
 
@@ -43,7 +44,7 @@ class Container:
     @property
     def is_running(self) -> bool:
         """Return whether the container has a running process, healthy or not."""
-        return stage(self.task) in ("started", "healthy")
+        return stage(self.task) in ("started", "healthy") and not container_state.is_lost(self.task.status)
 
     @property
     def has_finished(self) -> bool:
@@ -105,8 +106,8 @@ def stage(task: Task) -> Stage:
 
 def exit_code(task: Task) -> int:
     """Return the container's exit code, or 1 if it failed without one."""
-    if task.status.exit_code is not None:
-        return task.status.exit_code
+    if task.status.exit_code is not None or task.status.lost_at:
+        return container_state.exit_code(task.status)
     return 0 if task.status.state in (TaskState.COMPLETE, TaskState.SHUTDOWN, TaskState.REMOVE) else 1
 
 

@@ -11,6 +11,7 @@ from pyswarm.compatibility import Feature
 from pyswarm.errors import Conflict
 from pyswarm.objects import Task
 from pyswarm.remote import node_client
+from pyswarm.status.container_state import is_lost
 from pyswarm.status.tasks import last_made, live, slot_key
 from pyswarm.workloads import STAYS_STOPPED
 
@@ -23,7 +24,7 @@ async def stop(client: Client, task: Task, grace: float | None, signal_name: str
     """Stop the task's replica, even between two restarts, and wait until it has exited. Returns False if it is stopped
     already."""
     slot = await tasks_in_slot(client, task)
-    running = [other for other in slot if Container(task=other).running]
+    running = [other for other in slot if Container(task=other).running or is_lost(other.status)]
     for other in running:  # fails if the node is unreachable, before anything has changed
         request = StopLike(task=other.id, signal=signal_name, timeout=grace)
         await node_client.ask(client, request, node=other.node_id)

@@ -51,7 +51,7 @@ from pyswarm.objects import Service, Task, TaskStatus
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import remove_anonymous
 from pyswarm.specs import ServiceSpec
-from pyswarm.status.container_state import LIVE, began
+from pyswarm.status.container_state import LIVE, began, is_lost
 
 MAX_EMPTY_BODY = 7
 """Maximum size in bytes of a body that dockerd treats as empty: `null` or `{}` plus some whitespace."""
@@ -97,6 +97,7 @@ async def start_stopped(client: Client, container: Container, service: Service, 
 
     If a client is waiting to attach and the container has no restart policy, the client is attached before the
     container writes any output."""
+    _refuse_if_lost(container)
     first = attaching and service.spec.task.restart.condition == "none"
 
     def starting(spec: ServiceSpec) -> ServiceSpec:
@@ -113,6 +114,14 @@ async def start_stopped(client: Client, container: Container, service: Service, 
             else:
                 await client.amend(changed, _stopped)
         raise
+
+
+def _refuse_if_lost(container: Container) -> None:
+    if is_lost(container.status):
+        raise Conflict(
+            f"container {container.name} may still be running on a node that is down: wait for the node, or remove "
+            "the container with --force"
+        )
 
 
 def _stopped(spec: ServiceSpec) -> ServiceSpec:
@@ -170,7 +179,7 @@ async def stop(call: Call) -> web.Response:
 
 async def stop_container(client: Client, container: Container, grace: float | None, signal_name: str) -> bool:
     """Stop a container as `docker stop` does. Returns False if it was already stopped."""
-    if container.state == "restarting" and container.service is not None:
+    if (container.state == "restarting" or is_lost(container.status)) and container.service is not None:
         await client.amend(container.service, _stopped)
         return True
     if not container.running:
@@ -352,6 +361,8 @@ async def remove(call: Call) -> web.Response:
 
 async def remove_container(client: Client, container: Container, *, force: bool, volumes: bool) -> None:
     """Remove a container as `docker rm` does. Raises Conflict if it is running and `force` is not set."""
+    if not force and container.service is not None:
+        _refuse_if_lost(container)
     if container.state in LIVE and not force:
         hint = ": stop the container before removing or force remove"
         if container.state == "paused":
@@ -401,7 +412,11 @@ async def prune(call: Call) -> web.Response:
         await node_client.ask(call.client, PruneContainers(keep=tuple(each.id for each in found)))
         sizes = await node_client.ask(call.client, Sizes())
     for container in found:
-        if container.service is None or container.state not in ("created", "exited"):
+        if (
+            container.service is None
+            or container.state not in ("created", "exited")
+            or is_lost(container.status)
+        ):
             continue
         if container.node in ("", call.backend.config.node_id) and selection.takes(
             container.spec.container.labels, container.created

@@ -493,7 +493,8 @@ def _legacy_network_fields(attached: Mapping[str, Mapping[str, Any]]) -> dict[st
 
 def _state(container: Container) -> dict[str, Any]:
     status, state = container.status, container.state
-    health = container_state.health(status)
+    health, finished_at = container_state.health(status), container_state.finished_at(status)
+    error = "" if container_state.began(status) else status.err
     return {
         "Status": state,
         "Running": state in container_state.LIVE,
@@ -503,9 +504,9 @@ def _state(container: Container) -> dict[str, Any]:
         "Dead": state == "dead",
         "Pid": status.pid if container.running else 0,
         "ExitCode": exit_code(status),
-        "Error": "" if container_state.began(status) else status.err,
+        "Error": "its node is down" if container_state.is_lost(status) else error,
         "StartedAt": rfc3339(status.started_at) if status.started_at else NO_TIME,
-        "FinishedAt": rfc3339(status.finished_at) if status.finished_at else NO_TIME,
+        "FinishedAt": rfc3339(finished_at) if finished_at else NO_TIME,
         **({"Health": {"Status": health, "FailingStreak": 0, "Log": []}} if health else {}),
     }
 

@@ -14,8 +14,9 @@ from pyswarm.api import EventMessage
 from pyswarm.docker.filters import Filters, by_key, met
 from pyswarm.docker.labels import carries
 from pyswarm.errors import Invalid
-from pyswarm.objects import Network, Node, NodeState, Object, Service, Task, TaskState, terminal
+from pyswarm.objects import Network, Node, NodeState, Object, Service, Task, TaskState
 from pyswarm.specs import Mount
+from pyswarm.status import container_state
 from pyswarm.status.tasks import wanted
 from pyswarm.validation.signals import signal_number
 from pyswarm.workloads import RUN, workload_of
@@ -84,7 +85,7 @@ def _stage(task: Task) -> str:
     status = task.status
     if not status.container_id:
         return ""
-    if terminal(status.state):
+    if container_state.has_ended(status):
         return "die" if status.started_at else "create"
     running = status.state == TaskState.RUNNING or status.started_at
     return "start" if running else "create"
@@ -149,6 +150,8 @@ def _container_events(
         return []
     now, previous = watched(container.task), before or {"stage": "", "health": "", "paused": "", "began": ""}
     stages = _STAGES[_STAGES.index(previous["stage"]) + 1 : _STAGES.index(now["stage"]) + 1]
+    if (previous["stage"], now["stage"]) == ("die", "start"):  # it has outlasted its node's outage
+        stages = ("start",)
     signalled = bool(previous.get("signalled"))
     actions = [action for stage in stages for action in _steps(container, stage, signalled=signalled)]
     if now["signalled"] and not signalled:
@@ -270,7 +273,8 @@ def container_message(
     image = container.spec.container.image.partition("@")[0]
     status = container.status
     ran = max(0, int((status.finished_at or time) - status.started_at))
-    exit_code = status.exit_code if status.exit_code is not None else status.previous_exit_code
+    restarted = status.exit_code is None and not container_state.has_ended(status)
+    exit_code = status.previous_exit_code if restarted else container_state.exit_code(status)
     code = {"exitCode": str(exit_code), "execDuration": str(ran)} if action == "die" else {}
     signal = {"signal": f"{_stop_signal(container):d}"} if action == "kill" else {}
     attributes = {

@@ -32,8 +32,9 @@ from pyswarm.api import (
     UnlockKeyResponse,
 )
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
-from pyswarm.objects import Cluster, TaskState, User
+from pyswarm.objects import Cluster, User
 from pyswarm.status import context_expiry
+from pyswarm.status.container_state import is_up
 from pyswarm.status.image_backups import service_images
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
@@ -79,8 +80,8 @@ class ClusterService:
             nodes=len(nodes),
             services=sum(not query.removed(service) for service in view.services()),
             tasks=len(tasks),
-            tasks_running=sum(task.status.state == TaskState.RUNNING for task in tasks),
-            tasks_paused=sum(task.status.state == TaskState.RUNNING and task.status.paused for task in tasks),
+            tasks_running=sum(is_up(task.status) for task in tasks),
+            tasks_paused=sum(is_up(task.status) and task.status.paused for task in tasks),
             manager_addresses=tuple(self.manager.managers()),
             state_dir=self.manager.state_dir,
             run_dir=self.manager.run_dir,

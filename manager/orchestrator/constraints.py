@@ -182,7 +182,18 @@ def _evict_from_down_node(plan: Plan, key: Key, node: Node, tasks: Iterable[Task
         return
     if node.status.since:
         plan.wake_at(key, lost_at)
-    _shut_down(plan, (replace(task, evicted=True) for task in held if wanted(task)))
+    for task in held:
+        if wanted(task):
+            _shut_down(plan, [replace(marked_lost(task, now), evicted=True)])
+        elif (marked := marked_lost(task, now)) is not task:
+            plan.put(marked)
+
+
+def marked_lost(task: Task, now: float) -> Task:
+    """Return a task of a down node, with a status that no longer shows its container as running."""
+    if task.status.lost_at or task.status.state < TaskState.STARTING:
+        return task
+    return replace(task, status=replace(task.status, lost_at=now))
 
 
 def misplaced(view: View, node: Node, tasks: Iterable[Task], now: float) -> list[Task]:

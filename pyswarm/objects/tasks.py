@@ -108,6 +108,8 @@ class TaskStatus(Message):
     """The paths of the anonymous volumes that this task has created and written to, and that its replica keeps."""
     changed_files: tuple[str, ...] = ()
     """The names of the single-file project volumes whose file differs from the shipped one on this task's node."""
+    lost_at: float = 0.0
+    """When the task's node went down, or 0. The other fields are older. The node's next report clears it."""
 
 
 @cache

@@ -1,7 +1,8 @@
 """Pure functions that compute a container's state in Docker's terms.
 
 A container is a task that has been assigned to a node. A standalone container keeps its identity across runs: its state
-is that of its newest task, or `created` before the first one."""
+is that of its newest task, or `created` before the first one. A container whose node is down counts as exited, until
+the node reports it again."""
 
 from __future__ import annotations
 
@@ -25,6 +26,8 @@ def state(task: Task | None, *, by_hand: bool = False, again: bool = False) -> S
     if task is None:
         return "created"
     status = task.status
+    if is_lost(status):
+        return "exited" if began(status) else "dead"
     if terminal(status.state):
         if again and status.state != TaskState.SHUTDOWN:
             return "restarting"
@@ -36,6 +39,26 @@ def state(task: Task | None, *, by_hand: bool = False, again: bool = False) -> S
     return "restarting" if task.restarts else "created"
 
 
+def is_lost(status: TaskStatus) -> bool:
+    """Return whether the container's node is down. If the node is only cut off, the container may still be running."""
+    return bool(status.lost_at) and not terminal(status.state)
+
+
+def is_up(status: TaskStatus) -> bool:
+    """Return whether the task is RUNNING on a node that is not down."""
+    return status.state == TaskState.RUNNING and not status.lost_at
+
+
+def has_ended(status: TaskStatus) -> bool:
+    """Return whether the container has exited or is lost."""
+    return terminal(status.state) or is_lost(status)
+
+
+def finished_at(status: TaskStatus) -> float:
+    """Return when the container exited or was lost, or 0."""
+    return status.lost_at or status.finished_at
+
+
 def began(status: TaskStatus) -> bool:
     """Return whether the container's process was ever started."""
     return bool(status.started_at) or status.exit_code is not None
@@ -45,12 +68,12 @@ def exit_code(status: TaskStatus) -> int:
     """Return the exit code to show. As in Docker, it is 255 if the container was lost, for example in a power cut."""
     if status.exit_code is not None:
         return status.exit_code
-    return 255 if status.started_at and status.state == TaskState.FAILED else 0
+    return 255 if status.started_at and (status.lost_at or status.state == TaskState.FAILED) else 0
 
 
 def health(status: TaskStatus) -> str:
     """Return the container's health, or "" if it has no health check. An exited container is `unhealthy`."""
-    return "unhealthy" if status.health and terminal(status.state) else status.health
+    return "unhealthy" if status.health and has_ended(status) else status.health
 
 
 def described(task: Task | None, now: float, *, by_hand: bool = False, again: bool = False) -> str:
@@ -79,7 +102,7 @@ def _status_suffix(status: TaskStatus, current: State) -> str:
 
 
 def _ended(status: TaskStatus, now: float) -> str:
-    return human.duration(now - (status.finished_at or status.timestamp))
+    return human.duration(now - (finished_at(status) or status.timestamp))
 
 
 def not_started(reason: str, otherwise: int = 126) -> int:
