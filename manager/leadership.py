@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from manager.allocator import check_network
+from manager.auth import reserved_secrets
 from manager.changes.factory import ObjectFactory
 from manager.control.authorization import Authorizer
 from manager.control.manager_info import ManagerInfo
@@ -159,6 +160,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
             garbage.start()
             controller.observe(garbage.observe)
             await controller.submit(lambda tx: report_manager_return(tx, context.info.node_id))
+            await controller.submit(lambda tx: reserved_secrets.record_all(tx, context.sealer.open))
             await controller.submit(lambda tx: _announce(tx, context.info.node_id))
             for name, worker in workers(parts, writers).items():
                 group.create_task(worker(), name=name)

@@ -118,6 +118,8 @@ async def turn_off(client: Client) -> None:
     cluster = await client.cluster()
     await client.update(cluster, replace(cluster.spec, backup=BackupSpec(to="", secret="")))
     click.echo("The cluster's backups are off. Existing backups stay at the destination.")
+    if (backup := cluster.spec.backup) is not None and backup.secret:
+        click.echo(f"The secret {backup.secret} stays too, because its password opens them.")
     if own := ", ".join(v.spec.name for v in await client.volumes() if v.spec.backup is not None):
         click.echo(f"These volumes keep their own settings: {own}")
 

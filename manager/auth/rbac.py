@@ -225,16 +225,20 @@ class Access:
     def authorize_secrets(self, view: View, names: Iterable[str]) -> None:
         """Raise PermissionDenied if one of these secrets is reserved and the user is not an administrator."""
         for name in () if self.everything else names:
-            if setting := reserved_secrets.of_settings(view.settings).get(name):
-                raise PermissionDenied(
-                    f"{self.name} may not use or change secret {name}, which the cluster's setting {setting} "
-                    "names: this requires the admin role"
-                )
+            self._refuse_reserved(name, reserved_secrets.setting_of(view, name))
+
+    def _refuse_reserved(self, name: str, setting: str) -> None:
+        if setting and not self.everything:
+            raise PermissionDenied(
+                f"{self.name} may not use or change secret {name}, which is reserved for the cluster's setting "
+                f"{setting}: this requires the admin role"
+            )
 
     def authorize_change(self, view: View, obj: Object) -> None:
         """Raise PermissionDenied unless the user may change the object, and it is not reserved."""
         self.authorize_owner(obj)
         if isinstance(obj, Secret):
+            self._refuse_reserved(obj.spec.name, obj.reserved_for)  # a removed one has left the view
             self.authorize_secrets(view, [obj.spec.name])
 
     def authorize_backups(self, view: View, name: str) -> None:

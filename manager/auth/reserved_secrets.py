@@ -2,22 +2,30 @@
 
 Such a secret is reserved for administrators: that of the state backups, for example, gives control of the cluster. A
 setting reserves its secret by being called `secret`, `secrets`, `*_secret` or `*_secrets`, at any depth of
-`ClusterSpec`."""
+`ClusterSpec`. Credentials outlive their setting, so the reservation is recorded in the secret, and never ends."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from typing import cast
 
 from manager.auth import privileges
+from manager.changes.setting_secrets import BACKUP_SECRET, DNS_SECRET_LABEL
 from manager.planner import Transaction
 from manager.query import labels_of
 from manager.state import View
-from pyswarm.errors import Conflict
-from pyswarm.objects import GitSource, Secret
+from pyswarm.errors import Conflict, Fatal
+from pyswarm.objects import Cluster, GitSource, Secret
 from pyswarm.specs import STACK_LABEL, ClusterSpec, TaskSpec
 from pyswarm.transport.message import Message, own_fields
+
+Unseal = Callable[[bytes], bytes]
+_BACKUP, _DNS = "backup.secret", "dns.secret"
+_GENERATED_NAME = re.compile(rf"{BACKUP_SECRET}(-\d+)?|backup-[0-9a-z]{{12}}")
+"""The names that `backup --to` and `restore --from` give to the secrets that they create."""
 
 
 def names_secrets(field_name: str) -> bool:
@@ -25,7 +33,7 @@ def names_secrets(field_name: str) -> bool:
 
 
 def of_settings(settings: ClusterSpec) -> Mapping[str, str]:
-    """Return the name of each reserved secret with the setting that names it, such as `backup.secret`."""
+    """Return the name of each secret that a setting names now, with that setting, such as `backup.secret`."""
     return dict(_named(settings, ()))
 
 
@@ -40,10 +48,57 @@ def _named(value: object, path: tuple[str, ...]) -> Iterator[tuple[str, str]]:
         yield value, ".".join(path)
 
 
+def setting_of(view: View, name: str) -> str:
+    """Return the setting for which the secret of this name is reserved, or ""."""
+    secret = view.by_name(Secret, name)
+    return of_settings(view.settings).get(name) or (secret.reserved_for if secret is not None else "")
+
+
 def mounted_by(view: View, task: TaskSpec) -> list[str]:
     """Return the names of the reserved secrets that the task mounts."""
-    reserved = of_settings(view.settings) if task.container.secrets else ()
-    return [file.source_name for file in task.container.secrets if file.source_name in reserved]
+    return [file.source_name for file in task.container.secrets if setting_of(view, file.source_name)]
+
+
+def record_changed(tx: Transaction, unseal: Unseal) -> None:
+    """Record the reservations that follow from an administrator's transaction."""
+    if any(isinstance(changed.after, Cluster) for changed in tx.changes):
+        record_all(tx, unseal)
+    elif secrets := [changed.after for changed in tx.changes if isinstance(changed.after, Secret)]:
+        _record(tx, secrets, unseal)
+
+
+def record_all(tx: Transaction, unseal: Unseal) -> None:
+    """Record all reservations, including those of the secrets that releases before 0.6.0 have left behind."""
+    _record(tx, list(tx.view.all(Secret)), unseal)
+
+
+def _record(tx: Transaction, secrets: Iterable[Secret], unseal: Unseal) -> None:
+    """Reserve the secrets that a setting names, that were created for one, or that repeat the backups' password."""
+    named, others = of_settings(tx.view.settings), list[Secret]()
+    for secret in (secret for secret in secrets if not secret.reserved_for):
+        if secret.spec.name in named:
+            tx.put(replace(secret, reserved_for=named[secret.spec.name]))
+        elif secret.operator or _in_stack(secret):
+            continue  # reserving it would confirm an operator's guess of the password
+        elif DNS_SECRET_LABEL in secret.spec.labels:
+            tx.put(replace(secret, reserved_for=_DNS))
+        elif _GENERATED_NAME.fullmatch(secret.spec.name) and _passwords([secret], unseal):
+            tx.put(replace(secret, reserved_for=_BACKUP))
+        else:
+            others.append(secret)
+    of_backups = (secret for secret in tx.view.all(Secret) if secret.reserved_for == _BACKUP)
+    if others and (passwords := _passwords(of_backups, unseal)):
+        for secret in others:
+            if passwords & _passwords([secret], unseal):
+                tx.put(replace(secret, reserved_for=_BACKUP))
+
+
+def _passwords(secrets: Iterable[Secret], unseal: Unseal) -> set[bytes]:
+    passwords: set[bytes] = set()
+    for secret in secrets:
+        with suppress(Fatal):  # nobody can read a damaged secret
+            passwords.update(re.findall(rb"RESTIC_PASSWORD=(.*\S)", unseal(secret.spec.data)))
+    return passwords
 
 
 def record_operator(tx: Transaction, name: str) -> None:

@@ -7,6 +7,12 @@ from manager.state import View
 from pyswarm.objects import Secret
 from pyswarm.specs import SecretSpec
 
+BACKUP_SECRET, DNS_SECRET = "cluster-backups", "dns-provider"
+"""The names of the secrets that requests create. A name gets a number if it is taken."""
+DNS_SECRET_LABEL = "pyswarm.dns-provider"
+"""Marks such a secret of the DNS provider, which is removed with its setting. That of the backups stays, because it may
+have the only copy of a password."""
+
 
 def secret_with(view: View, factory: ObjectFactory, data: bytes, current: str, base_name: str) -> SecretSpec:
     """Return the `current` secret if it has this content, or else a secret to create."""

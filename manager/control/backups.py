@@ -11,7 +11,7 @@ from manager.auth import reserved_secrets
 from manager.auth.redaction import has_password
 from manager.changes import desired
 from manager.changes.factory import ObjectFactory
-from manager.changes.setting_secrets import secret_with
+from manager.changes.setting_secrets import BACKUP_SECRET, secret_with
 from manager.control.cluster import cluster_of
 from manager.control.manager_info import ManagerInfo
 from manager.control.permissions import Permissions
@@ -35,8 +35,6 @@ from pyswarm.validation import validate
 DEFAULT_SCHEDULE = DataBackupSpec(
     every=86_400.0, keep={"last": "5", "daily": "7", "weekly": "4", "monthly": "6"}
 )
-SECRET_NAME = "cluster-backups"
-"""The name of a secret that the request creates. It gets a number if it is taken."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +105,7 @@ class BackupService:
                 "RESTIC_REST_USERNAME and RESTIC_REST_PASSWORD in the secret"
             )
         if request.secret_data:
-            secret = secret_with(view, self.factory, request.secret_data, state.secret, SECRET_NAME)
+            secret = secret_with(view, self.factory, request.secret_data, state.secret, BACKUP_SECRET)
         else:
             existing = desired.backup_secret(view, request.secret if request.to else state.secret)
             secret = replace(existing.spec, data=self.factory.content(existing))

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from manager.auth import reserved_secrets
 from manager.changes import removal
 from manager.changes.factory import ObjectFactory
-from manager.changes.setting_secrets import secret_with
+from manager.changes.setting_secrets import DNS_SECRET, DNS_SECRET_LABEL, secret_with
 from manager.control.cluster import cluster_of
 from manager.control.permissions import Permissions
 from manager.controller import Controller
@@ -26,11 +26,6 @@ from pyswarm.specs import ClusterSpec, SecretSpec
 from pyswarm.status import rehearsal
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
-
-SECRET_NAME = "dns-provider"
-"""The name of a secret that the request creates. It gets a number if it is taken."""
-CREATED_LABEL = "pyswarm.dns-provider"
-"""Marks such a secret. It is removed with its setting, because it would no longer be reserved for administrators."""
 
 
 @dataclass(frozen=True)
@@ -65,7 +60,7 @@ class DnsService:
         def write(tx: Transaction) -> None:
             spec, secret = self._setting(tx.view, request)
             if secret is not None and tx.view.by_name(Secret, secret.name) is None:
-                self.factory.secret(tx, replace(secret, labels={CREATED_LABEL: "true"}))
+                self.factory.secret(tx, replace(secret, labels={DNS_SECRET_LABEL: "true"}))
             previous = tx.view.settings.dns
             tx.put(replace(cluster_of(tx.view), spec=spec))
             if previous is not None:
@@ -92,7 +87,7 @@ class DnsService:
     def _secret(self, view: View, request: SetUpDnsRequest) -> SecretSpec:
         if request.secret_data:
             current = view.settings.dns.secret if view.settings.dns is not None else ""
-            return secret_with(view, self.factory, request.secret_data, current, SECRET_NAME)
+            return secret_with(view, self.factory, request.secret_data, current, DNS_SECRET)
         if (existing := view.by_name(Secret, request.settings.secret)) is None:
             raise NoSuchObject("secret", request.settings.secret)
         return replace(existing.spec, data=self.factory.content(existing))
@@ -113,7 +108,7 @@ class DnsService:
 
 
 def _remove_if_unused(tx: Transaction, secret: Secret | None) -> None:
-    if secret is not None and CREATED_LABEL in secret.spec.labels:
+    if secret is not None and DNS_SECRET_LABEL in secret.spec.labels:
         with suppress(InUse):
             removal.remove(tx, "secret", secret.id, force=False)
 

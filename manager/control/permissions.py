@@ -23,6 +23,7 @@ T = TypeVar("T")
 class Permissions:
     controller: Controller
     clock: Clock
+    unseal: Callable[[bytes], bytes]
 
     def access(self, view: View, peer: Peer) -> Access:
         return access_of(view, peer, self.clock.now())
@@ -41,7 +42,9 @@ class Permissions:
             tx.by = access.name
             result = mutation(tx)
             access.authorize(tx.view, tx.changes)
-            if not access.everything:
+            if access.everything:
+                reserved_secrets.record_changed(tx, self.unseal)
+            else:
                 reserved_secrets.record_operator(tx, access.name)
             authors.credit_git_secrets(tx, access)
             return result

@@ -80,7 +80,7 @@ class LeaderParts:
             docker_socket,
         )
         self.reports = reports
-        self.permissions = Permissions(controller, clock)
+        self.permissions = Permissions(controller, clock, self.factory.unseal)
         self.history = HistoryService(controller, dispatcher.broker, factory, clock, dispatcher.usage_history)
         self.builds = BuildTracker(controller, clock)
         self.streams = streams(

@@ -16,6 +16,8 @@ class Secret(Message):
     spec: SecretSpec = field(default_factory=SecretSpec)
     operator: str = ""
     """The operator who created this secret outside any stack, or took it out of one. Not recorded before 0.5.0."""
+    reserved_for: str = ""
+    """The cluster's setting whose credentials this secret holds or held, such as `backup.secret`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -13,7 +13,7 @@ from manager.auth.rbac import Access
 from manager.git import sources
 from pyswarm.api import Empty, RemoveRequest, SpecBox, UpdateRequest
 from pyswarm.errors import Conflict, InUse, PermissionDenied
-from pyswarm.objects import GitSettings, GitSource, Grant, Service
+from pyswarm.objects import GitSettings, GitSource, Grant, Secret, Service
 from pyswarm.specs import (
     STACK_LABEL,
     AcmeSettings,
@@ -89,6 +89,61 @@ async def test_only_an_administrator_uses_or_changes_a_reserved_secret(setting):
         assert sources.credentials(view, factory, source, 0) == KEY.data
         with pytest.raises(PermissionDenied, match="secret key"):
             sources.credentials(view, factory, replace(source, author_id=ann.node_id), 0)
+
+
+@each_setting
+async def test_a_secret_stays_reserved_after_its_setting_has_ended(setting):
+    async with cluster() as c:
+        await c.create(ROOT, secret=KEY)
+        await configure(c, **setting)
+        await configure(c, backup=BackupSpec(to="", secret=""), acme=AcmeSettings())
+        await relabel(c, ROOT, a="b")
+        ann = await c.user("ann", OPERATOR)
+        with pytest.raises(PermissionDenied, match="secret key"):
+            await c.create(ann, service=MOUNTING)
+        with pytest.raises(PermissionDenied, match="secret key"):
+            await c.api.remove(RemoveRequest(kind="secret", ref="key"), ann)
+        await c.api.remove(RemoveRequest(kind="secret", ref="key"), ROOT)
+
+
+@pytest.mark.parametrize("order", [1, -1])
+async def test_another_secret_with_the_backups_password_is_reserved(order):
+    async with cluster() as c:
+        await c.create(ROOT, secret=SecretSpec(name="current", data=b"RESTIC_PASSWORD=one"))
+        for step in (
+            lambda: configure(c, backup=replace(BACKUP, secret="current")),
+            lambda: c.create(
+                ROOT, secret=replace(KEY, data=b"AWS_ACCESS_KEY_ID=2\r\nRESTIC_PASSWORD=one\r\n")
+            ),
+        )[::order]:
+            await step()
+        with pytest.raises(PermissionDenied, match="secret key"):
+            await c.create(await c.user("ann", OPERATOR), service=MOUNTING)
+
+
+async def test_the_secrets_that_an_earlier_release_has_left_are_reserved():
+    def secret(name, password, operator="", labels=()):
+        data = f"RESTIC_PASSWORD={password}".encode()
+        return Secret(id=name, spec=SecretSpec(name=name, data=data, labels=dict(labels)), operator=operator)
+
+    left = [
+        secret("cluster-backups", "one"),
+        secret("cluster-backups-2", "two"),
+        secret("backup-0123456789ab", "three"),
+        secret("copy", "one"),
+        secret("dns-provider", "", labels={"pyswarm.dns-provider": "true"}),
+    ]
+    unrelated = [
+        secret("own-restic", "four"),
+        secret("cluster-backups-3", ""),
+        secret("guess", "one", operator="ann"),
+        secret("shop_guess", "one", labels={STACK_LABEL: "shop"}),
+    ]
+    async with cluster() as c:
+        await c.leader.put(*left, *unrelated)
+        await c.leader.controller.submit(lambda tx: reserved_secrets.record_all(tx, bytes))
+        stored = c.leader.controller.state.view.all(Secret)
+        assert {s.id for s in stored if s.reserved_for} == {s.id for s in left}
 
 
 async def test_a_service_with_a_reserved_secret_is_privileged():
