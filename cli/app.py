@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 import click
 
 from cli.lazy import option_set
-from pyswarm.errors import NoSuchObject, PyswarmError, Unavailable, Unreachable, Untrusted
+from pyswarm.errors import NoSuchObject, PyswarmError, Unavailable, Unreachable
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -256,22 +256,9 @@ class App:
                     problem := full_disk.problem(self.state_dir) or manager_findings.damage(self.run_dir)
                 ):
                     raise Unavailable(problem) from None
-                raise _connection_error(error, client.target) from None
+                from pyswarm.contexts.connection_errors import explain
 
-
-def _connection_error(error: Unreachable, target: str) -> Unavailable:
-    """Return an error that names the unreachable manager and what to check."""
-    address = target.rpartition("///")[2].removeprefix("ipv4:").removeprefix("ipv6:")
-    if isinstance(error, Untrusted):
-        return Unavailable(
-            f"the certificate of the manager at {address} is not signed by this context's root CA. If the "
-            "CA was rotated (`pyswarm ca --rotate`), export the context again on a manager (`pyswarm "
-            "context export`). Otherwise the connection is being intercepted"
-        )
-    return Unavailable(
-        f"cannot connect to a manager at {address}: check that it is running and that the port is open "
-        f"({error})"
-    )
+                raise explain(error, client.target, self.endpoint.root_ca if self.endpoint else "") from None
 
 
 def connected(

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.app import App, connected, current_app, is_terminal
+from cli.app import App, connected, current_app, is_terminal, warn
 from cli.lazy import GoCommand
 from cli.parsing.parameters import DURATION
 from pyswarm.errors import Conflict, Invalid, Locked, Unavailable
@@ -155,6 +155,11 @@ async def ca(
         cert_expiry=cert_expiry or 0.0,
         external_cas=external_cas(external_ca),
     )
+    if not quiet:
+        warn(
+            "Join tokens and exported contexts stop working with the old root CA. After the rotation, run "
+            "`pyswarm context export` on a manager for each context, and import the new file."
+        )
     if detach:
         return
     await _follow(client, quiet=quiet)

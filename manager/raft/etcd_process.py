@@ -88,6 +88,7 @@ class EtcdProcess:
         self._log_start = 0
         self._lock: int | None = None
         self._stopping = False
+        self._restarting = False
 
     @property
     def pid(self) -> int | None:
@@ -146,8 +147,9 @@ class EtcdProcess:
             reason = diagnose(self._new_log(), self.config.directory)
             if isinstance(reason, Fatal):
                 raise reason
-            log.warning("%s; restarting etcd", reason)
-            self.recent_failure = str(reason)
+            if not self._restarting:
+                log.warning("%s; restarting etcd", reason)
+                self.recent_failure = str(reason)
             delay = _BACKOFF_FIRST if loop.time() - self._started_at > _HEALTHY_AFTER else delay
             await asyncio.sleep(delay)
             delay = min(delay * 2, _BACKOFF_MAX)
@@ -155,6 +157,7 @@ class EtcdProcess:
             if self._stopping:
                 return
             await self._launch(False)
+            self._restarting = False
             self.restarts += 1
 
     async def stop(self) -> None:
@@ -179,6 +182,7 @@ class EtcdProcess:
         process = self._process
         if process is None or self._stopping:
             return
+        self._restarting = True
         await unbroken(_terminate(process))
         deadline = self._deadline(_RESTART_WAIT)
         async with self._client() as client:

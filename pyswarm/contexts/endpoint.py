@@ -51,6 +51,11 @@ class Endpoint:
         """The SSH address in use, if any."""
         return self._tunnel.addresses[0] if self._tunnel is not None else None
 
+    @property
+    def root_ca(self) -> str:
+        """The root CA of the context's certificate (PEM), or "" if the connection uses none."""
+        return self._tls.ca.decode(errors="replace") if self._tls is not None else ""
+
     def server_host(self) -> str:
         """Return the host name or IP address at which this machine reaches the server, with an SSH alias resolved.
         Returns "" for a Unix socket, a jump host, or a list of which any address may have answered."""

@@ -100,6 +100,12 @@ async def test_killed_etcd_comes_back_with_its_data(member: Member) -> None:
         assert await read_ids(member) == ["t1", "t2"]
 
 
+async def test_a_requested_restart_is_no_failure(member: Member, caplog: pytest.LogCaptureFixture) -> None:
+    await member.start()
+    await member.process.restart()
+    assert not member.process.recent_failure and "restarting etcd" not in caplog.text
+
+
 async def test_writes_resume_after_a_kill(member: Member) -> None:
     await member.start()
     store = member.store()
