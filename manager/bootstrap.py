@@ -149,14 +149,14 @@ def _write_initial_files(
     write_private(config.certs / "ca.pem", cluster.root_ca.cert.encode())
     write_private(config.certs / "node.pem", pair.cert)
     write_private(config.certs / "node.key", pair.key)
-    write_records(config.state, records, sealer)
+    write_private(config.state / RECORDS, sealed_records(records, sealer))
     nodeconfig.save(config)
 
 
-def write_records(state: Path, records: list[Object], sealer: Sealer) -> None:
-    """Leave the records with which the manager's next start creates the store."""
+def sealed_records(records: list[Object], sealer: Sealer) -> bytes:
+    """Return the content of the file from which a starting manager creates the store."""
     rows = [{"kind": kind_of(o), "data": base64.b64encode(wire.encode(o)).decode()} for o in records]
-    write_private(state / RECORDS, sealer.seal(json.dumps(rows).encode()))
+    return sealer.seal(json.dumps(rows).encode())
 
 
 def _first_node(config: NodeConfig, spec: NodeSpec, now: float) -> Node:

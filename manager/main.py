@@ -39,6 +39,7 @@ from manager.raft.etcd_process import EtcdProcess, find_etcd
 from manager.raft.liveness import until_gone
 from manager.raft.membership import Membership
 from manager.raft.versions import version_text
+from manager.startup import recovery
 from manager.startup.locked import inner_socket, local_server, not_locked, unlocked, vault_service
 from manager.startup.repair import Repair
 from manager.startup.voting import etcd_config, has_others, joined, manager_caller, other_managers
@@ -67,7 +68,7 @@ from pyswarm.host import (
     tmpfs,
 )
 from pyswarm.host.limits import keep_threads_at_fork, raise_file_limit, restart_after_thread_exhaustion
-from pyswarm.host.nodeconfig import DAMAGED_RECORDS, SOCKET_GROUP, NodeConfig
+from pyswarm.host.nodeconfig import DAMAGED_RECORDS, FORCE_NEW_CLUSTER, SOCKET_GROUP, NodeConfig
 from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.objects import Cluster, Object
 from pyswarm.transport.local_socket import LocalSocket
@@ -135,14 +136,6 @@ class Manager:
         """The host:port of this manager's API, which is also its name in elections."""
         return self._config.api_address
 
-    @property
-    def _force_new_cluster_marker(self) -> Path:
-        """The path of the marker file that `init --force-new-cluster` writes.
-
-        If the file exists at startup, this manager forms a new Raft group with itself as the only member.
-        """
-        return self._config.state / nodeconfig.FORCE_NEW_CLUSTER
-
     def _etcd_failure(self) -> str:
         return full_disk.problem(self._config.state) or self._etcd.recent_failure
 
@@ -163,9 +156,10 @@ class Manager:
             async with asyncio.TaskGroup() as group:
                 membership_watch = group.create_task(self._watch_membership())
                 watching = group.create_task(restart_after_thread_exhaustion())
+                forced = recovery.is_requested(self._config, FORCE_NEW_CLUSTER)
                 if self._etcd.pid is None:
-                    await self._etcd.start(force_new_cluster=self._force_new_cluster_marker.exists())
-                work = group.create_task(self._serve())
+                    await self._etcd.start(force_new_cluster=forced)
+                work = group.create_task(self._serve(forced))
                 group.create_task(self._etcd.supervise())
                 await stop.wait()
                 membership_watch.cancel()
@@ -178,13 +172,14 @@ class Manager:
             await self._store.close()
             await self._etcd.stop()
 
-    async def _serve(self) -> None:
-        await self._wait_ready()
+    async def _serve(self, forced: bool) -> None:
+        """`forced` says whether etcd has just formed a new Raft group, with this manager as its only member."""
+        await self._wait_ready(forced)
         if not other_managers(self._config):
             await self._etcd.check_log_length()
-        if self._force_new_cluster_marker.exists():
+        if forced:
             await bootstrap.store_new_root(self._config, self._store, self._sealer, self._clock)
-            self._force_new_cluster_marker.unlink()
+            (self._config.state / FORCE_NEW_CLUSTER).unlink(missing_ok=True)
         await self._write_first_records()
         manager_findings.clear(self._config.run, "etcd-data")
         inner = inner_socket(self._config)
@@ -232,7 +227,7 @@ class Manager:
         compactor = Compactor(self._store.client, member.local_endpoint, member.directory)
         await self._membership.keep_store_under_quota(member.local_endpoint, compactor=compactor)
 
-    async def _wait_ready(self) -> None:
+    async def _wait_ready(self, forced: bool) -> None:
         """Wait until the managers have a quorum and this manager is a voting Raft member.
 
         If the wait fails in a cluster with several managers, the error is only logged. Startup then continues, so that
@@ -242,7 +237,7 @@ class Manager:
             await self._etcd.wait_ready()
             await joining.until_voter(self._etcd.config, node_tls(self._config))
         except Unavailable as error:
-            if not other_managers(self._config) or self._force_new_cluster_marker.exists():
+            if not other_managers(self._config) or forced:
                 raise
             log.warning("this manager is not ready, but continues to start: %s", error)
 
@@ -470,8 +465,10 @@ async def manage(config: NodeConfig) -> None:
     repair, sealer = Repair(config), None
     # After a reboot with autolock, even joining needs the unlock key.
     locked_out = vault.locked and not (config.certs / "node.key").exists()
-    if locked_out and (sealer := await unlocked(config, vault)) is None:
-        return
+    if locked_out or recovery.is_requested(config, recovery.RESTORE):
+        if (sealer := await unlocked(config, vault)) is None:
+            return
+        recovery.begin_restore(config)
     while True:
         damage = ""
         try:

@@ -103,4 +103,7 @@ def read_unlock_key() -> str:
         return click.prompt("Unlock key", hide_input=True, err=True).strip()
     if key := sys.stdin.readline().strip():
         return key
-    raise Invalid("this manager's backups are locked: pass the unlock key on standard input")
+    raise Invalid(
+        "autolock is on, so this needs the unlock key: run the command on the manager, at a terminal or with the "
+        "key on standard input"
+    )

@@ -250,6 +250,7 @@ def _init_here(
     etcd_client_port: int,
     etcd_peer_port: int,
     join_port: int,
+    force_new_cluster: bool,
     **flags: Any,  # passed to InitOptions unchanged
 ) -> None:
     from pathlib import Path
@@ -269,7 +270,12 @@ def _init_here(
         ports=Ports(join=join_port, api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port),
         **flags,
     )
-    result = initializing.init(options)
+    if force_new_cluster and (options.state_dir / "node.json").exists():
+        from cli.machine import restoring
+
+        result = restoring.force_new_cluster(options)
+    else:
+        result = initializing.init(options)
     click.echo(f"Swarm initialized: current node ({result.node_id}) is now a manager.\n")
     if result.root_replaced:
         click.echo(

@@ -96,7 +96,6 @@ class InitOptions(NodeOptions):
     data_path_encryption: EncryptionMode = "auto"
     default_addr_pool: tuple[str, ...] = ()
     default_addr_pool_mask_length: int = 24
-    force_new_cluster: bool = False
     task_history_limit: int = 5
     cert_expiry: float = 7_776_000.0
     dispatcher_heartbeat: float = 1.0
@@ -134,8 +133,6 @@ class InitResult:
 def init(options: InitOptions) -> InitResult:
     """Make this machine the first manager of a new cluster, and return once it is ready."""
     check_machine()
-    if options.force_new_cluster and (options.state_dir / "node.json").exists():
-        return _recover(options)
     check_unused(options.state_dir)
     disk.check_state_directory(options.state_dir)
     config = _config(options)
@@ -168,27 +165,6 @@ def init(options: InitOptions) -> InitResult:
     except BaseException:
         undo(config, remove_all=created)
         raise
-
-
-def _recover(options: InitOptions) -> InitResult:
-    """Restart this manager as the only one of its cluster, from its own data, after the quorum was lost permanently.
-    Services, nodes and secrets are kept; the other managers are removed."""
-    config = nodeconfig.load(options.state_dir)
-    if config.role != "manager":
-        raise Conflict("this node is a worker: only a manager has the data to restart the cluster from")
-    host, _ = hostport.split(options.advertise_addr)
-    if host and address_of(host) != config.advertise_addr:
-        raise Invalid(
-            f"--advertise-addr {host}: --force-new-cluster cannot change this manager's advertised address, "
-            f"{config.advertise_addr}: omit --advertise-addr"
-        )
-    from manager import bootstrap
-
-    stop(config)
-    replaced = bootstrap.replace_lost_root(config, SystemClock())
-    nodeconfig.write_private(config.state / nodeconfig.FORCE_NEW_CLUSTER, b"")
-    start(config)
-    return replace(wait_ready(config), root_replaced=replaced)
 
 
 def bring_back(state: Path) -> bool:

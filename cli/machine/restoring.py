@@ -1,19 +1,24 @@
-"""Restores the cluster's state on an existing manager, which keeps its identity, volumes, images and workers."""
+"""Recovers an existing manager, from its own data or from a backup. It keeps its identity, volumes, images and workers.
+
+All checks come before the first change, and an interrupted recovery can be repeated."""
 
 from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 from cli.app import warn
 from cli.backups import state as state_backup
 from cli.machine import initializing
+from cli.machine.initializing import InitOptions, InitResult
+from cli.pruning import confirm_loss
 from manager import bootstrap
 from manager.keys.identity import node_tls
 from manager.keys.lock import Vault
 from manager.keys.sealer import Sealer
-from manager.raft import joining
+from manager.startup import recovery
 from manager.startup.repair import lacking_space
 from manager.startup.voting import etcd_config, other_managers
 from manager.store.etcd_client import EtcdClient
@@ -21,23 +26,55 @@ from pyswarm import hostport
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.docker import human
-from pyswarm.errors import Conflict, Fatal
-from pyswarm.host import daemons, manager_findings, tmpfs
+from pyswarm.errors import Conflict, Fatal, Invalid, PyswarmError
+from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
 from pyswarm.host.nodeconfig import FORCE_NEW_CLUSTER, SEAL_KEY, NodeConfig
 
 
+def force_new_cluster(options: InitOptions) -> InitResult:
+    """Restart this manager as the only one of its cluster, from its own data, after the quorum was lost permanently.
+    Services, nodes and secrets are kept; the other managers are removed."""
+    initializing.check_machine()
+    config = nodeconfig.load(options.state_dir)
+    if config.role != "manager":
+        raise Conflict("this node is a worker: only a manager has the data to restart the cluster from")
+    host, _ = hostport.split(options.advertise_addr)
+    if host and initializing.address_of(host) != config.advertise_addr:
+        raise Invalid(
+            f"--advertise-addr {host}: --force-new-cluster cannot change this manager's advertised address, "
+            f"{config.advertise_addr}: omit --advertise-addr"
+        )
+    unlock_key, _ = _open_keys(config)
+    own_leader, quorums = asyncio.run(_leaders(config))
+    for address, leader in quorums.items():
+        if leader != own_leader:
+            raise Conflict(
+                f"the manager at {address} has a quorum, whose newer state --force-new-cluster would discard: start "
+                "or unlock this manager, and let it rejoin. To discard that state, stop the other managers first"
+            )
+    if quorums:
+        warning = "the managers have a quorum, and need no recovery: the others will give up their state and join again"
+        confirm_loss([warning], force=False)
+
+    daemons.stop(config)
+    replaced = bootstrap.replace_lost_root(config, SystemClock())
+    return replace(_start_with(config, FORCE_NEW_CLUSTER, b"", unlock_key), root_replaced=replaced)
+
+
 def restore_in_place(config: NodeConfig, file: Path, passphrase: str, *, force: bool) -> None:
-    """Replace this manager's etcd data with a backup. All checks come first, and an interrupted run can be repeated."""
+    """Replace this manager's etcd data with a backup."""
     _check_allowed(config, force)
-    tmpfs.ensure(config.run)
-    vault = Vault(config.state, config.run)
-    unlock_key = state_backup.read_unlock_key() if vault.locked else ""
-    sealer = vault.open(unlock_key) if unlock_key else None
+    unlock_key, sealer = _open_keys(config)
     with suppress(Fatal):  # a backup that has the key replaces a lost one
-        sealer = sealer or vault.load()
+        sealer = sealer or Vault(config.state, config.run).load()
     backup = state_backup.load(file, passphrase, sealer)
     records = bootstrap.records_in_place(config, backup, unlock_key, SystemClock().now())
-    asyncio.run(_refuse_with_quorum(config))
+    _, quorums = asyncio.run(_leaders(config))
+    if quorums:
+        raise Conflict(
+            f"the manager at {min(quorums)} has a quorum, so a restore would split the cluster: wait for this "
+            "manager to rejoin, or demote the others first"
+        )
     if sealer is not None and (kept := state_backup.keep_replaced(config.state, sealer, file)):
         warn(f"To return to the last backup before this restore, run `pyswarm restore --force {kept}`")
 
@@ -46,15 +83,35 @@ def restore_in_place(config: NodeConfig, file: Path, passphrase: str, *, force: 
         sealer = Sealer(*backup.seal_keys)
         sealer.save(config.state / SEAL_KEY)
     state_backup.copy_chunks(file, backup, config.state)
-    (config.state / FORCE_NEW_CLUSTER).unlink(missing_ok=True)
-    joining.set_data_aside(etcd_config(config))
-    bootstrap.write_records(config.state, records, sealer)
+    _start_with(config, recovery.RESTORE, bootstrap.sealed_records(records, sealer), unlock_key)
+
+
+def _open_keys(config: NodeConfig) -> tuple[str, Sealer | None]:
+    """With autolock, ask for the unlock key, and return it with the store's key. Raises an error if it is wrong."""
+    tmpfs.ensure(config.run)
+    vault = Vault(config.state, config.run)
+    if not vault.locked:
+        return "", None
+    unlock_key = state_backup.read_unlock_key()
+    return unlock_key, vault.open(unlock_key)
+
+
+def _start_with(config: NodeConfig, request: Path, content: bytes, unlock_key: str) -> InitResult:
+    """Start the stopped daemons with a request for a recovery, and wait until the node is ready."""
     config.socket.unlink(missing_ok=True)
-    daemons.start(config)
-    if unlock_key:
-        initializing.wait_up(config)
-        asyncio.run(_unlock(config, unlock_key))
-    initializing.wait_ready(config, unlocking=True)
+    with recovery.requesting(config, request, content):
+        try:
+            daemons.start(config)
+            if unlock_key:
+                initializing.wait_up(config)
+                asyncio.run(_unlock(config, unlock_key))
+            return initializing.wait_ready(config, unlocking=True)
+        except (PyswarmError, KeyboardInterrupt):
+            warn(
+                "The recovery will not begin later, but the manager may have begun it already: check "
+                "`pyswarm node ls` before you repeat the command."
+            )
+            raise
 
 
 def _check_allowed(config: NodeConfig, force: bool) -> None:
@@ -71,15 +128,19 @@ def _check_allowed(config: NodeConfig, force: bool) -> None:
         )
 
 
-async def _refuse_with_quorum(config: NodeConfig) -> None:
-    for address in (endpoint for api in other_managers(config) for endpoint in config.endpoints_of(api)):
-        endpoint = hostport.join(hostport.host_of(address), config.ports.etcd_client)
+async def _leaders(config: NodeConfig) -> tuple[int, dict[str, int]]:
+    """Return the Raft id of this manager's leader, or 0, and that of each other manager that has one, by address."""
+
+    async def leader_at(endpoint: str) -> int:
         async with EtcdClient([endpoint], node_tls(config)) as client:
-            if await client.has_leader(endpoint):
-                raise Conflict(
-                    f"the manager at {address} has a quorum, so a restore would split the cluster: wait for this "
-                    "manager to rejoin, or demote the others first"
-                )
+            status = await client.status(endpoint)
+        return status.leader if status is not None else 0
+
+    others: dict[str, int] = {}
+    for address in (endpoint for api in other_managers(config) for endpoint in config.endpoints_of(api)):
+        if leader := await leader_at(hostport.join(hostport.host_of(address), config.ports.etcd_client)):
+            others[address] = leader
+    return await leader_at(etcd_config(config).local_endpoint) if others else 0, others
 
 
 async def _unlock(config: NodeConfig, key: str) -> None:

@@ -20,7 +20,7 @@ from pyswarm.api import JoinRaftRequest, methods
 from pyswarm.docker import human
 from pyswarm.errors import PyswarmError
 from pyswarm.host import manager_findings
-from pyswarm.host.nodeconfig import FORCE_NEW_CLUSTER, NodeConfig
+from pyswarm.host.nodeconfig import NodeConfig
 
 log = logging.getLogger(__name__)
 
@@ -41,8 +41,6 @@ class Repair:
         """Handle one failure of etcd, and return when the manager should start again."""
         config, now = self._config, asyncio.get_running_loop().time()
         confirmed, self._failed_at = now - self._failed_at < CONFIRM_WITHIN, now
-        # A forgotten marker would split the cluster at a later start.
-        (config.state / FORCE_NEW_CLUSTER).unlink(missing_ok=True)
         others, lacking = has_others(config), lacking_space(config)
         newest = files.newest_intact(config.state / files.DIRECTORY, sealer)
         advice = remedy(newest, others=others, lacking=lacking)

@@ -39,8 +39,8 @@ state at rest, and the node's private key. Both are encrypted with the unlock ke
 DAMAGED_RECORDS = Path("manager/damaged-records")
 """The directory, in a manager's state directory, with the damaged records that it has taken out of the store."""
 FORCE_NEW_CLUSTER = Path("manager/force-new-cluster")
-"""A marker file in the state directory. It makes the manager's next start form a one-member Raft group from its
-data."""
+"""A marker file in the state directory. While its command holds a lock on it, a starting manager forms a one-member
+Raft group from its data."""
 STATE_ENTRIES = ("node.json", "node.json.lock", "certs", "etcd", "manager", "agent", "log", "program")
 """All files and directories that pyswarm creates in the state directory. Anything else there is the user's, and is
 never deleted."""

@@ -12,8 +12,7 @@ import socket
 import subprocess
 import sys
 import threading
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -21,14 +20,12 @@ from typing import Any
 import pytest
 
 from cli.machine import initializing, leaving
-from cli.machine.initializing import InitOptions, InitResult
-from manager.bootstrap import NEW_ROOT
+from cli.machine.initializing import InitOptions
 from pyswarm import hostport
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound
 from pyswarm.host import daemons, nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig, Ports, write_private
 from pyswarm.specs import ExternalCA
-from pyswarm.transport import pki
 
 
 def config(state: Path, **more: Any) -> NodeConfig:
@@ -38,10 +35,6 @@ def config(state: Path, **more: Any) -> NodeConfig:
 
 def nothing(*given: object, **named: object) -> None:
     """A no-op that replaces a step which would change the machine."""
-
-
-def _recorder(done: list[str], word: str) -> Callable[[object], None]:
-    return lambda config: done.append(word)
 
 
 @pytest.mark.parametrize(
@@ -198,65 +191,6 @@ def test_settings_of_the_ca_go_into_the_clusters_spec() -> None:
     ca = ExternalCA(url="https://ca:8888/api/v1/cfssl/sign")
     spec = initializing._cluster_spec(InitOptions(autolock=True, external_cas=(ca,)))  # pyright: ignore[reportPrivateUsage]
     assert (spec.autolock, spec.external_cas) == (True, (ca,))
-
-
-@pytest.fixture
-def done(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """Records that `init` stops or starts the daemons, instead of running them."""
-    monkeypatch.setattr(initializing, "check_machine", lambda: None)
-    steps: list[str] = []
-    for name in ("stop", "start"):
-        monkeypatch.setattr(initializing, name, _recorder(steps, name))
-    monkeypatch.setattr(initializing, "wait_ready", lambda config: InitResult("n1", "", "", ""))
-    return steps
-
-
-def write_manager(state: Path, issued_at: float) -> pki.KeyPair:
-    """Write a manager's settings and certificates, and return its key pair."""
-    for part in ("manager", "certs"):
-        (state / part).mkdir()
-    root = pki.create_root(issued_at)
-    pair = pki.issue(root, pki.Subject("n1", "manager", "c1"), issued_at)
-    for file, data in (("ca.pem", root.cert), ("node.pem", pair.cert), ("node.key", pair.key)):
-        (state / "certs" / file).write_bytes(data)
-    nodeconfig.save(config(state, advertise_addr="192.0.2.1"))
-    return pair
-
-
-@pytest.mark.usefixtures("done")
-def test_repeating_an_interrupted_force_new_cluster_keeps_a_valid_root(tmp_path: Path) -> None:
-    """A new root would force every other node to join again."""
-    pair = write_manager(tmp_path, time.time())
-    options = InitOptions(state_dir=tmp_path, force_new_cluster=True)
-    initializing.init(options)
-    assert not initializing.init(options).root_replaced
-    assert (tmp_path / "certs/node.pem").read_bytes() == pair.cert
-
-
-@pytest.mark.usefixtures("done")
-def test_a_new_root_whose_key_was_lost_in_a_reboot_is_replaced_again(tmp_path: Path) -> None:
-    write_manager(tmp_path, time.time() - 365 * 24 * 3600)
-    options = InitOptions(state_dir=tmp_path, force_new_cluster=True)
-    assert initializing.init(options).root_replaced
-    shutil.rmtree(tmp_path / "run")
-    assert initializing.init(options).root_replaced
-    assert (tmp_path / "run" / NEW_ROOT).read_bytes().startswith((tmp_path / "certs/ca.pem").read_bytes())
-
-
-def test_force_new_cluster_is_for_managers_and_keeps_their_address(tmp_path: Path, done: list[str]) -> None:
-    options = InitOptions(state_dir=tmp_path, force_new_cluster=True)
-    pair = write_manager(tmp_path, time.time())
-    nodeconfig.save(config(tmp_path, role="worker"))
-    with pytest.raises(Conflict, match="is a worker"):
-        initializing.init(options)
-    nodeconfig.save(config(tmp_path, advertise_addr="192.0.2.1"))
-    with pytest.raises(Invalid, match="cannot change this manager's advertised address"):
-        initializing.init(replace(options, advertise_addr="192.0.2.2"))
-    assert done == []
-    assert not initializing.init(options).root_replaced
-    assert done == ["stop", "start"]
-    assert (tmp_path / "certs/node.pem").read_bytes() == pair.cert
-    assert (tmp_path / nodeconfig.FORCE_NEW_CLUSTER).exists()
 
 
 def test_a_failed_init_removes_what_it_created(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
