@@ -14,6 +14,7 @@ from pyswarm.objects import Task
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.stopping import stop_time
 from pyswarm.status.tasks import lost
+from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -76,7 +77,7 @@ async def wait_until_gone(
 async def show_kept_volumes(client: Client, stack: str) -> None:
     """Name the volumes that outlast a removed stack."""
     volumes = await client.volumes([("label", f"{STACK_LABEL}={stack}")])
-    named = sorted(volume.spec.name for volume in volumes if ANONYMOUS not in volume.spec.labels)
+    named = sorted(display_name(volume) for volume in volumes if ANONYMOUS not in volume.spec.labels)
     for name in named:
         warn(f"Kept volume {name}")
     if anonymous := len(volumes) - len(named):

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+import asyncio
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from cli.app import warn
 from cli.backups.survivors import Survey
+from cli.backups.volumes import cluster_view
 from manager.keys.sealer import Sealer
+from manager.orchestrator.volume_replication import restore_group
 from manager.store.backup import Backup
+from pyswarm.api.node_commands import Backup as VolumeBackup
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.client import Client
-from pyswarm.concurrency import both
 from pyswarm.docker import human
-from pyswarm.errors import PyswarmError
+from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.host.restic import Repository
 from pyswarm.objects import Cluster, Node, Secret, Volume
 from pyswarm.remote import node_client
@@ -22,9 +25,10 @@ from pyswarm.remote.volumes import arrived
 from pyswarm.specs import ClusterSpec, SecretSpec
 from pyswarm.status import diagnosis
 from pyswarm.status.backup_reference import BackupReference
-from pyswarm.status.backups import backup_settings, choose_backup
+from pyswarm.status.backups import backup_settings, choose_backup, choose_group
 from pyswarm.status.domains import utc
 from pyswarm.status.held_volumes import services_needing
+from pyswarm.volume_owners import display_name
 
 
 @dataclass(slots=True, kw_only=True)
@@ -41,6 +45,10 @@ class VolumeRecovery:
     """The Unix time of each restored volume's backup; 0 if unknown."""
     lost: dict[str, str] = field(default_factory=dict[str, str])
     """Why each of the other volumes was not restored."""
+    display_names: dict[str, str] = field(default_factory=dict[str, str])
+
+    def shown(self, name: str) -> str:
+        return self.display_names.get(name, name)
 
     def is_held(self, name: str) -> bool:
         return any(volume.spec.name == name for volumes in self.held.values() for volume in volumes)
@@ -53,6 +61,7 @@ def plan(groups: Iterable[Sequence[Volume]], local: Node, survey: Survey) -> Vol
     for group in groups:
         holder = _replica_holder(group, survivors)
         for volume in group:
+            recovery.display_names[volume.spec.name] = display_name(volume)
             if volume.node_id == local.id and former_ids.get(volume.spec.name) not in survey.declared.lost:
                 recovery.local.append(volume.spec.name)
             elif survivor := volume.node_id if volume.node_id in survivors else holder:
@@ -124,33 +133,59 @@ async def fetch(
     backed_up = [volume for volume in group if backup_settings(volume, cluster) is not None]
     missing = [v for v in group if v.spec.name in recovery.needed and v.spec.name not in recovery.restored]
     recovery.lost.update({v.spec.name: "it has no backup" for v in missing if v not in backed_up})
-    restorable = [volume for volume in missing if volume in backed_up]
-    # Restoring one volume restores its whole group, which must not replace data that has come from elsewhere.
-    only = restorable != backed_up
-    for volumes in [[volume] for volume in restorable] if only else filter(None, [restorable]):
-        names = [volume.spec.name for volume in volumes]
+    pending = {volume.spec.name: volume for volume in missing if volume in backed_up}
+    if not pending:
+        return
+    view = await cluster_view(client)
+    listings = await asyncio.gather(*(_earlier_backups(client, volume) for volume in pending.values()))
+    backups = dict(zip(pending, listings, strict=True))
+    while pending:
+        first = next(iter(pending.values()))
+        names = [v.spec.name for v in restore_group(view, first) if backup_settings(v, cluster) is not None]
+        # Restoring a whole group must not replace data that has come from elsewhere.
+        only = not pending.keys() >= set(names)
+        moment = 0.0 if only else _backup_time(first, {name: backups[name] for name in names}, wanted)
+        if not only and not moment and len(names) > 1 and all(backups[name] is not None for name in names):
+            only = True
+            warn(
+                f"volumes {', '.join(map(recovery.shown, names))} have no backup from one moment: restoring each alone"
+            )
+        if only:
+            names = [first.spec.name]
+            moment = _backup_time(first, {names[0]: backups[names[0]]}, wanted)
+        volumes = [pending.pop(name) for name in names]
         try:
-            restoring = await client.restore(volumes[0], str(wanted), local.id, only=only)
-            _, moment = await both(arrived(client, restoring), _backup_time(client, volumes[0], wanted))
+            await arrived(client, await client.restore(first, str(wanted), local.id, only=only))
+            for volume in volumes:
+                stored = await client.get(Volume, volume.id)
+                if stored.node_id != local.id or stored.move or stored.trouble:
+                    raise Conflict(stored.trouble or "it did not arrive with its group")
+                recovery.restored[volume.spec.name] = moment
         except PyswarmError as error:
-            flags = f"--node {local.id}" + ("" if at is None else f" --at {at}")
-            retry = f"To try again, run `pyswarm volume restore {flags} {names[0]}`"
-            recovery.lost.update(dict.fromkeys(names, f"{error}. {retry}"))
-        else:
-            recovery.restored.update(dict.fromkeys(names, moment))
+            flags = f"--node {local.id}" + ("" if at is None else f" --at {at}") + " --only" * only
+            for name in (name for name in names if name not in recovery.restored):
+                recovery.lost[name] = f"{error}. To try again, run `pyswarm volume restore {flags} {name}`"
 
 
-async def _backup_time(client: Client, volume: Volume, wanted: BackupReference) -> float:
-    """Return the time of the backup that is restored, or 0 if the repository does not answer.
+async def _earlier_backups(client: Client, volume: Volume) -> Sequence[VolumeBackup] | None:
+    """Return the volume's backups from before this recovery, or None if the repository does not answer."""
+    with suppress(PyswarmError):
+        backups = await node_client.ask(client, ListBackups(name=volume.spec.name))
+        return [backup for backup in backups if backup["series"] != volume.backups.series]
+    return None
+
+
+def _backup_time(
+    volume: Volume, group: Mapping[str, Sequence[VolumeBackup] | None], wanted: BackupReference
+) -> float:
+    """Return the moment to which the volume is restored, given its group's backups by name, or 0 if there is none.
 
     Warns of a newer backup, which an earlier recovery that did not take over may have made."""
-    name = volume.spec.name
+    name, backups = volume.spec.name, {name: listing or () for name, listing in group.items()}
     with suppress(PyswarmError):
-        backups = await node_client.ask(client, ListBackups(name=name))
-        # The restored volume may have been backed up already.
-        backups = [backup for backup in backups if backup["series"] != volume.backups.series]
-        restored = choose_backup(backups, str(wanted), volume.backups.series)
-        newer = [b for b in backups if b["time"] > restored["time"] and not b["provisional"]]
+        latest = choose_backup(backups[name], str(wanted), volume.backups.series)
+        restored = choose_group(backups, name, str(wanted), volume.backups.series)[name]
+        newer = [b for b in backups[name] if b["time"] > latest["time"] and not b["provisional"]]
         if newer and wanted.at is None:
             warn(
                 f"volume {name} has the data of its latest backup, but another volume of this name made a newer one: "
@@ -166,10 +201,16 @@ def age(moment: float, now: float) -> str:
 
 def restored_lines(recovery: VolumeRecovery, now: float) -> list[str]:
     """Return the lines that say how old the data on this node is."""
-    lines = [f"Loaded volumes: {', '.join(recovery.restored)}"] if recovery.restored else []
-    lines += [f"  {name}: data from {age(moment, now)}" for name, moment in recovery.restored.items()]
+    lines = (
+        [f"Loaded volumes: {', '.join(map(recovery.shown, recovery.restored))}"] if recovery.restored else []
+    )
+    lines += [
+        f"  {recovery.shown(name)}: data from {age(moment, now)}"
+        for name, moment in recovery.restored.items()
+    ]
     if recovery.local:
-        lines.append(f"Kept this machine's data, which is newer than a backup: {', '.join(recovery.local)}")
+        kept = ", ".join(map(recovery.shown, recovery.local))
+        lines.append(f"Kept this machine's data, which is newer than a backup: {kept}")
     return lines
 
 
@@ -177,10 +218,10 @@ def lost_lines(recovery: VolumeRecovery, local: Node, cluster: diagnosis.Cluster
     services = list(cluster.known.services.values())
     unused = {v.spec.name for v in cluster.volumes if not services_needing(v, services, cluster.tasks)}
     return [
-        f"volume {name}: {why}. No service uses it"
+        f"volume {recovery.shown(name)}: {why}. No service uses it"
         if name in unused
-        else f"volume {name}: {why}. Its services wait; `pyswarm volume update --node {local.id} {name}` starts "
-        "them with an empty volume"
+        else f"volume {recovery.shown(name)}: {why}. Its services wait; "
+        f"`pyswarm volume update --node {local.id} {name}` starts them with an empty volume"
         for name, why in recovery.lost.items()
     ]
 
@@ -195,7 +236,7 @@ def survivor_lines(
     api = local.manager_status.api if local.manager_status is not None else local.status.addr
     for node in survey.survivors:
         name, held = node.hostname_or_id, recovery.held.get(node.id, [])
-        data = ", ".join(volume.spec.name for volume in held)
+        data = ", ".join(map(display_name, held))
         data = f", and has newer data than a backup: {data}. Their services wait for it" if held else ""
         if node.id in ready:
             lines.append(f"Node {name} has reconnected, with its labels and data.")

@@ -1,4 +1,4 @@
-"""Tells the user of `volume restore` which backup is restored, or how to reach those of a removed volume."""
+"""Tells the user of `volume restore` which backup is restored and whose data goes back with it."""
 
 from __future__ import annotations
 
@@ -8,14 +8,16 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from cli.app import current_app, warn
+from cli.backups.volumes import cluster_view
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.docker import human
 from pyswarm.errors import NotFound, PyswarmError
-from pyswarm.objects import Volume
+from pyswarm.objects import SLOT_OF_LABEL, Volume
 from pyswarm.remote import node_client
 from pyswarm.status.backup_reference import BackupReference
 from pyswarm.status.backups import choose_group
 from pyswarm.status.domains import utc
+from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -32,6 +34,30 @@ async def volume_to_restore(client: Client, ref: str) -> Volume:
             f"{error}\nTo restore a removed volume, create it again, for example by deploying its stack. "
             f"`pyswarm volume backups {ref}` then lists any backups that it had"
         ) from None
+
+
+async def other_services_data(client: Client, volume: Volume) -> list[str]:
+    """Return a warning for each volume that is restored with this one, and has the data of a service that does not
+    write to this one."""
+    from manager.orchestrator.volume_replication import restore_group
+    from manager.scheduler.volume_affinity import writers
+
+    view = await cluster_view(client)
+
+    def services(member: Volume) -> set[str]:
+        source = member.spec.labels.get(SLOT_OF_LABEL, member.spec.name)
+        return (
+            {member.owner.service}
+            if member.owner
+            else {service.spec.name for service in writers(view, source)}
+        )
+
+    return [
+        f"this also takes the data of {', '.join(sorted(others))} in {display_name(member)} back, because services "
+        f"use these volumes together; --only restores just {display_name(volume)}"
+        for member in restore_group(view, volume)
+        if (member.backups.at or member.spec.backup) and (others := services(member) - services(volume))
+    ]
 
 
 async def announce_backup(client: Client, restoring: Volume, volumes: Sequence[Volume]) -> None:
@@ -52,7 +78,8 @@ async def announce_backup(client: Client, restoring: Volume, volumes: Sequence[V
             }
         backup = choose_group(backups, source, move.snapshot, series)[source]
         age = human.ago(backup["time"], current_app().now()).lower()
-        warn(f"Restoring backup {backup['id'][:8]} of {source}, from {utc(backup['time'])} ({age})")
+        shown = next((display_name(v) for v in volumes if v.spec.name == source), source)
+        warn(f"Restoring backup {backup['id'][:8]} of {shown}, from {utc(backup['time'])} ({age})")
 
 
 def _source_name(volume: Volume) -> str:

@@ -28,6 +28,7 @@ from pyswarm.status.backups import Exclusion, as_used_by, backup_settings, choos
 from pyswarm.status.domains import utc
 from pyswarm.status.image_backups import pending_images
 from pyswarm.validation.volume_groups import users_by_volume
+from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -110,7 +111,7 @@ async def _warn_of_left_out(client: Client, cluster: ClusterSpec) -> None:
         ("per-node", "each node has its own data"),
         ("external", "they name a type or device"),
     ):
-        if names := ", ".join(volume.spec.name for volume in volumes if kind_of(volume) == kind):
+        if names := ", ".join(display_name(volume) for volume in volumes if kind_of(volume) == kind):
             show_warning(f"these volumes are not backed up, because {cause}: {names}")
 
 
@@ -167,10 +168,10 @@ async def back_up_now(client: Client) -> None:
             try:
                 await volume_backup.backed_up(client, protected[0])
             except PyswarmError as error:
-                others = ", ".join(volume.spec.name for volume in protected[1:])
+                others = ", ".join(display_name(volume) for volume in protected[1:])
                 failures.append(f"{error}. The same applies to {others}" if others else str(error))
             else:
-                click.echo(f"Backed up {', '.join(volume.spec.name for volume in protected)}.")
+                click.echo(f"Backed up {', '.join(display_name(volume) for volume in protected)}.")
                 await _warn_of_predecessor(client, protected[0])
     for image in await _image_backups(client):
         if image.reason is not None:

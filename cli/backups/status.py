@@ -87,7 +87,9 @@ def overview(entries: Sequence[Protection], now: float) -> Iterator[str]:
 
 
 def _unprotected(entries: Sequence[Protection], kind: str, plural: str) -> str:
-    names = [entry.name for entry in entries if entry.kind == kind and entry.status == Status.UNPROTECTED]
+    names = [
+        _short_name(entry) for entry in entries if entry.kind == kind and entry.status == Status.UNPROTECTED
+    ]
     more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
     return f", nor are these {plural}: {', '.join(names[:MAX_NAMED])}{more}" if names else ""
 
@@ -110,6 +112,6 @@ def _cause(entry: Protection) -> str:
 
 
 def _short_name(entry: Protection) -> str:
-    """Return the name, with an image's digest shortened."""
+    """Return a volume's alias, or the name with an image's digest shortened."""
     name, marker, digest = entry.name.partition("@sha256:")
-    return f"{name}@{digest[:12]}" if marker else name
+    return f"{name}@{digest[:12]}" if marker else entry.alias or name

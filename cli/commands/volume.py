@@ -23,7 +23,7 @@ from cli.app import (
     warn,
     works_locally,
 )
-from cli.backups.restoring import announce_backup, volume_to_restore
+from cli.backups.restoring import announce_backup, other_services_data, volume_to_restore
 from cli.backups.selection import at_option, selected_backup
 from cli.backups.volumes import backed_up
 from cli.commands.completion import complete
@@ -50,6 +50,7 @@ from pyswarm.status.backup_series import is_copy, same_writer
 from pyswarm.status.backups import choose_backup
 from pyswarm.status.data_loss import second_writer_warning
 from pyswarm.status.wording import MOVE_STEPS
+from pyswarm.volume_owners import answers_to, display_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -67,6 +68,7 @@ LAYOUT = Layout(
         "Status",
         "Group",
         "Availability",
+        "Alias",
     ),
     headers={"Name": "VOLUME NAME", "LastWriter": "LAST WRITTEN BY"},
     quiet="Name",
@@ -167,6 +169,7 @@ async def list_volumes(client: Client, filters: tuple[str, ...], format: str, qu
             each.spec.labels,
             Driver=each.spec.driver.name,
             Name=each.spec.name,
+            Alias=display_name(each) if each.owner else "",
             Links="N/A",
             Mountpoint=f"{base}/{each.spec.name}/_data",
             Scope="local",
@@ -178,7 +181,10 @@ async def list_volumes(client: Client, filters: tuple[str, ...], format: str, qu
         for each in found
         for copy in [copy for copy in copies if copy.volume == each.spec.name] or [None]
     ]
-    click.echo(formatted(shown, REPLICA_LAYOUT if copies else LAYOUT, format, quiet), nl=False)
+    layout = REPLICA_LAYOUT if copies else LAYOUT
+    if any(volume.owner for volume in found):
+        layout = layout.with_columns(*layout.columns, "Alias")
+    click.echo(formatted(shown, layout, format, quiet), nl=False)
 
 
 def _copy_fields(app: App, volume: Volume, copy: Copy | None) -> dict[str, str]:
@@ -204,7 +210,8 @@ def _copy_fields(app: App, volume: Volume, copy: Copy | None) -> dict[str, str]:
 async def inspect(client: Client, volumes: tuple[str, ...], format: str) -> None:
     """Display detailed information on one or more volumes."""
     base = await mountpoint(client)
-    copies = await copies_of(client, volumes)
+    aliased = [v.spec.name for v in await client.volumes() if any(answers_to(v, ref) for ref in volumes)]
+    copies = await copies_of(client, [*(ref for ref in volumes if ":" not in ref), *aliased])
 
     def struct(found: Volume) -> Struct:
         volume_copies = [copy for copy in copies if copy.volume == found.spec.name]
@@ -287,7 +294,7 @@ async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> N
                 await arrived(
                     client,
                     found,
-                    lambda phase: status.show(f"{found.spec.name}: {MOVE_STEPS.get(phase, phase)}"),
+                    lambda phase: status.show(f"{display_name(found)}: {MOVE_STEPS.get(phase, phase)}"),
                 )
         finally:
             status.clear()
@@ -409,6 +416,7 @@ async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
     help=("Node to restore the volume on (default: the node that holds the volume)."),
 )
 @click.option("--only", is_flag=True, help="Do not restore the other volumes of the same services.")
+@click.option("-f", "--force", is_flag=True, help="Do not ask before another service's data is restored too.")
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the restore to finish.")
 @connected
 async def restore(
@@ -419,9 +427,10 @@ async def restore(
     from_volume: str | None,
     node: str,
     only: bool,
+    force: bool,
     detach: bool,
 ) -> None:
-    """Restore a backup of a volume, together with the other volumes of its services.
+    """Restore a backup of a volume, together with the other volumes that its services write to.
 
     The services keep running until the backups have been fetched, then restart with the restored data. The
     previous content is kept as a separate volume.
@@ -430,14 +439,18 @@ async def restore(
     """
     if "" in (from_volume, snapshot):
         raise Invalid("--from-volume and --snapshot cannot be empty")
+    if from_volume and ":/" in from_volume:
+        from_volume = (await client.get(Volume, from_volume)).spec.name
     backup = selected_backup(snapshot, at, from_volume or "")
-    found = await client.restore(await volume_to_restore(client, ref), backup, node, only=only)
+    target = await volume_to_restore(client, ref)
+    if not only:
+        pruning.confirm_loss(await other_services_data(client, target), force=force)
+    found = await client.restore(target, backup, node, only=only)
     volumes = await client.volumes()
     for other in volumes:
         if other.id != found.id and other.move is not None and other.move.group == found.id:
-            warn(f"volume {other.spec.name} is also restored, to the same point in time")
-    if not detach:
-        await announce_backup(client, found, volumes)
+            warn(f"volume {display_name(other)} is also restored, to the same point in time")
+    await announce_backup(client, found, volumes)
     await _wait_for_arrival(client, found, detach=detach)
     series = (await client.get(Volume, found.id)).backups.series
     if is_copy(series) and series != found.backups.series:

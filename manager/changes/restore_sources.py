@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from manager import replica_volumes
 from manager.backup_series import destination_of
 from manager.state import View
 from pyswarm.objects import Volume, VolumeBackups
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.backup_reference import BackupReference
+from pyswarm.volume_owners import display_name
 
 
 def source_named(view: View, target: Volume, name: str) -> Volume:
@@ -37,16 +39,18 @@ def sources(view: View, target: Volume, name: str, group: Sequence[Volume]) -> M
     """Return the source's name by id of each volume of `group` that is restored when `target` is restored from `name`.
 
     Other volumes pair up by their key in the Compose file: with staging_db from shop_db, staging_wal comes from
-    shop_wal. They must be in the same stack as `name`, for which the user was authorized, and have backups."""
+    shop_wal, and staging_db:/keys from shop_db:/keys.
+    They must be in the same stack as `name`, for which the user was authorized, and have backups."""
     if not name:
         return {volume.id: "" for volume in group if destination_of(view, volume)}
     prefix, source = f"{_stack_of(target)}_", source_named(view, target, name)
-    names, key = {target.id: name}, target.spec.name.removeprefix(prefix)
-    for volume in group if name.endswith(f"_{key}") else ():
-        if volume.spec.name.startswith(prefix):
-            paired = source_named(
-                view, volume, name.removesuffix(key) + volume.spec.name.removeprefix(prefix)
-            )
+    names, key = {target.id: name}, display_name(target).removeprefix(prefix)
+    shown = name if source.id == target.id else display_name(source)
+    for volume in group if shown.endswith(f"_{key}") else ():
+        ref = shown.removesuffix(key) + display_name(volume).removeprefix(prefix)
+        matches = replica_volumes.named(view, ref) if volume.owner else [source_named(view, volume, ref)]
+        if volume.id != target.id and display_name(volume).startswith(prefix) and len(matches) == 1:
+            paired = matches[0]
             alike = (paired.id == volume.id, _stack_of(paired)) == (source.id == target.id, _stack_of(source))
             if alike and destination_of(view, paired):
                 names[volume.id] = paired.spec.name

@@ -54,6 +54,7 @@ from pyswarm.status.volume_state import (
     on_its_way,
 )
 from pyswarm.status.wording import advice
+from pyswarm.volume_owners import display_name
 
 RECENT = 3600.0
 """Seconds for which past failures of a healthy service are still mentioned."""
@@ -560,7 +561,7 @@ def volume(found: Volume, cluster: Cluster) -> Answer:
         if why.code not in (Code.FAILOVER_BLOCKED, Code.VOLUME_UNPROTECTED)
     ]
     return Answer(
-        about=name,
+        about=display_name(found),
         well=state.healthy,
         said=tuple(sentences)
         or (

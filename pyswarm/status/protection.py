@@ -20,6 +20,7 @@ from pyswarm.status.image_backups import pending_images, verification_of
 from pyswarm.status.unsaved_data import writable_binds
 from pyswarm.status.volume_state import failures, late, with_settings
 from pyswarm.validation.volume_groups import users_by_volume
+from pyswarm.volume_owners import display_name
 
 
 class Status(StrEnum):
@@ -49,6 +50,8 @@ class Protection:
     verified_at: float = 0.0
     detail: str = ""
     remedy: str = ""
+    alias: str = ""
+    """For an inherited volume: its service and path."""
 
     @property
     def is_problem(self) -> bool:
@@ -112,7 +115,7 @@ def _of_volumes(
     cluster: Cluster, volumes: Iterable[Volume], services: Sequence[ServiceSpec], now: float
 ) -> Iterator[Protection]:
     users_of = users_by_volume(services)
-    for volume in sorted(volumes, key=lambda volume: natural(volume.spec.name)):
+    for volume in sorted(volumes, key=lambda volume: natural(display_name(volume))):
         users = users_of.get(volume.spec.name, ())
         volume = as_used_by(volume, users)
         per_slot = bool(users) and all(spec.volumes_per_slot for spec in users)
@@ -136,6 +139,7 @@ def _of_volume(volume: Volume, now: float) -> Protection:
     result = Protection(
         kind="volume",
         name=name,
+        alias=display_name(volume) if volume.owner else "",
         status=Status.UNPROTECTED,
         backed_up_at=backups.at,
         verified_at=volume.verification.at,
