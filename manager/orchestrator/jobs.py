@@ -23,7 +23,7 @@ from manager.orchestrator.slots import (
     settle,
     shut_down_exited,
 )
-from pyswarm.objects import JobStatus, Node, Task, TaskState
+from pyswarm.objects import JobStatus, Node, Service, Task, TaskState
 from pyswarm.status.codes import Code
 from pyswarm.status.jobs import with_outcome
 from pyswarm.status.reasons import reason, started
@@ -59,8 +59,21 @@ def reconcile(context: ServiceContext) -> None:
             shut_down_exited(context, slot)  # the run is over, and its tasks get no successors
             context.shut_down(slot)
     if due(context.service) and current not in expired:
-        _run_iteration(context, iterations.get(current, []), new=True)
+        run = iterations.get(current, [])
+        _run_iteration(context, run, new=not _closed(context.service, run))
     _record_outcome(context, tasks)
+
+
+def _closed(service: Service, run: Sequence[Task]) -> bool:
+    """Return whether a cron job's latest run is over for good, because the schedule was paused or changed since.
+    Otherwise a new node or a higher replica count adds tasks to it."""
+    job = service.job_status
+    if job is None or service.spec.cron is None or busy(run):
+        return False
+    rescheduled = job.scheduled_since > job.last_execution
+    if not run:
+        return rescheduled
+    return job.ended_iteration == job.iteration and (rescheduled or service.schedule_paused)
 
 
 def _record_outcome(context: ServiceContext, tasks: Sequence[Task]) -> None:
@@ -154,7 +167,7 @@ def old_iterations_to_remove(
 def _run_iteration(context: ServiceContext, tasks: Sequence[Task], new: bool) -> None:
     slots = group(_kept(context, tasks))
     if is_global(context.service):
-        _global(context, slots, new and not (slots and context.service.schedule_paused))
+        _global(context, slots, new)
     else:
         _replicated(context, slots, new)
 

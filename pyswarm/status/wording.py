@@ -523,7 +523,8 @@ ADVICE: Mapping[str, Template] = {
     Code.OOM_KILLED: _MORE_MEMORY,
     Code.NODE_OUT_OF_MEMORY: "Reserve the memory that the service needs (`deploy.resources.reservations.memory`), "
     "set `limits.memory` on any service that keeps growing (see `pyswarm top`), or add memory.",
-    Code.JOB_WITHOUT_REPLICAS: "Set `replicas` to 1: a scheduled job has tasks only during its runs.",
+    Code.JOB_WITHOUT_REPLICAS: "Set `replicas` to 1: a scheduled job has tasks only during its runs. "
+    "To suspend it, use `pyswarm service pause {name}`.",
     Code.JOB_WITHOUT_NODE: "Compare its placement constraints, platform and reservations with `pyswarm node ls` "
     "and `pyswarm node inspect`.",
     Code.JOB_WITHOUT_DEPENDENCY: "Deploy {service}, or remove it from `depends_on`.",

@@ -150,3 +150,17 @@ def test_a_paused_job_runs_only_by_hand():
     assert job.running == 1
     job.after("complete dump.n1", "rollback dump", "rollback dump", "node n2", "tick 2h")
     assert (job.runs, job.summary.state) == (1, "paused")
+
+
+@pytest.mark.parametrize("replicas", [0, 1])
+def test_scaling_a_paused_job_starts_nothing(replicas):
+    job = Job(f"{HOURLY} image=once total_completions={replicas}", "tick 61m", "pause dump")
+    assert not job.after("update dump image=a total_completions=2").running
+    assert not job.after("resume dump").running
+    assert job.after("tick 1h").running
+
+
+def test_a_manual_run_is_advised_only_while_none_is_active():
+    job = Job(HOURLY, "tick 61m", "down n1", "up n1")
+    assert "--force" in job.why
+    assert "--force" not in job.after("force dump").why
