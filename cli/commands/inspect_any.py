@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.app import connected, inspect_format_option, works_locally
+from cli.app import connected, current_app, inspect_format_option, works_locally
 from cli.commands.completion import complete
 from cli.commands.volume import mountpoint
 from cli.lazy import GoCommand, ignored_option
@@ -120,7 +120,7 @@ def _lookups(client: Client) -> Mapping[str, Lookup]:
 
     async def service(ref: str) -> Struct:
         stored = await client.get(Service, ref)
-        shown = structs.service(stored, defaults=True)
+        shown = structs.service(stored, defaults=True, now=current_app().now())
         if workload_of(stored.spec) is RUN:  # the container has its service's name and id
             return Struct({**shown, **await container(stored.id)}, zero=shown.zero)
         return shown

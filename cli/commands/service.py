@@ -163,7 +163,7 @@ async def inspect(client: Client, services: tuple[str, ...], format: str, human_
     networks = {network.id: network for network in await client.networks()} if human_friendly else {}
 
     def struct(found: Service) -> Struct:
-        return structs.service(found, defaults=True)
+        return structs.service(found, defaults=True, now=current_app().now())
 
     def text(found: Service) -> str:
         from cli.output import pretty

@@ -357,8 +357,27 @@ def _update_status(status: UpdateStatus | None) -> Struct | None:
     )
 
 
-def service(obj: Service, *, defaults: bool = False, counts: ServiceCounts | None = None) -> Struct:
-    """Convert a service to the Engine API's format. `counts` adds ServiceStatus (`?status=true`)."""
+def _schedule_status(job: Service, now: float) -> dict[str, object]:
+    from pyswarm.status.schedule_summary import summarize_schedule  # slow to import, and lists do not need it
+
+    if (schedule := summarize_schedule(job, now)) is None:
+        return {}
+    times = {
+        "LastEndedAt": schedule.last_ended_at,
+        "NextExecution": schedule.next_run_at,
+        "PausedAt": schedule.paused_at,
+    }
+    return {
+        "LastOutcome": schedule.last_outcome,
+        **{name: moment(at) if at else None for name, at in times.items()},
+    }
+
+
+def service(
+    obj: Service, *, defaults: bool = False, counts: ServiceCounts | None = None, now: float = 0.0
+) -> Struct:
+    """Convert a service to the Engine API's format. `counts` adds ServiceStatus (`?status=true`), and `now` adds the
+    state of a job's schedule, which Docker does not have."""
     status = job = None
     if counts is not None:
         status = go_struct(
@@ -375,6 +394,7 @@ def service(obj: Service, *, defaults: bool = False, counts: ServiceCounts | Non
             "*swarm.JobStatus",
             {"JobIteration": go_struct("swarm.Version", {}, {"Index": obj.job_status.iteration})}
             | ({"LastExecution": moment(last)} if last else {}),
+            _schedule_status(obj, now) if now else None,
         )
     previous = obj.previous_spec
     return go_struct(

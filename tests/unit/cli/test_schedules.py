@@ -26,6 +26,8 @@ def test_a_pause_is_shown_and_survives_releases(swarm, project):
         shown = swarm(*command.split(), code=None).stdout
         assert "0 3 1 7 *" in shown and "paused" in shown
     assert "-07-01 03:00 UTC" in swarm("service", "resume", "shop_dump").stdout
+    (inspected,) = json.loads(swarm("service", "inspect", "shop_dump").stdout)
+    assert inspected["JobStatus"]["NextExecution"].endswith("-07-01T03:00:00Z")
     (job,) = json.loads(swarm("status", "shop", "--format", "json").stdout)["services"]
     assert (job["state"], job["schedule"]["last_outcome"]) == ("scheduled", "none")
 
