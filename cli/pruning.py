@@ -38,3 +38,9 @@ def print_deleted(kind: str, deleted: Sequence[str]) -> None:
     """Print the names of the deleted objects, if any."""
     if deleted:
         click.echo(f"Deleted {kind}:\n" + "".join(f"{name}\n" for name in deleted))
+
+
+def confirm_left_data(warnings: Sequence[str]) -> None:
+    """At a terminal, ask whether to leave this data behind. A script sees the warnings when the command ends."""
+    if sys.stdin.isatty() and sys.stderr.isatty():
+        confirm_loss(warnings, force=False)

@@ -57,9 +57,9 @@ def request_of(specs: StackSpecs, *, prune: bool = False, resolve_image: str = "
     )
 
 
-async def check(managers: Managers, request: DeployRequest, volumes: Sequence[str]) -> None:
-    """Have the managers validate the request, and check that the external `volumes` exist. Raises Invalid with all
-    problems."""
+async def check(managers: Managers, request: DeployRequest, volumes: Sequence[str]) -> DeployResponse:
+    """Have the managers validate the request, and check that the external `volumes` exist. Returns their answer to
+    the dry run, or raises Invalid with all problems."""
     existing = {each.spec.name for each in await managers.volumes()} if volumes else set[str]()
     problems = [
         f"volume {name} is external and does not exist: create it with `pyswarm volume create {name}`"
@@ -81,6 +81,7 @@ async def check(managers: Managers, request: DeployRequest, volumes: Sequence[st
         )
     if problems:
         raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
+    return answer
 
 
 def _with_deployed_digests(spec: ServiceSpec, deployed: ServiceSpec) -> ServiceSpec:
@@ -119,6 +120,8 @@ class Planned:
     """The managers' warnings about the deploy."""
     refused: str = ""
     """The reason why the managers would refuse the deploy. The plan still shows the intended changes."""
+    left_data: tuple[str, ...] = ()
+    """Those of the warnings that are about data which would stay behind."""
 
 
 Planner = Callable[[StackSpecs, "StackState", bool, "Versions"], Awaitable["StackPlan"]]
@@ -160,7 +163,7 @@ async def planned(
     plan = await planner(*given) if planner else plan_stack(*given)
     retried = {name for name, each in services.items() if each.retry}
     plan = replace(with_retries(plan, retried), dns_records=answer.dns_records)
-    return Planned(plan, answer.warnings, refused)
+    return Planned(plan, answer.warnings, refused, tuple(notice.text for notice in answer.left_data))
 
 
 async def waited_for(managers: Managers, request: DeployRequest, answer: DeployResponse) -> tuple[str, ...]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -25,7 +25,7 @@ from pyswarm.errors import Conflict, Invalid, PyswarmError, Unreachable
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import DeployStart
 from pyswarm.remote import releases
-from pyswarm.remote.volume_warnings import anonymous_volume_warnings
+from pyswarm.remote.volume_warnings import anonymous_volume_warnings, other_warnings, reporting_left_data
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.revisions import in_progress
 from pyswarm.workloads import ONE_OFF, workload_of
@@ -57,6 +57,8 @@ class Options:
     """Seconds to wait for `pre_deploy` and the rollout. By default, the wait lasts while they make progress."""
     renew_anon_volumes: bool = False
     """Replace every task, and give the new ones new anonymous volumes."""
+    confirm_left_data: Callable[[Sequence[str]], object] | None = None
+    """Called before anything changes with the warnings about data that would stay behind. It may raise to cancel."""
 
 
 async def deploy(
@@ -152,7 +154,9 @@ class Deployment:
         """Raise the error with which the managers would refuse the deploy."""
         if refusal := await self._refusal():
             raise Invalid(refusal)
-        await requests.check(self.client, self.request, self.stack.specs.external_volumes)
+        answer = await requests.check(self.client, self.request, self.stack.specs.external_volumes)
+        if answer.left_data and self.options.confirm_left_data is not None:
+            self.options.confirm_left_data([notice.text for notice in answer.left_data])
 
     async def _refusal(self) -> str:
         from_git = self.options.release.git_attempt  # such a deploy is confined to its checkout
@@ -194,7 +198,7 @@ class Deployment:
         async with copied(self.client, self.stack.specs, self.files.copies, self.on_event):
             response = await self._submit_in_turn()
         self.on_event(Accepted(self.stack.name, response.actions))
-        for text in response.warnings:
+        for text in other_warnings(response) if self.options.wait else response.warnings:
             self.on_event(Notice(text))
         await self._rollout.announce(self.stack.name, response)
         return response
@@ -219,13 +223,16 @@ class Deployment:
 
     async def wait(self, response: DeployResponse) -> None:
         """Wait for the `pre_deploy` commands and the rollout. Raises NotConverged if either fails."""
-        await self._rollout.wait(self.request, response)
-        changed = [
-            a.name for a in response.actions if a.kind == "service" and a.action in ("create", "update")
-        ]
-        for text in await anonymous_volume_warnings(self.client, changed):
-            if text not in response.warnings:
-                self.on_event(Notice(text))
+        async with reporting_left_data(
+            self.client, lambda text: self.on_event(Notice(text)), response.left_data, stack=self.stack.name
+        ):
+            await self._rollout.wait(self.request, response)
+            changed = [
+                a.name for a in response.actions if a.kind == "service" and a.action in ("create", "update")
+            ]
+            for text in await anonymous_volume_warnings(self.client, changed):
+                if text not in response.warnings:
+                    self.on_event(Notice(text))
 
     @property
     def request(self) -> DeployRequest:

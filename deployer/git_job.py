@@ -146,7 +146,11 @@ def _options(job: GitJob, attempt: str, messages: _Messages | None = None) -> Op
         git_given=tuple(sorted(job.plan.connection.inputs.names())) if job.plan else (),
     )
     return Options(
-        prune=source.settings.prune, with_registry_auth=True, logins=job.inputs.logins, release=release
+        prune=source.settings.prune,
+        with_registry_auth=True,
+        logins=job.inputs.logins,
+        release=release,
+        wait=False,
     )
 
 

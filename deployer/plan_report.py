@@ -34,4 +34,5 @@ async def plan_report(
         text=text.rstrip("\n"),
         has_changes=not planned.plan.empty,
         refused=bool(planned.refused),
+        left_data=planned.left_data,
     )

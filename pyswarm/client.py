@@ -437,6 +437,11 @@ class Client:
         request = UpdateRequest(kind="volume", id=volume.id, node=node, move=True)
         return await self._update_unless_changed(volume, request, "node_id", "move")
 
+    async def copy_volume(self, source: Volume, target: str) -> Volume:
+        """Start replacing the data of the volume `target` with a copy, and return it with its `move`."""
+        request = UpdateRequest(kind="volume", id=source.id, copy_to=target)
+        return cast("Volume", unbox(await self._stub.unary(methods.UPDATE, request)))
+
     async def bind(self, volume: Volume, node: str) -> Volume:
         """Make `node` (a name or id) the volume's home node, the node on which the cluster expects its data. No data is
         copied. The tasks that mount the volume then move to that node. If `node` is "", the volume has no home node,

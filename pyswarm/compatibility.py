@@ -150,3 +150,4 @@ class Feature:
     HELD_REPLICAS = Refused("0.5.0", "`docker stop` of a Compose-style replica is refused", Invalid)
 
     PAUSED_SCHEDULES = _by_version("0.6.0", "with such a manager, `service pause` is refused")
+    VOLUME_COPY = _by_version("0.6.0", "`volume copy` is refused, and a volume that gets a name starts empty")

@@ -17,6 +17,7 @@ from cli.app import (
     inspect_format_option,
     quiet_option,
     read_only,
+    show_warning,
     task_options,
     warn,
 )
@@ -32,6 +33,7 @@ from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service, TaskState, alive
+from pyswarm.remote.volume_warnings import reporting_service_change
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.status.wording import advice
@@ -181,9 +183,11 @@ async def inspect(client: Client, services: tuple[str, ...], format: str, human_
 @connected
 async def rollback(client: Client, name: str, **options: Any) -> None:
     """Revert changes to a service's configuration."""
-    changed = await client.rollback(await client.get(Service, name))
+    before = await client.get(Service, name)
+    changed = await client.rollback(before)
     click.echo(name)
-    await converge(client, [changed.id], options, rolling_back=True)
+    async with reporting_service_change(client, before, changed, show_warning):
+        await converge(client, [changed.id], options, rolling_back=True)
 
 
 @service.command()

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import click
 
-from cli.app import connected, warn
+from cli.app import connected, show_warning, warn
 from cli.commands.completion import complete
 from cli.commands.service import converge
 from cli.lazy import GoCommand
@@ -21,7 +21,10 @@ from deployer.credentials import with_login
 from pyswarm.clock import RandomIds
 from pyswarm.docker.names import random_name
 from pyswarm.objects import Service
-from pyswarm.remote.volume_warnings import anonymous_volume_warnings
+from pyswarm.remote.volume_warnings import (
+    anonymous_volume_warnings,
+    reporting_service_change,
+)
 from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec
 from pyswarm.status.database_ports import database_warnings
 
@@ -105,7 +108,8 @@ async def update(client: Client, name: str, **options: Any) -> None:
         _warn_unpinned(changed, options)
     if changed.spec.endpoint != found.spec.endpoint:
         await _warn_of_database_ports(client, changed.spec)
-    await converge(client, [changed.id], options, rolling_back)
+    async with reporting_service_change(client, found, changed, show_warning):
+        await converge(client, [changed.id], options, rolling_back)
     if changed.spec.domains != found.spec.domains:
         await show_addresses(client, [changed.spec], wait=not options["detach"], write=warn)
 

@@ -39,6 +39,7 @@ from pyswarm.clock import RandomIds, rfc3339
 from pyswarm.concurrency import run_concurrently
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import NodeState, Volume
 from pyswarm.remote import node_client
@@ -283,6 +284,24 @@ async def move(client: Client, ref: str, node: str, detach: bool) -> None:
     The data is copied while the services that mount the volume keep running. They stop only for the final sync, then
     start on the new node. Other volumes of the same services are moved too."""
     await _wait_for_arrival(client, await client.move(await client.get(Volume, ref), node), detach=detach)
+
+
+@volume.command("copy")
+@name_argument("source", VOLUME, metavar="SOURCE", shell_complete=complete("volume"))
+@name_argument("target", VOLUME, metavar="TARGET", shell_complete=complete("volume"))
+@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the copy to finish.")
+@connected
+async def copy_data(client: Client, source: str, target: str, detach: bool) -> None:
+    """Replace a volume's data with a copy of another volume.
+
+    No service may write to SOURCE, which first moves to the node of TARGET. The services of TARGET stop during the
+    copy, and its previous content is kept as a separate volume. An anonymous volume is named SERVICE:PATH."""
+    earlier = {known.id for known in await client.volumes()}
+    filled = await client.copy_volume(await client.get(Volume, source), target)
+    await _wait_for_arrival(client, filled, detach=detach)
+    for kept in await client.volumes([("label", f"{KEPT_OF}={filled.spec.name}")]):
+        if kept.id not in earlier:
+            warn(f"the previous content of {target} is kept in volume {kept.spec.name}")
 
 
 async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> None:

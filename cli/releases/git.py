@@ -4,9 +4,11 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
+from functools import cache
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any
 
@@ -21,6 +23,7 @@ from cli.output.deploy import deploy_display
 from cli.output.outcome import show_outcome
 from cli.output.table import Layout, formatted, is_fitted, row
 from cli.project import stack_argument
+from cli.pruning import confirm_left_data
 from cli.releases.project import show_target
 from deployer import credentials
 from deployer.events import if_interrupted
@@ -32,6 +35,7 @@ from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import GitSettings, GitSource
 from pyswarm.remote import releases
+from pyswarm.remote.volume_warnings import reporting_left_data
 from pyswarm.status.repositories import CommitStatus, commit_status, state_of
 from pyswarm.validation.git import check_settings
 from pyswarm.validation.stacks import check_name
@@ -56,6 +60,9 @@ def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
         request = await _connection(client, stack_name, options)
         name, settings = request.stack, request.settings
         previous = await _source(client, name)
+        if sys.stdin.isatty() and not options["yes"] and name in await client.stacks():
+            with suppress(PyswarmError):  # the deploy reports it
+                confirm_left_data((await client.plan_git(PlanGitRequest(connection=request))).left_data)
         await client.connect_git(request)
         if settings.follow:
             click.echo(f"Stack {name} follows {settings.ref or 'the default branch'} of {settings.url}")
@@ -157,7 +164,11 @@ async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) ->
     if options["detach"]:
         return
     quiet, timeout = options["quiet"], options.get("timeout") or None
-    async with deploy_display(quiet=quiet, verify_lines=False) as show:
+    warn_once = cache(show_warning)
+    async with (
+        reporting_left_data(client, warn_once, stack=name),
+        deploy_display(quiet=quiet, verify_lines=False) as show,
+    ):
         with if_interrupted(show, continues(name)):
             source = await _wait_for_build(client, name, quiet, timeout)
         if not source.revision or source.paused != options.get("paused", False):
@@ -167,7 +178,7 @@ async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) ->
         revision = await releases.until(client, name, source.revision, lambda _: True)
         await Rollout(client, show, timeout).follow(revision)
     for text in ((await _source(client, name)) or source).warnings:
-        warn(f"warning: {text}")
+        warn_once(text)
     headline = f"Commit {source.commit[:7]} is live as revision {source.revision} of {name}"
     if quiet:
         click.echo(headline)

@@ -8,18 +8,20 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
+from cli.app import connected, current_app, format_option, quiet_option, read_only, show_warning, warn
 from cli.commands.stack import suggestion
 from cli.lazy import GoCommand
 from cli.output.table import Layout, formatted, is_fitted, row
 from cli.parsing.parameters import DURATION
 from cli.project import stack_argument
+from cli.pruning import confirm_left_data
 from pyswarm.api import DeployResponse, RevisionContent
 from pyswarm.compatibility import Feature, supports
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import Invalid, NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
+from pyswarm.remote.volume_warnings import other_warnings, reporting_left_data
 from pyswarm.status.revisions import (
     author_of,
     current,
@@ -155,6 +157,7 @@ def _show_changes(
 @click.option("--keep-secrets", is_flag=True, help="Keep the current values of secrets that have changed.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress the plan and progress output.")
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask before leaving data behind.")
 @connected
 async def rollback(client: Client, name: str, number: int | None, dry_run: bool, **options: Any) -> None:
     """Return a whole stack to an earlier revision, by default the last one that worked.
@@ -178,8 +181,10 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
         running = (await client.revision(name)).content
         wanted = planned.restored or restored(running, (await client.revision(name, target)).content)
         _show_changes(revisions, running, wanted, ("running", f"revision {target}"))
+    if not (dry_run or options["yes"]):
+        confirm_left_data([notice.text for notice in planned.left_data])
     response = planned if dry_run else await client.rollback_stack(name, target, keep_secrets=keep_secrets)
-    for text in response.warnings:
+    for text in response.warnings if dry_run or options["detach"] else other_warnings(response):
         warn(f"warning: {text}")
     if dry_run:
         return
@@ -187,7 +192,10 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
         click.echo(line)
     if not options["detach"]:
         revision = _revision_of(response)
-        async with deploy_display(quiet=options["quiet"], verify_lines=False) as show:
+        async with (
+            reporting_left_data(client, show_warning, response.left_data, stack=name),
+            deploy_display(quiet=options["quiet"], verify_lines=False) as show,
+        ):
             await Rollout(client, show, options["timeout"]).follow(revision)
         if not options["quiet"]:
             headline = f"{name} is rolled back (revision {revision.number})"

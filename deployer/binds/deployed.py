@@ -87,14 +87,6 @@ class Deployed:
     def is_converted(self, path: str) -> bool:
         return bool(self.volume_holding(path)) or any(mount.project_path == path for _, mount in self._mounts)
 
-    def replaced_volume(self, bind: Bind, root: str) -> str:
-        """Return the volume that a running service mounts where it would now get the new volume of `root`, or ""."""
-        places = {(service.name, mount.target) for service, mount in bind.uses}
-        replaced = (
-            m.source for service, m in self._mounts if m.type == "volume" and (service, m.target) in places
-        )
-        return "" if root in self.volumes else next(replaced, "")
-
     def node_source(self, bind: Bind) -> str:
         """Return the path on the nodes that the running services bind in place of this one, or "".
 

@@ -35,9 +35,6 @@ def describe(bind: Bind, decision: Decision, facts: Facts, sent: str) -> str:
 def left_out(bind: Bind, decision: Decision, facts: Facts) -> str:
     """Return a warning about content that the user may expect the services to see, or ""."""
     content = facts.contents[bind.path]
-    if isinstance(decision, Shipped) and (root := facts.deployed.volume_holding(bind.path)) == bind.path:
-        volume = facts.deployed.volume_name(root)
-        return f"{bind.path} is read-only now: whatever containers wrote there stays in the unused volume {volume}"
     if (
         isinstance(decision, Shipped)
         and content.kind == "missing"
@@ -46,8 +43,6 @@ def left_out(bind: Bind, decision: Decision, facts: Facts) -> str:
         return f"{bind.path} does not exist, so its services get an empty directory"
     if not isinstance(decision, InVolume) or bind.mode:
         return ""
-    if volume := facts.deployed.replaced_volume(bind, decision.root):
-        return f"{bind.path} starts as a new volume: the data that its services have used so far stays in {volume}"
     remedy = f"`--bind {bind.path}=files` sends it"
     if content.ignored:
         example = "" if content.ignored == "." else f", such as {content.ignored},"

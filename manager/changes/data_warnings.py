@@ -5,12 +5,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from manager.orchestrator.left_data import review
+from manager.planner import Transaction
 from manager.scheduler import path_affinity
 from manager.scheduler.volume_group import tmpfs_obstacles
 from manager.state import View
-from pyswarm.objects import Service
+from pyswarm.objects import Reason, Service
 from pyswarm.status.data_loss import anonymous_volume_warning, bound_paths, device_paths
+from pyswarm.status.left_data import outside_volumes
+from pyswarm.status.revisions import recorded_stack
 from pyswarm.validation.constraints import meets_placement
+from pyswarm.volume_owners import inherited_at
 
 
 def data_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
@@ -24,6 +29,24 @@ def data_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
             yield f"service {name}: {warning}"
         for volume, obstacle in tmpfs_obstacles(view, service):
             yield f"service {name} may not see the same files in tmpfs volume {volume} as other services: {obstacle}"
+
+
+def left_behind(tx: Transaction, stack: str) -> tuple[list[Reason], list[str]]:
+    """Return the notices about the data that the staged changes leave behind, and notes about data that is copied."""
+    view, outcome = tx.view, review(tx.view, {stack}, tx.now)
+    remaining = [s.spec for s in view.services() if recorded_stack(s.spec) == stack and not s.pending_delete]
+    for before, after in (change.of(Service) for change in tx.changes):
+        if before is None or after is None or recorded_stack(before.spec) != stack:
+            continue
+        successors = remaining if after.pending_delete else [after.spec]
+        outcome.left += outside_volumes(
+            before.spec, successors, view.tasks_of_service(before.id), view.nodes()
+        )
+    notes = [
+        f"{inherited_at(source)} is copied into volume {target.spec.name}, and the service is stopped meanwhile"
+        for source, target in outcome.named
+    ]
+    return list(dict.fromkeys(outcome.left)), notes
 
 
 def _node_path_warning(view: View, service: Service) -> str:

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from manager import query, replica_volumes
 from manager.changes import handover, holds, leftovers
-from manager.changes.data_warnings import data_warnings
+from manager.changes.data_warnings import data_warnings, left_behind
 from manager.changes.desired import (
     RemovalPending,
     changed_service,
@@ -115,7 +115,9 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     warnings += schedule_warnings(tx.view, existing)
     warnings += plain_text_warnings(tx.view.cluster, tx.view.nodes())
     leftovers.start_after_removed(tx, (service.id for service in existing if service.id in changed))
-    return DeployResponse(actions=tuple(actions), warnings=tuple(warnings))
+    left, copied = left_behind(tx, request.stack)
+    warnings += [*copied, *(notice.text for notice in left)]
+    return DeployResponse(actions=tuple(actions), warnings=tuple(warnings), left_data=tuple(left))
 
 
 def _deploy_network(tx: Transaction, factory: ObjectFactory, spec: NetworkSpec) -> DeployAction:

@@ -17,6 +17,7 @@ from manager.changes import desired, holds, nodes, removal, scaling, schedules, 
 from manager.changes.factory import ObjectFactory
 from manager.changes.ui_certificate import with_ui_key
 from manager.changes.ui_domain import with_ui_link
+from manager.changes.volume_copy import copy_volume
 from manager.control.cluster import cluster_of
 from manager.control.manager_info import ManagerInfo
 from manager.control.permissions import Permissions
@@ -187,6 +188,8 @@ class ObjectService:
                 )
             case Cluster() if spec.cluster is not None:
                 return self._update_cluster(tx, obj, spec.cluster)
+            case Volume() if request.copy_to:
+                return copy_volume(tx, obj, request.copy_to, access.sees)
             case Volume() if request.back_up:
                 return volumes.request_backup(
                     tx, obj, take_over=request.take_over, new_repository=request.new_repository

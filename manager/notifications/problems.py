@@ -111,6 +111,7 @@ def find(
         *_volume_problems(cluster),
         *_cluster_backup_problems(view, state_backup, now),
         *_empty_starts(cluster),
+        *_left_data(cluster),
         *_domain_problems(view, reports, cluster),
         *_dns_problems(view),
         *_update_problems(view),
@@ -341,6 +342,17 @@ def _empty_starts(cluster: Cluster) -> Iterator[Problem]:
                 body="\n".join(reason.text for reason in notices),
             )
             yield Problem(f"volume/{volume.id}/left/{volume.node_id}", notice)
+
+
+def _left_data(cluster: Cluster) -> Iterator[Problem]:
+    for volume in cluster.volumes:
+        for use in volume.uses:
+            if use.left is not None:
+                title = f"The data of {use.service} at {use.path} was left behind"
+                notice = Notice(
+                    topic="service", level="warning", stack=use.stack, title=title, body=use.left.text
+                )
+                yield Problem(f"volume/{volume.id}/left/{use.service}{use.path}", notice)
 
 
 def _domain_problems(view: View, reports: Mapping[str, ProxyReport], cluster: Cluster) -> Iterator[Problem]:

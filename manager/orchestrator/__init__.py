@@ -18,6 +18,7 @@ from manager.orchestrator.constraints import ConstraintEnforcer
 from manager.orchestrator.cron import CronOrchestrator
 from manager.orchestrator.dns_names import DnsReconciler
 from manager.orchestrator.handover import HandoverReconciler
+from manager.orchestrator.left_data import LeftData
 from manager.orchestrator.reaper import TaskReaper
 from manager.orchestrator.rebalance import Rebalancer
 from manager.orchestrator.rotation import RootRotation
@@ -51,6 +52,7 @@ def reconcilers(
         VolumeOwners(),
         RejoinedNodes(),
         HomeFinder(),
+        LeftData(),
         PathRecorder(),
         VolumeMoves(),
         VolumeFailover(),

@@ -26,6 +26,7 @@ from dataclasses import replace
 
 from manager import replica_volumes
 from manager.backup_series import after_restore
+from manager.orchestrator import volume_copies
 from manager.orchestrator.tasks import blank_task
 from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.usage import Usage, volumes_of
@@ -66,8 +67,12 @@ class VolumeMoves:
         if isinstance(obj, Volume):
             if obj.move is not None:
                 return (("move", obj.move.group),)
+            if change.after is None or (isinstance(change.before, Volume) and change.before.move):
+                return self.everything(view)  # a copy may be waiting for this volume
             rehomed = isinstance(change.before, Volume) and change.before.node_id != obj.node_id
             return self.everything(view) if rehomed or obj.owner else ()
+        if isinstance(obj, Service):  # it may mount the source of a copy again
+            return [("move", v.move.group) for v in view.volumes() if v.move and v.move.source]
         if isinstance(obj, Task) and _waits_with_inherited_volumes(obj):
             return (("gather", obj.service_name),)
         if isinstance(obj, Node) and obj.spec.availability == "active":
@@ -201,6 +206,8 @@ def _abandon_reason(view: View, volumes: Sequence[Volume], plan: Plan, key: Key,
         assert volume.move is not None, "it moves"
         if volume.move.error:
             return reason(Code.MOVE_FAILED, volume=volume.spec.name, detail=volume.move.error)
+        if volume.move.source and (detail := volume_copies.failure(view, volume.move)):
+            return reason(Code.MOVE_FAILED, volume=volume.spec.name, detail=detail)
         if _target_drained(view, volume):
             detail = f"node {view.hostname(volume.move.to)} was drained during the move"
             return reason(Code.MOVE_FAILED, volume=volume.spec.name, detail=detail)
@@ -256,11 +263,16 @@ def _retry_is_pointless(view: View, volume: Volume) -> bool:
 def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> None:
     phases = {volume.move.phase for volume in volumes if volume.move is not None}
     target_ready = all(view.is_ready(volume.move.to) for volume in volumes if volume.move is not None)
+    sources = [source for v in volumes if v.move and (source := view.by_name(Volume, v.move.source))]
+    if any(source.move or volume_copies.writing_tasks(view, source) for source in sources):
+        return
     if phases == {"copied"} and target_ready:
         _enter_phase(plan, volumes, "stopping")
     elif phases == {"stopping"} and not any(_in_use(view, v) for v in volumes):
         _enter_phase(plan, volumes, "finishing")
     elif phases == {"finished"}:
+        for source in sources:
+            plan.put(volume_copies.settled(source))
         for volume in volumes:
             assert volume.move is not None, "it moves"
             plan.put(_arrived(view, volume, volume.move, now))
@@ -279,7 +291,7 @@ def _arrived(view: View, volume: Volume, move: VolumeMove, now: float) -> Volume
 
     If the volume is replicated, the data left on the source node becomes a replica. This does not apply when the move
     was a restore from a backup."""
-    copied = volume.spec.copies > 1 and volume.node_id and not move.snapshot
+    copied = volume.spec.copies > 1 and volume.node_id and not (move.snapshot or move.source)
     previous = (VolumeCopy(node_id=volume.node_id, at=now),) if copied else ()
     others = (
         replace(copy, known="") for copy in volume.copies if copy.node_id not in (move.to, volume.node_id)

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field, replace
 
 from manager.backup_series import destination_of, series_of
 from manager.changes.restore_sources import source_of
+from manager.orchestrator import volume_copies
 from manager.orchestrator.volume_migration import users
 from manager.orchestrator.volume_replication import copy_on
 from manager.planner import Transaction
@@ -179,6 +180,9 @@ class VolumeMover(VolumeWork):
             move = replace(move, series=await self._fetch(copy, volume, move))
             if holder := await self._controller.read(lambda view: last_replica(view, volume)):
                 await ask_node(self._broker, holder, KeepReplica(name=copy.name))
+        elif move.source:
+            clone = await self._controller.read(lambda view: volume_copies.node_command(view, volume, move))
+            await ask_node(self._broker, move.to, clone)
         else:
             known = await self._last(copy, volume, move)
         if kept := await copy.settle(volume.spec.labels):

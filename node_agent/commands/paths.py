@@ -1,4 +1,4 @@
-"""Node commands for the paths that bind mounts name, and for copying such a path into a volume."""
+"""Node commands for the paths that bind mounts name, and for copying such a path or a volume into a volume."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from node_agent.volumes import disk
 from node_agent.volumes.copy import TAR, digest
 from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.programs import output
+from pyswarm.anonymous_volumes import clean_path
 from pyswarm.api import node_commands as ask
 from pyswarm.bundles import CONTENT
 from pyswarm.concurrency import unbroken
@@ -32,6 +33,7 @@ class PathCommands:
             **on(ask.ProbePaths, lambda request, _: asyncio.to_thread(_probe, request)),
             **on(ask.DigestPath, lambda request, _: digest(Path(request.path).resolve())),
             **on(ask.CopyPaths, self._copy),
+            **on(ask.CloneVolume, self._clone),
             **on(ask.FillVolume, self._fill),
         }
 
@@ -50,6 +52,19 @@ class PathCommands:
                 if await digest(source) != before:
                     raise Conflict(f"{source} changed during the copy: stop the program that writes to it")
         await self._moves.settle(request.name, request.labels)
+        return {}
+
+    async def _clone(self, request: ask.CloneVolume, exchange: Exchange) -> ask.Nothing:
+        data = await in_thread(lambda: self._moves.data(request.source).resolve())
+        source, subpath = data / clean_path(request.source_subpath)[1:], Path(clean_path(request.subpath)[1:])
+        await self._moves.make_space(request.name, await disk.usage(data))
+        async with self._moves.receive_locally(request.name) as directory:
+            before = await digest(data)
+            await unbroken(asyncio.to_thread(_copy_path, source, directory, subpath))
+            if await digest(data) != before:
+                raise Conflict(
+                    f"volume {request.source} changed during the copy: stop the program that writes to it"
+                )
         return {}
 
     async def _fill(self, request: ask.FillVolume, exchange: Exchange) -> ask.Nothing:

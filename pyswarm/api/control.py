@@ -13,6 +13,7 @@ from pyswarm.objects import (
     Config,
     Network,
     Node,
+    Reason,
     Secret,
     Service,
     StackRevision,
@@ -182,6 +183,8 @@ class UpdateRequest(Message):
     """For services: stop the slot (replica) of the task with this id, and keep it stopped. `spec` is ignored."""
     release_task: str = ""
     """For services: undo `hold_task`, which gives the slot a new task. `spec` is ignored."""
+    copy_to: str = ""
+    """For volumes: copy the data into this other volume, which the response then holds."""
     schedule_paused: bool | None = None
     """For scheduled jobs: pause or resume the schedule. `spec` is ignored."""
 
@@ -286,6 +289,8 @@ class DeployResponse(Message):
     """For a dry run of a rollback: the stack as it would be afterwards. Managers before 0.4.0 send none."""
     dns_records: tuple[PlannedRecords, ...] = ()
     """The records of the stack's hosts in the DNS provider's zones."""
+    left_data: tuple[Reason, ...] = ()
+    """The data that services no longer have at its path after this change. `warnings` has the texts too."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

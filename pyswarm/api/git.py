@@ -70,6 +70,8 @@ class PlanReport(Message):
     has_changes: bool = False
     refused: bool = False
     """Whether the managers would refuse the deploy."""
+    left_data: tuple[str, ...] = ()
+    """The warnings about data that would stay behind. `notes` has them too."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

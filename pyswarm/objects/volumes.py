@@ -41,6 +41,8 @@ class VolumeMove(Message):
     any_stack: bool = False
     """For a restore: whether the backup may be that of another stack, because an administrator has named a volume
     that the cluster does not have."""
+    source: str = ""
+    """For `volume copy`: the name of the volume that the data comes from. The home node does not change."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -139,6 +141,27 @@ class VolumeOwner(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class VolumeUse(Message):
+    """A path at which a service has written to a volume. See `manager.orchestrator.left_data`."""
+
+    stack: str
+    service: str
+    slot: int
+    path: str
+    subpath: str
+    """The part of the volume that was mounted, such as `/`."""
+    since: float
+    left: Reason | None = None
+    """Set while the service no longer has this data at the path."""
+    left_in_version: int = 0
+    """The service's `spec_version` that `left` describes."""
+    settled: bool = False
+    """Whether the data no longer needs a notice, as after `volume copy`."""
+    stack_removed: bool = False
+    """Whether the whole stack was removed since."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Volume(Message):
     id: str
     meta: Meta = field(default_factory=Meta)
@@ -180,6 +203,7 @@ class Volume(Message):
     verification: Verification = field(default_factory=Verification)
     owner: VolumeOwner | None = None
     """Set on an inherited volume. Only the managers write it, because it decides what a service mounts."""
+    uses: tuple[VolumeUse, ...] = ()
 
 
 SLOT_OF_LABEL = "pyswarm.slot-of"

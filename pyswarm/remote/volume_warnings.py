@@ -1,14 +1,19 @@
-"""Finds the warnings about an image's volumes, which are known only once a node has prepared a task."""
+"""Finds the warnings about volumes that are complete only after a rollout."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING
 
 from pyswarm.errors import PyswarmError
+from pyswarm.objects import Reason, Service
+from pyswarm.status import left_data
+from pyswarm.status.codes import Code
 from pyswarm.status.data_loss import anonymous_paths, anonymous_volume_warning
 
 if TYPE_CHECKING:
+    from pyswarm.api import DeployResponse
     from pyswarm.client import Client
 
 
@@ -27,3 +32,45 @@ async def anonymous_volume_warnings(client: Client, names: Sequence[str]) -> lis
     except PyswarmError:
         return []
     return list(filter(None, warnings))
+
+
+@asynccontextmanager
+async def reporting_left_data(
+    client: Client,
+    report: Callable[[str], object],
+    planned: Sequence[Reason] = (),
+    *,
+    stack: str = "",
+    service: str = "",
+) -> AsyncGenerator[None]:
+    """After the block, however it ends, report the data that a stack or service has left behind.
+
+    The volumes' records overrule the `planned` notices, because a rollback may have undone the change."""
+    notices = planned
+    try:
+        yield
+    finally:
+        with suppress(PyswarmError):
+            recorded = left_data.in_volumes(await client.volumes(), stack=stack, service=service)
+            notices = [*(notice for notice in planned if notice.code != Code.DATA_LEFT_IN_VOLUME), *recorded]
+        for notice in notices:
+            report(notice.text)
+
+
+@asynccontextmanager
+async def reporting_service_change(
+    client: Client, before: Service, after: Service, report: Callable[[str], object]
+) -> AsyncGenerator[None]:
+    """Like `reporting_left_data`, for a change to one service."""
+    planned: list[Reason] = []
+    if before.spec.task.container.mounts != after.spec.task.container.mounts:
+        tasks = await client.tasks([("service", before.id)])
+        planned = left_data.outside_volumes(before.spec, [after.spec], tasks, await client.nodes())
+    async with reporting_left_data(client, report, planned, service=after.spec.name):
+        yield
+
+
+def other_warnings(response: DeployResponse) -> list[str]:
+    """Return the warnings that `reporting_left_data` does not report."""
+    later = {notice.text for notice in response.left_data}
+    return [text for text in response.warnings if text not in later]

@@ -120,9 +120,8 @@ async def arrived(client: Client, volume: Volume, say: Callable[[str], object] =
                 if failure.argument("volume") == current.spec.name
                 else failure.text
             )
-        raise Conflict(
-            f"volume {current.spec.name} was not {'restored' if requested.snapshot else 'moved'}: {why}"
-        )
+        outcome = "restored" if requested.snapshot else "filled" if requested.source else "moved"
+        raise Conflict(f"volume {current.spec.name} was not {outcome}: {why}")
 
 
 if not TYPE_CHECKING:  # a module-level __getattr__ would hide misspelled imports from the type checker

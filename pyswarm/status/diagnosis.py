@@ -185,7 +185,8 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     volumes = _volumes_of(found, tasks, cluster)
     data = tuple(text for each in volumes for text in _failover(each, cluster))
     notice = (_notice(state.notice),) if state.notice else ()
-    if left := [text for each in volumes for text in left_data.notices(each, cluster.known.nodes)]:
+    left = [text for each in volumes for text in left_data.notices(each, cluster.known.nodes)]
+    if left := left + left_data.in_volumes(cluster.volumes, service=name):
         notice, state = (*notice, *map(_sentence, left)), replace(state, notice=state.notice or left[0])
     if progress.restart_loop is not None:
         notice = (*notice, _sentence(progress.restart_loop))
@@ -553,7 +554,7 @@ def volume(found: Volume, cluster: Cluster) -> Answer:
     if found.verification.at and "verification" not in failed:
         sentences.append(f"A backup was last verified {cluster.ago(found.verification.at)}.")
     data = tuple(_failover(found, cluster))
-    sentences += [*_freeze_cost(found, cluster), *data]
+    sentences += [*_freeze_cost(found, cluster), *data, *map(_sentence, left_data.in_volumes([found]))]
     retry = {
         "backup": f"To try again, run `pyswarm volume backup {name}`.",
         "verification": f"Fix the cause, then run `pyswarm volume backup {name}` and `pyswarm volume verify {name}`.",

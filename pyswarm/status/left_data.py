@@ -1,14 +1,19 @@
-"""Describes the data that replicas left on a lost node when they started elsewhere with an empty inherited volume."""
+"""Describes the data that services have left behind: on a lost node, or after a change to their mounts."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+import posixpath
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from pyswarm.anonymous_volumes import LEFT_ON_LABEL
-from pyswarm.objects import Node, Reason, Volume
+from pyswarm.anonymous_volumes import DISCARD_LABEL, LEFT_ON_LABEL, clean_path, is_anonymous, unwritten_paths
+from pyswarm.objects import Node, Reason, Task, Volume
+from pyswarm.specs import Mount, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.workloads import SWARM, workload_of
+
+_NO_DATA = ("//", "/dev/", "/proc/", "/sys/", "/run/", "/var/run/", "/etc/localtime/", "/etc/timezone/")
 
 
 def left_on(volume: Volume) -> list[str]:
@@ -39,3 +44,65 @@ def notices(volume: Volume, nodes: Mapping[str, Node]) -> list[Reason]:
         for node_id in left_on(volume)
         if owner is not None and home is not None and node_id in nodes
     ]
+
+
+def in_volumes(volumes: Iterable[Volume], *, stack: str = "", service: str = "") -> list[Reason]:
+    """Return the notices about the data that a stack, or a service or its predecessor, has left in these volumes."""
+    return [
+        use.left
+        for volume in volumes
+        for use in volume.uses
+        if use.left and stack in ("", use.stack) and service in ("", use.service, use.left.argument("heir"))
+    ]
+
+
+def mount_at(mounts: Iterable[Mount], path: str) -> Mount | None:
+    """Return the innermost mount that holds a normalized path."""
+    around = (mount for mount in mounts if f"{path}/".startswith(f"{clean_path(mount.target)}/"))
+    return max(around, key=lambda mount: len(clean_path(mount.target)), default=None)
+
+
+def outside_volumes(
+    before: ServiceSpec, successors: Sequence[ServiceSpec], tasks: Iterable[Task], nodes: Iterable[Node]
+) -> list[Reason]:
+    """Return notices for a service's data that the cluster has no record of, and that none of the `successors` mounts.
+
+    That is the data in the nodes' directories, and in the anonymous volumes of a Swarm service."""
+    hosts = {node.id: node.description.hostname for node in nodes}
+    lost = (
+        notice
+        for task in tasks
+        if task.status.started_at and task.spec.container.mounts == before.task.container.mounts
+        for notice in _left_by(task, hosts.get(task.node_id, task.node_id), successors)
+    )
+    return list(dict.fromkeys(lost))
+
+
+def _left_by(task: Task, host: str, successors: Sequence[ServiceSpec]) -> Iterator[Reason]:
+    container, about = task.spec.container, {"service": task.service_name, "node": host}
+
+    def new_mounts(path: str) -> list[Mount]:
+        return [mount for spec in successors if (mount := mount_at(spec.task.container.mounts, path))]
+
+    for old in container.mounts:
+        path, source = clean_path(old.target), clean_path(old.source)
+        holds_data = old.type == "bind" and not old.read_only and not f"{source}/".startswith(_NO_DATA)
+        if holds_data and not any(_shows(new, path, source) for new in new_mounts(path)):
+            yield reason(Code.DATA_LEFT_ON_NODE, path=path, source=source, **about)
+    if workload_of(task) is SWARM and DISCARD_LABEL not in container.labels:
+        stays = any(spec.name == task.service_name for spec in successors)
+        for path in unwritten_paths(task):
+            exact = [mount for mount in new_mounts(path) if clean_path(mount.target) == path]
+            if not (
+                stays
+                and (is_anonymous(exact[0]) if exact else path in map(clean_path, task.status.image_volumes))
+            ):
+                yield reason(Code.DATA_LEFT_IN_TRASH, path=path, **about)
+
+
+def _shows(mount: Mount, path: str, source: str) -> bool:
+    """Return whether the mount has the node's `source` at `path`, or is the volume that `--bind` made of it."""
+    below = posixpath.relpath(path, clean_path(mount.target))
+    if mount.project_path:
+        return source.endswith(clean_path(f"{mount.project_path.removeprefix('~')}/{below}").rstrip("/"))
+    return mount.type == "bind" and clean_path(f"{mount.source}/{below}") == source

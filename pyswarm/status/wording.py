@@ -43,6 +43,26 @@ def _with(text: str, name: str, suffix: str) -> Template:
     return lambda fields: (text + suffix if fields[name] else text).format_map(fields)
 
 
+def _data_left_in_volume(fields: Fields) -> str:
+    same_service = fields["heir"] == fields["service"]
+    text = (
+        "service {service} no longer has its data at {path}: it stays in volume {volume}"
+        if same_service
+        else "the data that the removed service {service} had at {path} stays in volume {volume}"
+    )
+    text += " on {node}. " if fields["node"] else ". "
+    if fields["target"]:
+        text += "To bring it over" if same_service else "If {heir} needs it"
+        text += ", run `pyswarm volume copy {volume} {target}`"
+    else:
+        text += (
+            "To use it again, put the mount back" if same_service else "To use it again, put the service back"
+        )
+    if not fields["writers"]:
+        text += ". If it is not needed, run `pyswarm volume rm {volume}`"
+    return text.format_map(fields)
+
+
 def _no_suitable_node(fields: Fields) -> str:
     total = sum(int(each.argument("nodes")) for each in fields.causes)
     if not total:
@@ -213,6 +233,15 @@ TEXT: dict[str, Template] = {
         "replica {replica} started with an empty volume at {path} while {node} was down, and its earlier data is "
         "on {node}. To return to that data once {node} is up, run `pyswarm volume update --node {node} {volume}`. "
         "To keep the new data, run `pyswarm volume update --node {home} {volume}`"
+    ),
+    Code.DATA_LEFT_IN_VOLUME: _data_left_in_volume,
+    Code.DATA_LEFT_ON_NODE: (
+        "service {service} no longer has its data at {path}: it stays in {source} on {node}. "
+        "Copy it from there, or mount that path again"
+    ),
+    Code.DATA_LEFT_IN_TRASH: (
+        "service {service} no longer has its anonymous volume at {path}: any data goes to the trash of {node}. "
+        "`pyswarm volume trash --restore ID` turns it into a volume"
     ),
     Code.ROLLBACK_COMPLETED: "rollback completed",  # Docker
     Code.ROLLBACK_PAUSED: "rollback paused due to {cause}",  # Docker

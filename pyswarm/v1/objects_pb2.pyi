@@ -1833,7 +1833,7 @@ class PathReport(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., paths: _Optional[_Iterable[_Union[PeerPath, _Mapping]]] = ..., applied: _Optional[int] = ..., implementation: _Optional[str] = ...) -> None: ...
 
 class VolumeMove(_message.Message):
-    __slots__ = ("to", "group", "phase", "since", "known", "error", "snapshot", "backup", "series", "any_stack")
+    __slots__ = ("to", "group", "phase", "since", "known", "error", "snapshot", "backup", "series", "any_stack", "source")
     TO_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     PHASE_FIELD_NUMBER: _ClassVar[int]
@@ -1844,6 +1844,7 @@ class VolumeMove(_message.Message):
     BACKUP_FIELD_NUMBER: _ClassVar[int]
     SERIES_FIELD_NUMBER: _ClassVar[int]
     ANY_STACK_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
     to: str
     group: str
     phase: str
@@ -1854,7 +1855,8 @@ class VolumeMove(_message.Message):
     backup: str
     series: str
     any_stack: bool
-    def __init__(self, to: _Optional[str] = ..., group: _Optional[str] = ..., phase: _Optional[str] = ..., since: _Optional[float] = ..., known: _Optional[str] = ..., error: _Optional[str] = ..., snapshot: _Optional[str] = ..., backup: _Optional[str] = ..., series: _Optional[str] = ..., any_stack: _Optional[bool] = ...) -> None: ...
+    source: str
+    def __init__(self, to: _Optional[str] = ..., group: _Optional[str] = ..., phase: _Optional[str] = ..., since: _Optional[float] = ..., known: _Optional[str] = ..., error: _Optional[str] = ..., snapshot: _Optional[str] = ..., backup: _Optional[str] = ..., series: _Optional[str] = ..., any_stack: _Optional[bool] = ..., source: _Optional[str] = ...) -> None: ...
 
 class VolumeCopy(_message.Message):
     __slots__ = ("node_id", "at", "known", "freeze")
@@ -1926,8 +1928,32 @@ class VolumeOwner(_message.Message):
     renewed: int
     def __init__(self, service: _Optional[str] = ..., replica: _Optional[str] = ..., path: _Optional[str] = ..., renewed: _Optional[int] = ...) -> None: ...
 
+class VolumeUse(_message.Message):
+    __slots__ = ("stack", "service", "slot", "path", "subpath", "since", "left", "left_in_version", "settled", "stack_removed")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    SLOT_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    SUBPATH_FIELD_NUMBER: _ClassVar[int]
+    SINCE_FIELD_NUMBER: _ClassVar[int]
+    LEFT_FIELD_NUMBER: _ClassVar[int]
+    LEFT_IN_VERSION_FIELD_NUMBER: _ClassVar[int]
+    SETTLED_FIELD_NUMBER: _ClassVar[int]
+    STACK_REMOVED_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    service: str
+    slot: int
+    path: str
+    subpath: str
+    since: float
+    left: Reason
+    left_in_version: int
+    settled: bool
+    stack_removed: bool
+    def __init__(self, stack: _Optional[str] = ..., service: _Optional[str] = ..., slot: _Optional[int] = ..., path: _Optional[str] = ..., subpath: _Optional[str] = ..., since: _Optional[float] = ..., left: _Optional[_Union[Reason, _Mapping]] = ..., left_in_version: _Optional[int] = ..., settled: _Optional[bool] = ..., stack_removed: _Optional[bool] = ...) -> None: ...
+
 class Volume(_message.Message):
-    __slots__ = ("id", "meta", "spec", "node_id", "scattered", "anywhere", "move", "trouble", "copies", "copy_trouble", "started_from", "backups", "stranded", "move_reason", "copy_reason", "removed_home", "verification", "owner")
+    __slots__ = ("id", "meta", "spec", "node_id", "scattered", "anywhere", "move", "trouble", "copies", "copy_trouble", "started_from", "backups", "stranded", "move_reason", "copy_reason", "removed_home", "verification", "owner", "uses")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -1946,6 +1972,7 @@ class Volume(_message.Message):
     REMOVED_HOME_FIELD_NUMBER: _ClassVar[int]
     VERIFICATION_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
+    USES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: VolumeSpec
@@ -1964,7 +1991,8 @@ class Volume(_message.Message):
     removed_home: RemovedNode
     verification: Verification
     owner: VolumeOwner
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[VolumeSpec, _Mapping]] = ..., node_id: _Optional[str] = ..., scattered: _Optional[bool] = ..., anywhere: _Optional[bool] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., trouble: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., copy_trouble: _Optional[str] = ..., started_from: _Optional[float] = ..., backups: _Optional[_Union[VolumeBackups, _Mapping]] = ..., stranded: _Optional[bool] = ..., move_reason: _Optional[_Union[Reason, _Mapping]] = ..., copy_reason: _Optional[_Union[Reason, _Mapping]] = ..., removed_home: _Optional[_Union[RemovedNode, _Mapping]] = ..., verification: _Optional[_Union[Verification, _Mapping]] = ..., owner: _Optional[_Union[VolumeOwner, _Mapping]] = ...) -> None: ...
+    uses: _containers.RepeatedCompositeFieldContainer[VolumeUse]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[VolumeSpec, _Mapping]] = ..., node_id: _Optional[str] = ..., scattered: _Optional[bool] = ..., anywhere: _Optional[bool] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., trouble: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., copy_trouble: _Optional[str] = ..., started_from: _Optional[float] = ..., backups: _Optional[_Union[VolumeBackups, _Mapping]] = ..., stranded: _Optional[bool] = ..., move_reason: _Optional[_Union[Reason, _Mapping]] = ..., copy_reason: _Optional[_Union[Reason, _Mapping]] = ..., removed_home: _Optional[_Union[RemovedNode, _Mapping]] = ..., verification: _Optional[_Union[Verification, _Mapping]] = ..., owner: _Optional[_Union[VolumeOwner, _Mapping]] = ..., uses: _Optional[_Iterable[_Union[VolumeUse, _Mapping]]] = ...) -> None: ...
 
 class Secret(_message.Message):
     __slots__ = ("id", "meta", "spec", "operator", "reserved_for")

@@ -45,6 +45,17 @@ class CopyPaths(NodeRequest[Nothing]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class CloneVolume(NodeRequest[Nothing]):
+    """Copy a part of the volume `source` next to the data of the volume `name`. `SettleVolume` swaps it into place."""
+
+    verb = "volume.clone"
+    name: str
+    source: str = ""
+    subpath: str = "/"
+    source_subpath: str = "/"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class FillVolume(NodeRequest[Nothing]):
     """Create a volume from the tar archive that follows. Unlike `LoadVolume`, this never replaces a volume."""
 

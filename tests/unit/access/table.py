@@ -33,6 +33,7 @@ NEW = api.SpecBox(service=service("shop_new"))
 PRIVILEGED = api.SpecBox(service=service("shop_new", privileged=True))
 SCALED = api.SpecBox(service=service(replicas=2))
 PAUSED = api.SpecBox(node=specs.NodeSpec(availability="pause"))
+COPY = api.UpdateRequest(kind="volume", id="shop_spare", copy_to="shop_spare")
 TASK, VOLUME = {"task": "$task"}, {"name": "shop_spare"}
 TEMPLATE = {"ContainerSpec": {"Image": IMAGE}}
 H2C = {"Connection": "Upgrade", "Upgrade": "h2c", "X-Docker-Expose-Session-Uuid": "1"}
@@ -54,6 +55,7 @@ RPCS = (
     Rpc("- + ? + + - -", "Control.Update", api.UpdateRequest(kind="service", id="$service", spec=SCALED)),
     Rpc("- + ? + + - -", "Control.Update", api.UpdateRequest(kind="service", id="$service", schedule_paused=True), fails="no schedule"),
     Rpc("- - - - + - -", "Control.Update", api.UpdateRequest(kind="node", id="$worker", spec=PAUSED)),
+    Rpc("- + ? + + - -", "Control.Update", COPY, fails="the same volume"),
     Rpc("- + ? + + - -", "Control.Remove", api.RemoveRequest(kind="service", ref="shop_web")),
     Rpc("- - - - + - -", "Control.Remove", api.RemoveRequest(kind="node", ref="$worker", force=True)),
     Rpc("- - - - + - -", "Control.JoinTokens", api.RotateRequest()),
@@ -149,7 +151,7 @@ ADMIN_VERBS = """
     path.copy path.digest path.probe task.commit task.gone
     volume.backup volume.backup-group volume.digest volume.discard volume.keep-replica volume.load volume.measure
     volume.receive volume.restore volume.save volume.send volume.settle volume.settle-group volume.snapshot
-    volume.space
+    volume.clone volume.space
     local.borrow local.paths local.rm local.stop
 """
 

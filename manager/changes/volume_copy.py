@@ -1,0 +1,55 @@
+"""Handles the request to copy one volume's data into another."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from manager import query
+from manager.changes.desired import update_service
+from manager.changes.volumes import move_volume
+from manager.orchestrator import volume_copies
+from manager.planner import Transaction
+from pyswarm.anonymous_volumes import clean_path, renewal_count, unwritten_paths
+from pyswarm.errors import Conflict, NotFound
+from pyswarm.objects import Object, Volume, VolumeOwner
+from pyswarm.specs import STACK_LABEL
+from pyswarm.status.tasks import age_order
+from pyswarm.volume_owners import display_name, inherited_volume
+from pyswarm.workloads import keeps_anonymous_volumes
+
+
+def copy_volume(tx: Transaction, source: Volume, ref: str, visible: Callable[[Object], bool]) -> Volume:
+    """Start copying `source` into the volume `ref`, and return that volume. Raises NotFound or Conflict."""
+    try:
+        target = query.find(tx.view, "volume", ref, visible)
+    except NotFound:
+        if (target := _record_unwritten(tx, ref, visible)) is None:
+            raise
+    assert isinstance(target, Volume), "a lookup of kind volume returns a Volume"
+    if problem := volume_copies.obstacle(tx.view, source, target):
+        raise Conflict(f"volume {display_name(source)} cannot be copied to {display_name(target)}: {problem}")
+    target = volume_copies.started(source, target, tx.now)
+    move_volume(tx, source, target.node_id)
+    tx.put(target)
+    return target
+
+
+def _record_unwritten(tx: Transaction, ref: str, visible: Callable[[Object], bool]) -> Volume | None:
+    """Return a new inherited volume for `SERVICE[.REPLICA]:PATH`, if that replica has not written to the path yet.
+
+    The service is restarted, so that the replica mounts it."""
+    replica, _, path = ref.partition(":")
+    name, _, slot = (replica, "", "1") if tx.view.service_named(replica) else replica.rpartition(".")
+    service, path = tx.view.service_named(name), clean_path(path)
+    if service is None or not visible(service) or not keeps_anonymous_volumes(service.spec):
+        return None
+    tasks = (t for t in tx.view.tasks_of_service(service.id) if t.slot and str(t.slot) == slot)
+    task = max((t for t in tasks if path in unwritten_paths(t)), key=age_order, default=None)
+    if task is None:
+        return None
+    renewed, id = renewal_count(service.spec.task.container.labels), tx.view.new_id()
+    owner = VolumeOwner(service=name, replica=slot, path=path, renewed=renewed)
+    volume = inherited_volume(f"{name}-{id}", service.spec.labels.get(STACK_LABEL, ""), owner)
+    update_service(tx, service, service.spec, force=True)
+    return replace(volume, id=id, node_id=task.node_id)

@@ -1,0 +1,246 @@
+"""Finds the data that a change has left behind in a volume, whatever the change was.
+
+A volume records where services have written to it (`Volume.uses`). Its data is left behind if such a service no longer
+has the volume at that path. A deploy asks `review` about its staged changes, and the reconciler stores the answer for
+`why` and the notifications. If an anonymous volume only gets a name, its data is copied instead."""
+
+from __future__ import annotations
+
+import posixpath
+import shlex
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+
+from manager import replica_volumes
+from manager.orchestrator import volume_copies
+from manager.orchestrator.tasks import blank_task
+from manager.scheduler.filters import node_reason
+from manager.scheduler.volume_affinity import Homes, is_unbound
+from manager.state import Changed, Key, Plan, View
+from pyswarm.anonymous_volumes import clean_path, is_anonymous, mounts_of, renewal_count
+from pyswarm.changed_files import UNTIL_CHANGED_LABEL
+from pyswarm.objects import Reason, Service, Task, TaskState, Volume, VolumeUse, volume_name
+from pyswarm.specs import STACK_LABEL, Mount
+from pyswarm.status.codes import Code
+from pyswarm.status.left_data import mount_at
+from pyswarm.status.reasons import reason
+from pyswarm.status.revisions import recorded_stack
+from pyswarm.status.tasks import live
+from pyswarm.volume_owners import display_name
+from pyswarm.workloads import HAS_REVISIONS, keeps_anonymous_volumes
+
+
+class LeftData:
+    """The reconciler that keeps `Volume.uses` current. Its keys are stacks, with "" for services outside any."""
+
+    def keys(self, change: Changed, view: View) -> Iterable[Key]:
+        match change.before, change.obj:
+            case _, Task() as task if task.status.started_at and (
+                task.inherited_volumes or any(_written(task))
+            ):
+                return [("stack", task.service_labels.get(STACK_LABEL, ""))]
+            case Service() as old, Service() as new if (old.spec, _stays(old)) == (new.spec, _stays(new)):
+                return ()
+            case _, Service() as service:
+                return [("stack", recorded_stack(service.spec))]
+            case Volume() as old, Volume() as new if (old.node_id, old.move) != (new.node_id, new.move):
+                return self.everything(view)
+            case _:
+                return ()
+
+    def everything(self, view: View) -> Iterable[Key]:
+        return sorted({("stack", recorded_stack(service.spec)) for service in view.services()})
+
+    def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
+        plan, outcome = Plan(), review(view, {stack for _, stack in keys}, now)
+        for volume in outcome.changed:
+            plan.put(volume)
+        for source, target in outcome.named:
+            plan.put(target)
+            # The update would stop these only once their successors are prepared, which wait for the copy.
+            for task in filter(live, volume_copies.writing_tasks(view, source)):
+                plan.put(replace(task, desired_state=TaskState.SHUTDOWN))
+        return plan
+
+
+@dataclass(slots=True)
+class Review:
+    changed: list[Volume] = field(default_factory=list[Volume])
+    """The volumes whose `uses` have changed."""
+    left: list[Reason] = field(default_factory=list[Reason])
+    """A notice for each path whose data is newly left behind."""
+    named: list[tuple[Volume, Volume]] = field(default_factory=list[tuple[Volume, Volume]])
+    """Each anonymous volume that has got a name, and the named volume with the copy started."""
+
+
+def review(view: View, stacks: Collection[str], now: float) -> Review:
+    """Compare where the services of these stacks have written with what they mount now."""
+    outcome = Review()
+    volumes = list(view.volumes())
+    members = [s for s in view.services() if recorded_stack(s.spec) in stacks] if volumes else []
+    seen = _uses_in_tasks(view, members)
+    for volume in filter(_holds_data, volumes):
+        known = seen.get(volume.spec.name, {}) | {(use.service, use.path): use for use in volume.uses}
+        uses: list[VolumeUse] = []
+        for _, use in sorted(known.items()):
+            if use.stack not in stacks:
+                uses.append(use)
+                continue
+            services = [s for s in members if recorded_stack(s.spec) == use.stack and _stays(s)]
+            if (judged := _judge(view, volume, use, services)) is None:
+                continue
+            if judged.left and not use.left:
+                if target := _named_successor(view, volume, use, now):
+                    outcome.named.append((volume, target))
+                    judged = use
+                else:
+                    outcome.left.append(judged.left)
+            uses.append(judged)
+        if tuple(uses) != volume.uses:
+            outcome.changed.append(replace(volume, uses=tuple(uses)))
+    return outcome
+
+
+def _stays(service: Service) -> bool:
+    return HAS_REVISIONS.holds(service.spec) and not (service.pending_delete or service.retiring)
+
+
+def _holds_data(volume: Volume) -> bool:
+    unchanged_file = UNTIL_CHANGED_LABEL in volume.spec.labels and not volume.node_id
+    return not unchanged_file and volume.spec.driver.options.get("type") != "tmpfs"
+
+
+def _written(task: Task) -> Iterator[Mount]:
+    return (mount for mount in mounts_of(task) if volume_name(task, mount) and not mount.read_only)
+
+
+def _uses_in_tasks(view: View, services: Iterable[Service]) -> dict[str, dict[tuple[str, str], VolumeUse]]:
+    """Return where the services' tasks have written, by volume name and then by service and path."""
+    uses: dict[str, dict[tuple[str, str], VolumeUse]] = {}
+    for service in (service for service in services if HAS_REVISIONS.holds(service.spec)):
+        for task in (task for task in view.tasks_of_service(service.id) if task.status.started_at):
+            for mount in _written(task):
+                use = VolumeUse(
+                    stack=recorded_stack(service.spec),
+                    service=service.spec.name,
+                    slot=task.slot,
+                    path=clean_path(mount.target),
+                    subpath=clean_path(mount.volume_subpath),
+                    since=task.meta.created_at,
+                )
+                uses.setdefault(volume_name(task, mount), {})[use.service, use.path] = use
+    return uses
+
+
+def _judge(view: View, volume: Volume, use: VolumeUse, services: Sequence[Service]) -> VolumeUse | None:
+    """Return the use as it stands with the stack's remaining `services`, or None to forget it."""
+    service = next((service for service in services if service.spec.name == use.service), None)
+    if service is not None and _still_mounts(view, service, volume, use):
+        return replace(use, left=None, left_in_version=0, settled=False, stack_removed=False)
+    if use.settled or any(v.move and v.move.source == volume.spec.name for v in view.volumes()):
+        return use
+    in_use = volume_copies.writing_services(view, volume)
+    if service is None and (in_use or not use.stack):
+        return None
+    heir = service or _renamed(view, use, services)
+    if not services or (use.stack_removed and heir is None):  # `stack rm` has listed the volume
+        return replace(use, left=None, stack_removed=True)
+    version = service.spec_version if service else 0
+    if in_use and use.left and version != use.left_in_version:  # it cannot be removed to end the notice
+        return replace(use, left=None, settled=True)
+    name = display_name(volume)
+    name = name if replica_volumes.named(view, name) == [volume] else volume.spec.name
+    target = _copy_target(view, heir, use) if heir and not volume_copies.source_obstacle(view, volume) else ""
+    notice = reason(
+        Code.DATA_LEFT_IN_VOLUME,
+        service=use.service,
+        path=use.path,
+        volume=shlex.quote(name),
+        node=volume.node_id and view.hostname(volume.node_id),
+        heir=heir.spec.name if heir else "",
+        target=target and shlex.quote(target),
+        writers=", ".join(in_use),
+    )
+    return replace(use, left=notice, left_in_version=version)
+
+
+def _still_mounts(view: View, service: Service, volume: Volume, use: VolumeUse) -> bool:
+    """Return whether the service's next task finds the data at the same path, or was told to start afresh."""
+    task = blank_task(view, service, slot=use.slot, node_id=volume.owner.node_id if volume.owner else "")
+    if volume.owner is not None and volume.owner.service == use.service:
+        renewed = volume.owner.renewed < renewal_count(task.spec.container.labels)
+        if renewed or use.path in task.inherited_volumes:
+            return True
+    mount = mount_at(mounts_of(task), use.path)
+    if mount is None or volume_name(task, mount) != volume.spec.name:
+        return False
+    below = posixpath.relpath(use.path, clean_path(mount.target))
+    return clean_path(f"{mount.volume_subpath}/{below}") == use.subpath
+
+
+def _renamed(view: View, use: VolumeUse, services: Iterable[Service]) -> Service | None:
+    """Return the service that seems to replace a removed one: the only newer one with a volume at the same path."""
+    newer = [s for s in services if s.meta.created_at > use.since and _copy_target(view, s, use)]
+    return newer[0] if len(newer) == 1 else None
+
+
+def _copy_target(view: View, service: Service, use: VolumeUse) -> str:
+    """Return how `volume copy` names the service's volume at the path, or "" if it has none that can be filled."""
+    task = blank_task(view, service, slot=use.slot, node_id="")
+    mount = _mount_of(task, use)
+    if not use.slot or service.spec.mode.kind == "global":
+        return ""
+    if mount is None or is_anonymous(mount):
+        started = [t for t in view.tasks_of_service(service.id) if t.status.started_at]
+        current = [t for t in started if t.spec.container.image == task.spec.container.image]
+        if (
+            mount is None
+            and started
+            and not any(use.path in map(clean_path, t.status.image_volumes) for t in current)
+        ):
+            return ""
+        replica = f".{use.slot}" if use.slot > 1 else ""
+        return f"{service.spec.name}{replica}:{use.path}" if keeps_anonymous_volumes(service.spec) else ""
+    name = volume_name(task, mount)
+    whole = volume_copies.mounted_part(view, mount.source) == clean_path(mount.volume_subpath)
+    return name if whole and not is_unbound(view.by_name(Volume, name), mount) else ""
+
+
+def _mount_of(task: Task, use: VolumeUse) -> Mount | None:
+    return next((mount for mount in task.spec.container.mounts if clean_path(mount.target) == use.path), None)
+
+
+def _named_successor(view: View, source: Volume, use: VolumeUse, now: float) -> Volume | None:
+    """If a new named volume takes the place of this anonymous one, return it with a copy started.
+
+    A `pre_deploy` command would write to the new volume first, and several replicas' data does not fit into one."""
+    service = view.service_named(use.service)
+    if source.owner is None or service is None or not _stays(service) or service.spec.pre_deploy:
+        return None
+    task, homes = blank_task(view, service, slot=use.slot, node_id=source.node_id), Homes(view)
+    mount, name = _mount_of(task, use), _copy_target(view, service, use)
+    if mount is None or not mount.source or mount.bundle or not name:
+        return None
+    rivals = [
+        volume
+        for user in view.services_with_volume(mount.source)
+        for volume in view.inherited_volumes(user.spec.name, str(use.slot) if task.slot_volumes else "")
+        for other in user.spec.task.container.mounts
+        if volume.owner and (other.source, clean_path(other.target)) == (mount.source, volume.owner.path)
+    ]
+    target = homes.settled(task, name, mount)
+    if rivals != [source] or target is None or target.uses or target.scattered:
+        return None
+    same_stack = target.spec.labels.get(STACK_LABEL) == use.stack
+    has_data = any(name in node.description.volumes for node in view.nodes())
+    tied_elsewhere = any(node_id != source.node_id for _, node_id in homes.of(task))
+    if (
+        not same_stack
+        or has_data
+        or tied_elsewhere
+        or node_reason([task.spec.placement], view.node(source.node_id))
+    ):
+        return None
+    return (
+        None if volume_copies.obstacle(view, source, target) else volume_copies.started(source, target, now)
+    )

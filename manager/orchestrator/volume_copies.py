@@ -1,0 +1,107 @@
+"""The rules for copying one volume's data into another, on the node that has both.
+
+Such a copy is a move whose data comes from `VolumeMove.source`. See `manager.orchestrator.volume_migration`."""
+
+from __future__ import annotations
+
+import posixpath
+from dataclasses import replace
+
+from manager import replica_volumes
+from manager.scheduler.volume_affinity import writers
+from manager.state import View
+from pyswarm.anonymous_volumes import clean_path, mounts_of
+from pyswarm.api.node_commands import CloneVolume
+from pyswarm.compatibility import Feature, manager_without, supports
+from pyswarm.objects import SLOT_OF_LABEL, Task, Volume, VolumeMove, volume_name
+from pyswarm.status.tasks import holds_resources
+from pyswarm.volume_owners import display_name
+
+
+def writing_services(view: View, volume: Volume) -> list[str]:
+    """Return the names of the services whose next tasks would write to the volume."""
+    base = volume.spec.labels.get(SLOT_OF_LABEL)
+    services = [s for s in writers(view, base or volume.spec.name) if s.spec.volumes_per_slot == bool(base)]
+    if owner := replica_volumes.owner(view, volume):
+        services.append(owner[0])
+    return sorted(s.spec.name for s in services if not (s.pending_delete or s.retiring))
+
+
+def writing_tasks(view: View, volume: Volume) -> list[Task]:
+    """Return the tasks that may still write to the volume on its home node."""
+    return [
+        task
+        for task in filter(holds_resources, view.tasks_of_node(volume.node_id))
+        if any(volume_name(task, m) == volume.spec.name and not m.read_only for m in mounts_of(task))
+    ]
+
+
+def source_obstacle(view: View, source: Volume) -> str:
+    """Return why the volume cannot be copied to any other, or ""."""
+    if not source.node_id or source.spec.driver.options:
+        return f"the data of {display_name(source)} is not stored on a single node"
+    if services := ", ".join(writing_services(view, source)):
+        return f"{services} can still write to {display_name(source)}: remove that mount or service first"
+    return ""
+
+
+def obstacle(view: View, source: Volume, target: Volume) -> str:
+    """Return why `source` cannot be copied to `target` now, or ""."""
+    if source.id == target.id:
+        return "they are the same volume"
+    if target.scattered or target.spec.per_node or target.spec.driver.options:
+        return f"the data of {display_name(target)} is not stored on a single node"
+    if problem := source_obstacle(view, source):
+        return problem
+    if source.move or target.move:
+        return "one of them is being moved, restored or copied: wait for that to finish"
+    if manager_without(view.nodes(), Feature.VOLUME_COPY):
+        return "the managers are too old: run `pyswarm upgrade`"
+    for node_id in filter(None, (source.node_id, target.node_id)):
+        if not view.is_ready(node_id):
+            return f"node {view.hostname(node_id)} is unreachable"
+        if not supports(view.node(node_id), Feature.VOLUME_COPY):
+            return f"node {view.hostname(node_id)} is too old: run `pyswarm upgrade`"
+    return ""
+
+
+def started(source: Volume, target: Volume, now: float) -> Volume:
+    """Return `target` with the copy started. Its services keep running until `source` is on its node."""
+    node_id = target.node_id or source.node_id
+    phase = "stopping" if node_id == source.node_id else "copied"
+    move = VolumeMove(to=node_id, group=target.id, phase=phase, since=now, source=source.spec.name)
+    return replace(target, node_id=node_id, anywhere=False, move=move, trouble="", move_reason=None)
+
+
+def failure(view: View, move: VolumeMove) -> str:
+    """Return why a copy in progress cannot continue, or ""."""
+    source = view.by_name(Volume, move.source)
+    if source is None:
+        return f"volume {move.source} was removed"
+    if (source.move.to if source.move else source.node_id) != move.to:
+        return source.trouble or f"{display_name(source)} did not reach node {view.hostname(move.to)}"
+    return source_obstacle(view, source)
+
+
+def settled(source: Volume) -> Volume:
+    """Return the source of a finished copy, whose data no longer counts as left behind."""
+    return replace(source, uses=tuple(replace(use, left=None, settled=True) for use in source.uses))
+
+
+def mounted_part(view: View, name: str) -> str:
+    """Return the part of a volume that services mount, such as `/`. A project's directory lies below that."""
+    mounts = (m for service in view.services_with_volume(name) for m in service.spec.task.container.mounts)
+    return posixpath.commonpath([clean_path(m.volume_subpath) for m in mounts if m.source == name] or ["/"])
+
+
+def node_command(view: View, target: Volume, move: VolumeMove) -> CloneVolume:
+    """Return the command that copies what services wrote in the source to where they look in the target."""
+    source = view.by_name(Volume, move.source)
+    return CloneVolume(
+        name=target.spec.name,
+        subpath=mounted_part(view, target.spec.labels.get(SLOT_OF_LABEL, target.spec.name)),
+        source=move.source,
+        source_subpath=posixpath.commonpath(
+            [use.subpath for use in (source.uses if source else ())] or ["/"]
+        ),
+    )

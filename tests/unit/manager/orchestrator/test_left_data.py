@@ -1,0 +1,149 @@
+"""Data that a service wrote is still at its path, unless a notice says where it is."""
+
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from manager import query
+from manager.changes import stacks
+from manager.changes.factory import ObjectFactory
+from manager.changes.volume_copy import copy_volume
+from manager.dispatcher.records import report
+from manager.notifications import problems
+from pyswarm.anonymous_volumes import mounts_of
+from pyswarm.api import DeployRequest
+from pyswarm.errors import Conflict
+from pyswarm.objects import TaskStatusUpdate, volume_name
+from pyswarm.specs import STACK_LABEL, Mount, ServiceSpec, UpdateConfig, VolumeSpec, with_container
+from pyswarm.status import left_data
+from pyswarm.status.codes import Code
+from pyswarm.status.tasks import running
+from pyswarm.workloads import DEFAULTS_LABEL
+from tests.golden.stage import Stage
+
+SHOP = {STACK_LABEL: "shop"}
+ANONYMOUS, OLD, NEW = (Mount(source=name, target="/db") for name in ("", "old", "new"))
+
+
+def service(*mounts, name="db", image="db", **fields):
+    spec = ServiceSpec(**{"name": name, "labels": {**SHOP, DEFAULTS_LABEL: "compose"}, **fields})
+    return with_container(spec, image=image, mounts=mounts)
+
+
+class Shop(Stage):
+    def __init__(self, *services):
+        super().__init__()
+        self.do("node n1 n2")
+        assert not self.deploy(*services)
+        for task in filter(running, list(self.view.tasks())):
+            if ANONYMOUS in task.spec.container.mounts and DEFAULTS_LABEL in task.service_labels:
+                update = TaskStatusUpdate(
+                    task_id=task.id, status=replace(task.status, written_volumes=("/db",))
+                )
+                self.apply(report, [update], SimpleNamespace(node_id=task.node_id))
+
+    def apply(self, change, *arguments):
+        results = []
+        self._change(lambda tx: results.append(change(tx, *arguments)))
+        self.tick(60)
+        return results[0]
+
+    def deploy(self, *services):
+        names = {m.source for spec in services for m in spec.task.container.mounts if m.type == "volume"}
+        volumes = tuple(VolumeSpec(name=name, labels=SHOP) for name in sorted(names - {""}))
+        request = DeployRequest(stack="shop", services=services, volumes=volumes, prune=True)
+        return list(self.apply(stacks.deploy, ObjectFactory(None, bytes, bytes), request).left_data)
+
+    def copy(self, source, target):
+        return self.apply(copy_volume, query.find(self.view, "volume", source), target, lambda _: True)
+
+    @property
+    def notices(self):
+        return left_data.in_volumes(self.view.volumes())
+
+    @property
+    def mounted(self):
+        return [volume_name(task, m) for task in filter(running, self.view.tasks()) for m in mounts_of(task)]
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "source", "target"),
+    [
+        (service(OLD), service(NEW), "old", "new"),
+        (service(OLD, labels=SHOP), service(NEW, labels=SHOP), "old", "new"),
+        (service(OLD), service(ANONYMOUS), "old", "db:/db"),
+        (service(OLD), service(OLD, volumes_per_slot=True), "old", "old.1"),
+        (service(ANONYMOUS), service(ANONYMOUS, name="sql"), "db:/db", "sql:/db"),
+        (service(OLD), service(NEW, name="sql"), "old", "new"),
+    ],
+)
+def test_the_command_in_the_notice_brings_the_data_over(before, after, source, target):
+    shop = Shop(before)
+    (notice,) = shop.deploy(after)
+    assert f"`pyswarm volume copy {source} {target}`" in notice.text
+    assert [
+        problem.notice.body for problem in problems.find(shop.view, {}, shop.now).values() if problem.notice
+    ] == [notice.text]
+    assert not shop.deploy(after), "a later deploy does not ask again"
+    filled = shop.copy(source, target)
+    shop.new_leader()
+    assert (shop.mounted, shop.notices) == ([filled.spec.name], [])
+    assert not any(volume.move or volume.trouble for volume in shop.view.volumes())
+
+
+@pytest.mark.parametrize("mounts", [[], [replace(OLD, target="/other")], [replace(OLD, volume_subpath="v2")]])
+def test_a_notice_ends_when_the_mount_returns(mounts):
+    shop = Shop(service(OLD))
+    assert shop.deploy(service(*mounts)) == shop.notices != []
+    shop.deploy(service(OLD))
+    assert all(notice.argument("path") != "/db" for notice in shop.notices)
+
+
+@pytest.mark.parametrize(
+    "after", [service(OLD, image="db:2"), service(OLD, name="sql"), service(replace(OLD, read_only=True))]
+)
+def test_data_that_stays_at_its_path_needs_no_notice(after):
+    shop = Shop(service(OLD))
+    assert shop.deploy(after) == shop.notices == []
+
+
+def test_an_anonymous_volume_that_gets_a_name_is_copied_and_a_rollback_names_the_newer_data():
+    shop = Shop(service(ANONYMOUS))
+    assert shop.deploy(service(NEW)) == shop.notices == []
+    assert shop.mounted == ["new"]
+    assert sum(bool(task.status.started_at) for task in shop.view.tasks()) == 2
+    assert query.find(shop.view, "volume", "db:/db").uses[0].settled
+    assert "volume copy new db:/db" in shop.deploy(service(ANONYMOUS))[0].text
+    assert "volume copy db:/db new" in shop.deploy(service(NEW))[0].text, "a used volume is not overwritten"
+
+
+def test_an_automatic_rollback_names_the_volume_of_the_failed_version():
+    shop = Shop(service(OLD))
+    shop.deploy(service(NEW, image="crash", update=UpdateConfig(failure_action="rollback")))
+    assert [notice.argument("volume") for notice in shop.notices] == ["new"]
+
+
+def test_a_removed_stack_is_compared_with_its_next_deploy():
+    shop = Shop(service(OLD))
+    shop.apply(stacks.remove_stack, "shop")
+    assert not shop.notices
+    assert shop.deploy(service(NEW))
+
+
+@pytest.mark.parametrize(
+    ("mount", "code"),
+    [
+        (ANONYMOUS, Code.DATA_LEFT_IN_TRASH),
+        (Mount(type="bind", source="/srv/db", target="/db"), Code.DATA_LEFT_ON_NODE),
+    ],
+)
+def test_data_outside_the_clusters_volumes_is_named_too(mount, code):
+    shop = Shop(service(mount, labels=SHOP))
+    assert not shop.deploy(service(mount, image="db:2", labels=SHOP))
+    assert {notice.code for notice in shop.deploy(service(NEW, labels=SHOP))} == {code}
+
+
+def test_a_volume_that_a_service_writes_to_is_not_copied():
+    with pytest.raises(Conflict, match="db can still write to old"):
+        Shop(service(OLD), service(NEW, name="sql")).copy("old", "new")
