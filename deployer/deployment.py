@@ -14,6 +14,7 @@ from deployer import credentials, defaults, lfs, ownership, target, variables
 from deployer.anonymous_volumes import with_renewal
 from deployer.binds import bundles, nodes, project_files
 from deployer.binds.copying import copied
+from deployer.binds.replaced import replaced_bind_warnings
 from deployer.builds.images import build_images, log_line, with_built_images
 from deployer.builds.node_choice import choose_build_node
 from deployer.builds.platforms import platform_warnings, with_build_platforms
@@ -197,6 +198,8 @@ class Deployment:
         await bundles.upload(self.client, self.stack.name, self.files.bundles)
         async with copied(self.client, self.stack.specs, self.files.copies, self.on_event):
             response = await self._submit_in_turn()
+        replaced = await replaced_bind_warnings(self.client, self.stack.specs.services)
+        response = replace(response, warnings=(*response.warnings, *replaced))
         self.on_event(Accepted(self.stack.name, response.actions))
         for text in other_warnings(response) if self.options.wait else response.warnings:
             self.on_event(Notice(text))

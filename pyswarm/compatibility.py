@@ -151,3 +151,4 @@ class Feature:
 
     PAUSED_SCHEDULES = _by_version("0.6.0", "with such a manager, `service pause` is refused")
     VOLUME_COPY = _by_version("0.6.0", "`volume copy` is refused, and a volume that gets a name starts empty")
+    REPLACED_BINDS = Refused("0.6.0", "a deploy does not warn about a replaced bind source", Invalid)

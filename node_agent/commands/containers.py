@@ -52,6 +52,7 @@ class ContainerCommands:
             **on(ask.Stats, self._stats),
             **on(ask.Health, self._health),
             **on(ask.CheckUser, self._user),
+            **on(ask.ReplacedBinds, lambda request, _: self._containers.replaced_binds(request.task)),
             **on(ask.Sizes, self._sizes),
             **on(ask.Top, self._top),
             **on(ask.StatFile, self._stat),

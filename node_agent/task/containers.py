@@ -20,6 +20,7 @@ from node_agent.network import namespaces
 from node_agent.runtime import users
 from node_agent.runtime.oci import Conmon
 from node_agent.storage import confined
+from node_agent.task.replaced_binds import replaced_sources
 from node_agent.worker import Worker
 from pyswarm.api import node_commands
 from pyswarm.clock import rfc3339
@@ -103,6 +104,12 @@ class Containers:
         except Invalid as error:
             return str(error)
         return ""
+
+    async def replaced_binds(self, task: str) -> list[str]:
+        """Return the bind sources that were replaced after the container started. Raises NotFound."""
+        started = self._worker.started(task)
+        root = Path(f"/proc/{started.status.pid}/root")
+        return await asyncio.to_thread(replaced_sources, root, started.task.spec.container.mounts)
 
     def health(self, task: str) -> Mapping[str, Any]:
         """Return Docker's `FailingStreak` and `Log` fields for the health checks so far."""

@@ -10,10 +10,9 @@ from pyswarm.anonymous_volumes import DISCARD_LABEL, LEFT_ON_LABEL, clean_path, 
 from pyswarm.objects import Node, Reason, Task, Volume
 from pyswarm.specs import Mount, ServiceSpec
 from pyswarm.status.codes import Code
+from pyswarm.status.node_paths import file_binds
 from pyswarm.status.reasons import reason
 from pyswarm.workloads import SWARM, workload_of
-
-_NO_DATA = ("//", "/dev/", "/proc/", "/sys/", "/run/", "/var/run/", "/etc/localtime/", "/etc/timezone/")
 
 
 def left_on(volume: Volume) -> list[str]:
@@ -84,10 +83,9 @@ def _left_by(task: Task, host: str, successors: Sequence[ServiceSpec]) -> Iterat
     def new_mounts(path: str) -> list[Mount]:
         return [mount for spec in successors if (mount := mount_at(spec.task.container.mounts, path))]
 
-    for old in container.mounts:
+    for old in file_binds(container.mounts):
         path, source = clean_path(old.target), clean_path(old.source)
-        holds_data = old.type == "bind" and not old.read_only and not f"{source}/".startswith(_NO_DATA)
-        if holds_data and not any(_shows(new, path, source) for new in new_mounts(path)):
+        if not old.read_only and not any(_shows(new, path, source) for new in new_mounts(path)):
             yield reason(Code.DATA_LEFT_ON_NODE, path=path, source=source, **about)
     if workload_of(task) is SWARM and DISCARD_LABEL not in container.labels:
         stays = any(spec.name == task.service_name for spec in successors)

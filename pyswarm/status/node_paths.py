@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
-from pyswarm.specs import Driver, ServiceSpec
+from pyswarm.anonymous_volumes import clean_path
+from pyswarm.specs import Driver, Mount, ServiceSpec
 
 NODES_LABEL = "pyswarm.bind.nodes"
 """A JSON object with the ids of the nodes for each path. Placement constraints enforce it."""
@@ -13,6 +14,7 @@ PINNED_LABEL = "pyswarm.bind.pinned"
 """On a service that ran in a Compose project: even its read-only paths keep it on the node where it used them."""
 SHARED_LABEL = "pyswarm.bind.shared"
 """On a service: it has `shared_binds: true`, so any node's directories will do."""
+_RUNTIME_PATHS = ("//", "/dev/", "/proc/", "/sys/", "/run/", "/var/run/", "/etc/localtime/", "/etc/timezone/")
 
 
 def recorded_nodes(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
@@ -40,3 +42,10 @@ def bound_device(driver: Driver | None) -> str:
         return ""
     device = driver.options.get("device", "")
     return device if device.startswith("/") else ""
+
+
+def file_binds(mounts: Iterable[Mount]) -> list[Mount]:
+    """Return the binds of users' files and directories, without those of the node's root, devices and sockets."""
+    return [
+        m for m in mounts if m.type == "bind" and not f"{clean_path(m.source)}/".startswith(_RUNTIME_PATHS)
+    ]

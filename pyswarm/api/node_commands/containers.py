@@ -99,6 +99,13 @@ class Health(TaskRequest[Struct]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ReplacedBinds(TaskRequest[list[str]]):
+    """Return the task's bind sources that have been replaced or removed since its container started."""
+
+    verb = "task.replaced-binds"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CheckUser(TaskRequest[str]):
     """Check whether a command can run as the user `NAME[:GROUP]` in the container. Returns the reason if not, and
     otherwise ""."""

@@ -181,6 +181,7 @@ VERBS = (
     Verb("- - - + + - -", "container.update", TASK),
     Verb("+ + - + + - -", "task.stats", TASK),
     Verb("+ + - + + - -", "task.health", TASK),
+    Verb("+ + - + + - -", "task.replaced-binds", TASK),
     Verb("+ + - + + - -", "task.top", TASK),
     Verb("- - - - + - -", "task.top", TASK | {"args": "eww"}),
     Verb("- + - + + - -", "task.kill", TASK),
