@@ -288,7 +288,14 @@ async def move(client: Client, ref: str, node: str, detach: bool) -> None:
 
 @volume.command("copy")
 @name_argument("source", VOLUME, metavar="SOURCE", shell_complete=complete("volume"))
-@name_argument("target", VOLUME, metavar="TARGET", shell_complete=complete("volume"))
+@click.argument(
+    "target",
+    cls=NameArgument,
+    meanings=VOLUME,
+    deletes=True,
+    metavar="TARGET",
+    shell_complete=complete("volume"),
+)
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the copy to finish.")
 @connected
 async def copy_data(client: Client, source: str, target: str, detach: bool) -> None:

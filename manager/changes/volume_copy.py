@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from manager import query
+from manager import query, replica_volumes
 from manager.changes.desired import update_service
 from manager.changes.volumes import move_volume
 from manager.orchestrator import volume_copies
@@ -27,6 +27,8 @@ def copy_volume(tx: Transaction, source: Volume, ref: str, visible: Callable[[Ob
         if (target := _record_unwritten(tx, ref, visible)) is None:
             raise
     assert isinstance(target, Volume), "a lookup of kind volume returns a Volume"
+    if target.owner and not replica_volumes.owner(tx.view, target) and tx.view.get(Volume, target.id):
+        target = _record_unwritten(tx, ref, visible) or target  # `ref` also names superseded volumes
     if problem := volume_copies.obstacle(tx.view, source, target):
         raise Conflict(f"volume {display_name(source)} cannot be copied to {display_name(target)}: {problem}")
     target = volume_copies.started(source, target, tx.now)

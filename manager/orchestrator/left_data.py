@@ -22,7 +22,7 @@ from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.objects import Reason, Service, Task, TaskState, Volume, VolumeUse, volume_name
 from pyswarm.specs import STACK_LABEL, Mount
 from pyswarm.status.codes import Code
-from pyswarm.status.left_data import mount_at
+from pyswarm.status.left_data import in_volumes, mount_at
 from pyswarm.status.reasons import reason
 from pyswarm.status.revisions import recorded_stack
 from pyswarm.status.tasks import live
@@ -35,10 +35,10 @@ class LeftData:
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         match change.before, change.obj:
-            case _, Task() as task if task.status.started_at and (
-                task.inherited_volumes or any(_written(task))
-            ):
-                return [("stack", task.service_labels.get(STACK_LABEL, ""))]
+            case _, Task() as task if task.status.started_at:
+                # Without volumes of its own, it still shows whether its image could take over left data.
+                relevant = task.inherited_volumes or any(_written(task)) or in_volumes(view.volumes())
+                return [("stack", task.service_labels.get(STACK_LABEL, ""))] if relevant else ()
             case Service() as old, Service() as new if (old.spec, _stays(old)) == (new.spec, _stays(new)):
                 return ()
             case _, Service() as service:

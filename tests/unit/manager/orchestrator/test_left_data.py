@@ -147,3 +147,9 @@ def test_data_outside_the_clusters_volumes_is_named_too(mount, code):
 def test_a_volume_that_a_service_writes_to_is_not_copied():
     with pytest.raises(Conflict, match="db can still write to old"):
         Shop(service(OLD), service(NEW, name="sql")).copy("old", "new")
+
+
+def test_a_new_service_without_a_volume_at_the_path_is_not_offered_the_data():
+    shop = Shop(service(OLD))
+    shop.deploy(service(name="web"))
+    assert [notice.argument("target") for notice in shop.notices] == [""]
