@@ -31,7 +31,7 @@ from pyswarm.specs import STACK_LABEL
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import update_state
 from pyswarm.status.tasks import WENT_WRONG
-from pyswarm.status.volume_state import failing, on_its_way
+from pyswarm.status.volume_state import failing, move_outcome, on_its_way
 from pyswarm.transport.message import own_fields
 
 Tone = Literal["good", "busy", "bad", "idle"]
@@ -240,10 +240,8 @@ def _volume(volume: Volume, before: Volume) -> Description | None:
         return f"is {on_its_way(volume)}", "busy"
     if before.move is not None and volume.move is None:
         if volume.trouble or volume.node_id != before.move.to:
-            return f"was not {'restored' if before.move.snapshot else 'moved'}: {volume.trouble}".rstrip(
-                ": "
-            ), "bad"
-        return "was restored" if before.move.snapshot else "was moved", "good"
+            return f"was not {move_outcome(before.move)}: {volume.trouble}".rstrip(": "), "bad"
+        return f"was {move_outcome(before.move)}", "good"
     return ("was backed up", "good") if volume.backups.at != before.backups.at else None
 
 

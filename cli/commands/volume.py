@@ -50,7 +50,7 @@ from pyswarm.status.backup_reference import LATEST
 from pyswarm.status.backup_series import is_copy, same_writer
 from pyswarm.status.backups import choose_backup
 from pyswarm.status.data_loss import second_writer_warning
-from pyswarm.status.wording import MOVE_STEPS
+from pyswarm.status.wording import COPY_STEPS, MOVE_STEPS
 from pyswarm.volume_owners import answers_to, display_name
 
 if TYPE_CHECKING:
@@ -315,12 +315,13 @@ async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> N
     """Wait for a volume move or restore to finish, showing its current step and the elapsed time."""
     if not detach:
         status = StatusLine(sys.stderr, current_app().clock)
+        steps = COPY_STEPS if found.move and found.move.source else MOVE_STEPS
         try:
             async with run_concurrently(status.tick()):
                 await arrived(
                     client,
                     found,
-                    lambda phase: status.show(f"{display_name(found)}: {MOVE_STEPS.get(phase, phase)}"),
+                    lambda phase: status.show(f"{display_name(found)}: {steps.get(phase, phase)}"),
                 )
         finally:
             status.clear()

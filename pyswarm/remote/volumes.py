@@ -14,6 +14,7 @@ from pyswarm.moved import moved_names
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.status.reasons import move_failure
+from pyswarm.status.volume_state import move_outcome
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -120,8 +121,7 @@ async def arrived(client: Client, volume: Volume, say: Callable[[str], object] =
                 if failure.argument("volume") == current.spec.name
                 else failure.text
             )
-        outcome = "restored" if requested.snapshot else "filled" if requested.source else "moved"
-        raise Conflict(f"volume {current.spec.name} was not {outcome}: {why}")
+        raise Conflict(f"volume {current.spec.name} was not {move_outcome(requested)}: {why}")
 
 
 if not TYPE_CHECKING:  # a module-level __getattr__ would hide misspelled imports from the type checker

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from pyswarm.objects import Cluster, Node, Reason, Volume
+from pyswarm.objects import Cluster, Node, Reason, Volume, VolumeMove
 from pyswarm.specs import COPY_EVERY
 from pyswarm.status.backups import backup_settings
 from pyswarm.status.codes import Code
@@ -81,8 +81,15 @@ def failing(volume: Volume) -> Mapping[str, str]:
 
 
 def on_its_way(volume: Volume) -> str:
-    """Return `moving` or `restoring`; "" if the volume is doing neither."""
-    return "" if volume.move is None else "restoring" if volume.move.snapshot else "moving"
+    """Return `moving`, `restoring` or `copying`; "" if the volume is doing none of these."""
+    if volume.move is None:
+        return ""
+    return "restoring" if volume.move.snapshot else "copying" if volume.move.source else "moving"
+
+
+def move_outcome(move: VolumeMove) -> str:
+    """Return the word that completes "the volume was"."""
+    return "restored" if move.snapshot else "filled" if move.source else "moved"
 
 
 def copied_at(volume: Volume) -> float:

@@ -360,6 +360,7 @@ MOVE_STEPS: Mapping[str, str] = {
     "finished": "finished; starting the services",
 }
 """The text for each phase of a volume's move or restore."""
+COPY_STEPS: Mapping[str, str] = {**MOVE_STEPS, "copied": "waiting for the source to move to its node"}
 
 _NODE_LOST = (Code.NODE_DOWN, Code.NODE_DISCONNECTED)
 _NODE_INACTIVE = (Code.NODE_DRAINED, Code.NODE_PAUSED)

@@ -30,7 +30,7 @@ ADDED_IN_0_3 = {
     "PREFLIGHT",
     "VOLUME_GROUPS",
 }
-ADDED_IN_0_6 = {"PAUSED_SCHEDULES"}
+ADDED_IN_0_6 = {"PAUSED_SCHEDULES", "VOLUME_COPY"}
 
 
 def features_of(node):
