@@ -346,6 +346,16 @@ class Watch:
             self._mark_stale({(kind, obj.id)})
             if event.action == "remove":
                 self._mark_stacks_stale(self._stacks.depending_on(obj))
+            if (
+                event.action != "update"
+            ):  # a scheduled job may depend on it, and has no task that would change
+                self._mark_stale(
+                    {
+                        ref
+                        for ref, status in self._statuses.items()
+                        if status.summary and status.summary.schedule
+                    }
+                )
         elif isinstance(obj, Node):
             self._mark_stale({(kind, obj.id), *(("service", id) for id in self._objects.get("service", {}))})
 

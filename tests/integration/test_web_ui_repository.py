@@ -1,4 +1,4 @@
-"""A stack's page in a browser: its git repository, a running build, the notification channels, and a canary."""
+"""A stack's page in a browser: its git repository, a running build, the notification channels, a canary and a job."""
 
 from __future__ import annotations
 
@@ -92,3 +92,19 @@ def test_a_stack_shows_its_repository_builds_and_channels_and_a_canary_is_promot
         promote.click()
         expect(promote).to_be_hidden()
         settled(swarm, (1, "succeeded"), (2, "succeeded"))
+
+
+def test_a_scheduled_job_is_paused_and_resumed(swarm, project, tmp_path):
+    job = {"image": "app:1", "depends_on": ["db"], "x-pyswarm": {"schedule": "@yearly"}}
+    write(project, {"db": service(1), "dump": job})
+    swarm("stack", "deploy", "-d", "shop")
+    with open_web_ui({"PYSWARM_RUN_DIR": str(swarm.run_dir)}, tmp_path) as page:
+        visit(page, "/services/shop_dump")
+        details = page.get_by_role("region", name="Details")
+        page.get_by_role("button", name="Pause", exact=True).click()
+        expect(details).to_contain_text("Last runnoneNext runnone")
+        page.get_by_role("button", name="Resume").click()
+        expect(details).to_contain_text(re.compile(r"Next run\d"))
+        with ThreadPoolExecutor() as pool:
+            pool.submit(swarm, "service", "rm", "shop_db").result()
+        expect(page.get_by_role("main")).to_contain_text("shop_db, which is not deployed")
