@@ -53,6 +53,7 @@ def _service_spec(spec: ServiceSpec) -> ServiceSpec:
         mode=spec.mode,
         endpoint=spec.endpoint,
         cron=spec.cron,
+        autoscale=spec.autoscale,
         stopped=spec.stopped,
         standalone=spec.standalone,
     )

@@ -39,7 +39,7 @@ def event_attributes(event: EventMessage) -> dict[str, str]:
     if service is not None:
         found["image"] = service.spec.task.container.image
         if service.spec.mode.kind == "replicated":
-            found["replicas"] = str(service.spec.mode.replicas)
+            found["replicas"] = str(service.replicas)
         if service.spec.cron is not None:
             found["schedule"] = "paused" if service.schedule_paused else "active"
         if service.update_status is not None:
