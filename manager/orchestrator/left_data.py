@@ -159,9 +159,16 @@ def _judge(view: View, volume: Volume, use: VolumeUse, services: Sequence[Servic
         node=volume.node_id and view.hostname(volume.node_id),
         heir=heir.spec.name if heir else "",
         target=target and shlex.quote(target),
+        returned="yes" if _has_earlier_data(view, target, use) else "",
         writers=", ".join(in_use),
     )
     return replace(use, left=notice, left_in_version=version)
+
+
+def _has_earlier_data(view: View, target: str, use: VolumeUse) -> bool:
+    """Return whether the volume `target` was written before this use began, as it was after a rollback."""
+    volumes = filter(None, (view.by_name(Volume, target), *replica_volumes.named(view, target)))
+    return any(earlier.since < use.since for volume in volumes for earlier in volume.uses)
 
 
 def _still_mounts(view: View, service: Service, volume: Volume, use: VolumeUse) -> bool:

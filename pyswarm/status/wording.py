@@ -51,7 +51,9 @@ def _data_left_in_volume(fields: Fields) -> str:
         else "the data that the removed service {service} had at {path} stays in volume {volume}"
     )
     text += " on {node}. " if fields["node"] else ". "
-    if fields["target"]:
+    if fields["returned"]:
+        text += "{heir} has the earlier data of {target}. To replace that, run `pyswarm volume copy {volume} {target}`"
+    elif fields["target"]:
         text += "To bring it over" if same_service else "If {heir} needs it"
         text += ", run `pyswarm volume copy {volume} {target}`"
     else:
@@ -59,7 +61,7 @@ def _data_left_in_volume(fields: Fields) -> str:
             "To use it again, put the mount back" if same_service else "To use it again, put the service back"
         )
     if not fields["writers"]:
-        text += ". If it is not needed, run `pyswarm volume rm {volume}`"
+        text += ". If {volume} is not needed, run `pyswarm volume rm {volume}`"
     return text.format_map(fields)
 
 

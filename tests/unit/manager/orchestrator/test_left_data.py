@@ -122,6 +122,7 @@ def test_an_automatic_rollback_names_the_volume_of_the_failed_version():
     shop = Shop(service(OLD))
     shop.deploy(service(NEW, image="crash", update=UpdateConfig(failure_action="rollback")))
     assert [notice.argument("volume") for notice in shop.notices] == ["new"]
+    assert "db has the earlier data of old. To replace that" in shop.notices[0].text
 
 
 def test_a_removed_stack_is_compared_with_its_next_deploy():
