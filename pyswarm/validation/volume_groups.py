@@ -55,7 +55,7 @@ def group_of(
     volume: Volume,
     find: Callable[[str], Volume | None],
     services_with: ServicesWith,
-    inherited: Inherited = lambda *_: (),
+    inherited: Inherited = lambda _service, _replica: (),
     *,
     readers: bool = True,
 ) -> Sequence[Volume]:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
+from cli.backups.restoring import other_services_data
 from manager.changes.volumes import bind_volume, notes_on_protection, restore_volume
 from manager.orchestrator.volume_discovery import HomeFinder
 from manager.orchestrator.volume_replication import backups_due, consistency_group, due, replica_shortfall
@@ -189,3 +191,14 @@ def test_a_reader_ties_restores_together_only_when_the_node_is_lost() -> None:
         restored("n2")
     stage.do("down n1")
     assert restored("n2") == ["data", "wal"]
+
+
+async def test_a_restore_names_the_other_services_whose_data_goes_back() -> None:
+    stage = _stage("create db image=a:1 volume=data+wal", "create shipper image=a:1 volume=wal")
+    for volume in list(stage.view.volumes()):
+        stage._put(replace(volume, spec=replace(volume.spec, backup=BACKUP)))
+    kinds = "volumes", "services", "tasks", "nodes"
+    client = AsyncMock(**{f"{kind}.return_value": list(getattr(stage.view, kind)()) for kind in kinds})
+    assert await other_services_data(client, _volume(stage, "wal")) == []
+    (warning,) = await other_services_data(client, _volume(stage, "data"))
+    assert "the data of shipper in wal" in warning
