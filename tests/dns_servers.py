@@ -130,6 +130,7 @@ def knot(
     zone: str = ZONE,
     rows: Sequence[Row] = (),
     actions: Sequence[str] = ("update", "transfer"),
+    signed: bool = False,
 ) -> Generator[Knot]:
     """Run Knot at `address`, with a TSIG key that may do `actions`. The command `enter` enters its namespace."""
     folder.mkdir(parents=True, exist_ok=True)
@@ -167,6 +168,7 @@ zone:
     acl: pyswarm
     zonefile-sync: -1
     journal-content: none
+    dnssec-signing: {"on" if signed else "off"}
 """)
         secret = f"auth_token=hmac-sha256:pyswarm:{key}\nddns_server={address}\n"
         server = Knot("ddns", secret, zone, Path(run, "knot.sock"), folder / "knotd.log")

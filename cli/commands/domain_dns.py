@@ -20,6 +20,7 @@ from pyswarm.errors import Conflict
 from pyswarm.specs import DnsSettings
 from pyswarm.status import dns as described
 from pyswarm.status.codes import Code
+from pyswarm.status.dns_providers import new_risk
 from pyswarm.status.reasons import reason
 from pyswarm.status.rehearsal import is_rehearsal
 from pyswarm.status.wording import advice
@@ -60,21 +61,35 @@ _POLL = 0.2
 @click.option(
     "--take-over", metavar="HOST", multiple=True, help="Replace the existing A and AAAA records of a domain."
 )
+@click.option(
+    "--allow-untested", is_flag=True, help="Keep records at an untested provider, which may damage the zone."
+)
+@click.option("--resume", is_flag=True, help="Write again after other records were lost during a change.")
 @click.option("--off", is_flag=True, help="Disconnect the provider. The records stay as they are.")
 @connected
 async def dns(
-    client: Client, secret_file: BinaryIO | None, take_over: tuple[str, ...], off: bool, **given: Any
+    client: Client,
+    secret_file: BinaryIO | None,
+    take_over: tuple[str, ...],
+    off: bool,
+    allow_untested: bool,
+    resume: bool,
+    **given: Any,
 ) -> None:
     """Connect a DNS provider, or show its records.
 
     pyswarm then points each domain in the zones at the nodes that serve it, removes nodes that fail, and gets wildcard
-    certificates. PROVIDER is a name from dns-lexicon, such as cloudflare, hetzner, powerdns or ddns (RFC 2136).
+    certificates. PROVIDER is a name from dns-lexicon. Tested are cloudflare, hetzner, powerdns and ddns (RFC 2136).
+    Others serve only certificates unless you add --allow-untested, and those that are known to do harm are refused.
 
     Options that you leave out keep their values."""
     changes = {name: value for name, value in given.items() if value not in (None, ())}
-    if off and (changes or secret_file or take_over):
+    if allow_untested:
+        changes.setdefault("certificates_only", False)
+    sets_up = changes or secret_file or resume
+    if off and (sets_up or take_over):
         raise click.UsageError("--off takes no other options")
-    if take_over and (changes or secret_file):
+    if take_over and sets_up:
         raise click.UsageError("use --take-over on its own, after changing the settings")
     try:
         state = await client.dns()
@@ -85,8 +100,20 @@ async def dns(
         click.echo("No DNS provider is connected. Existing records stay, and no longer follow the nodes.")
         return
     paused = is_rehearsal((await client.info()).cluster)
-    if changes or secret_file:
-        state = await client.set_up_dns(_request(state.settings, changes, secret_file))
+    if sets_up:
+        request = _request(state.settings, changes, secret_file)
+        risk = None if "certificates_only" in changes else new_risk(state.settings, request.settings)
+        settings = replace(request.settings, certificates_only=True) if risk else request.settings
+        state = await client.set_up_dns(
+            replace(request, settings=settings, allow_untested=allow_untested, resume=resume)
+        )
+        if risk:
+            warn(
+                paragraph(
+                    f"warning: it is connected only for certificates, because {risk}. {advice(risk)}",
+                    rest="  ",
+                )
+            )
         state = state if paused else await _settled(client)
     for host in map(canonical_host, take_over):
         await _take_over(client, host)
@@ -127,7 +154,12 @@ async def _settled(client: Client) -> DnsResponse:
     while True:
         state = await client.dns()
         states = set(map(described.name_state, state.names))
-        if not state.addresses or states.isdisjoint(("pending", "failed")) or now() >= end:
+        if (
+            state.stopped
+            or not state.addresses
+            or states.isdisjoint(("pending", "failed", "stopped"))
+            or now() >= end
+        ):
             return state
         await asyncio.sleep(_POLL)
 
@@ -160,6 +192,8 @@ async def _show(client: Client, state: DnsResponse, *, paused: bool) -> None:
     )
     if paused:  # the stored names and addresses are those of the original cluster
         _warn_of(reason(Code.DNS_PAUSED))
+    elif state.stopped:
+        _warn_of(state.stopped)
     if paused or settings.certificates_only:
         return
     nodes = {node.id: node.hostname_or_id for node in await client.nodes()}
@@ -182,7 +216,7 @@ async def _show(client: Client, state: DnsResponse, *, paused: bool) -> None:
                 f"These nodes have no {kind} address, run no proxy or are excluded: {', '.join(without)}"
             )
         )
-    problems = ((described.name_problem(name), name.id) for name in state.names)
+    problems = ((described.name_problem(name), name.id) for name in state.names if not state.stopped)
     for problem, host in {why.text: (why, host) for why, host in problems if why}.values():
         _warn_of(problem, host)
     for address in described.unreachable_addresses(state):

@@ -23,7 +23,8 @@ from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, InUse, NoSuchObject
 from pyswarm.objects import DnsAddress, DnsName, Secret
 from pyswarm.specs import ClusterSpec, SecretSpec
-from pyswarm.status import rehearsal
+from pyswarm.status import dns_providers, rehearsal
+from pyswarm.status.wording import advice
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
 
@@ -48,6 +49,7 @@ class DnsService:
                 addresses=tuple(sorted(view.all(DnsAddress), key=lambda each: each.id)),
                 names=tuple(sorted(names, key=lambda each: each.id)),
                 now=self.clock.now(),
+                stopped=dns_providers.stop_reason(view.cluster),
             )
 
         return await self.controller.read_latest(read)
@@ -62,7 +64,7 @@ class DnsService:
             if secret is not None and tx.view.by_name(Secret, secret.name) is None:
                 self.factory.secret(tx, replace(secret, labels={DNS_SECRET_LABEL: "true"}))
             previous = tx.view.settings.dns
-            tx.put(replace(cluster_of(tx.view), spec=spec))
+            tx.put(replace(cluster_of(tx.view), spec=spec, dns_stop=None))
             if previous is not None:
                 _remove_if_unused(tx, tx.view.by_name(Secret, previous.secret))
 
@@ -81,6 +83,8 @@ class DnsService:
             )
         spec = replace(current, dns=settings)
         validate.cluster(spec)
+        if settings is not None:
+            _check_consent(view, request)
         reserved_secrets.check_new(view, current, spec)
         return spec, secret
 
@@ -111,6 +115,15 @@ def _remove_if_unused(tx: Transaction, secret: Secret | None) -> None:
     if secret is not None and DNS_SECRET_LABEL in secret.spec.labels:
         with suppress(InUse):
             removal.remove(tx, "secret", secret.id, force=False)
+
+
+def _check_consent(view: View, request: SetUpDnsRequest) -> None:
+    """Raise Conflict if the request takes a risk that the user has not accepted."""
+    current, wanted = view.settings.dns, request.settings
+    same_provider = current is not None and current.provider == wanted.provider
+    stop = cluster_of(view).dns_stop if same_provider and not request.resume else None
+    if risk := stop or (None if request.allow_untested else dns_providers.new_risk(current, wanted)):
+        raise Conflict(f"{risk}. {advice(risk)}")
 
 
 def _check_managers(view: View) -> None:

@@ -9,4 +9,4 @@
 
 `worker` runs on the leader, and writes the records through `sync`. `probes` tests the nodes' addresses, `challenges`
 publishes DNS-01 records, and `access_check` tries a provider before it is connected. They all call the provider through
-`provider`, which runs `process`."""
+`provider`, which runs `process`. After writing, `neighbours` checks that all other records are intact."""

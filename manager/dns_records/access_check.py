@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from manager.dns_records import provider
+from manager.dns_records.neighbours import RecordsLost, list_again
 from manager.dns_records.provider import Account, Connect, Provider, ProviderError
-from manager.dns_records.zone import Change, Record
+from manager.dns_records.zone import CHECK_PREFIX, Change, Record, Zone
+from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid
+from pyswarm.status.dns_providers import harm
+from pyswarm.status.wording import advice
 
 _LISTING_PAUSES = (1.0, 2.0, 4.0)
 """Seconds to wait for a provider whose listing lags behind its changes."""
@@ -20,43 +24,64 @@ async def check(account: Account, connect: Connect = provider.connect) -> None:
     """Raise Invalid unless the account can add and remove single records in each zone.
 
     Some of lexicon's providers replace or delete all of a name's records at once, which would cut visitors off."""
-    zone = ""
+    settings, zone = account.settings, ""
+    if refusal := harm(settings, addresses=not settings.certificates_only):
+        raise Invalid(f"{refusal}. {advice(refusal)}")
+    written: list[Record] = []
     try:
         async with connect(account) as session:
-            for zone in account.settings.zones:
-                await _try_zone(session, zone, addresses=not account.settings.certificates_only)
-    except ProviderError as error:
+            for zone in settings.zones:
+                await _try_zone(
+                    session, zone, addresses=not settings.certificates_only, on_write=written.append
+                )
+                written.clear()
+    except (ProviderError, RecordsLost) as error:
         where = f" for zone {zone}" if zone else ""
-        raise Invalid(
-            f"the DNS provider {account.settings.provider} cannot be used{where}: {error}"
-        ) from None
-
-
-async def _try_zone(session: Provider, zone: str, *, addresses: bool) -> None:
-    name = f"pyswarm-check-{secrets.token_hex(4)}.{zone}"
-    text = Record(name, "TXT", "pyswarm-check")
-    pair = ("A", "192.0.2.1", "192.0.2.2") if addresses else ("TXT", "first", "second")
-    records = [text, Record(name, pair[0], pair[1]), Record(name, pair[0], pair[2])]
-    await session.list(zone)
-    try:
-        for record in records:
-            await session.apply(zone, Change("create", record))
-        await _expect(session, zone, name, records, "it does not list the records that it has accepted")
-        while records:
-            await session.apply(zone, Change("delete", records.pop()))
-            await _expect(
-                session, zone, name, records, "it does not delete exactly the record that it is asked to"
-            )
-    except ProviderError:
-        with suppress(ProviderError):
-            for record in (await session.list(zone)).at(name):
-                await session.apply(zone, Change("delete", record))
+        is_clean = await unbroken(_clean_up(account, connect, zone, written))
+        left = "" if is_clean else f". Remove any test records that are left at {written[0].name}"
+        raise Invalid(f"the DNS provider {settings.provider} cannot be used{where}: {error}{left}") from None
+    except asyncio.CancelledError:
+        await unbroken(_clean_up(account, connect, zone, written))
         raise
 
 
-async def _expect(session: Provider, zone: str, name: str, records: Sequence[Record], problem: str) -> None:
+async def _try_zone(
+    session: Provider, zone: str, *, addresses: bool, on_write: Callable[[Record], None] = lambda _: None
+) -> None:
+    name = f"{CHECK_PREFIX}{secrets.token_hex(4)}.{zone}"
+    text = Record(name, "TXT", "pyswarm-check")
+    pair = ("A", "192.0.2.1", "192.0.2.2") if addresses else ("TXT", "first", "second")
+    records = [text, Record(name, pair[0], pair[1]), Record(name, pair[0], pair[2])]
+    before = await session.list(zone)
+    for record in records:
+        on_write(record)
+        await session.apply(zone, Change("create", record))
+    await _expect(session, before, name, records, "it does not list the records that it has accepted")
+    while records:
+        await session.apply(zone, Change("delete", records.pop()))
+        await _expect(
+            session, before, name, records, "it does not delete exactly the record that it is asked to"
+        )
+
+
+async def _expect(
+    session: Provider, before: Zone, name: str, records: Sequence[Record], problem: str
+) -> None:
     for pause in (0.0, *_LISTING_PAUSES):
         await asyncio.sleep(pause)
-        if {*(await session.list(zone)).at(name)} == {*records}:
+        if {*(await list_again(session, before)).at(name)} == {*records}:
             return
     raise ProviderError(problem)
+
+
+async def _clean_up(account: Account, connect: Connect, zone: str, written: Sequence[Record]) -> bool:
+    """Remove the test records, and return whether they are gone. The check's own session may have ended."""
+    if not written:
+        return True
+    with suppress(ProviderError):
+        async with connect(account) as session:
+            for record in (await session.list(zone)).at(written[0].name):
+                with suppress(ProviderError):
+                    await session.apply(zone, Change("delete", record))
+            return not (await session.list(zone)).at(written[0].name)
+    return False

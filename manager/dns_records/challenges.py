@@ -11,6 +11,7 @@ from typing import Literal
 
 from manager.controller import Controller
 from manager.dns_records import provider, status
+from manager.dns_records.neighbours import RecordsLost, list_again
 from manager.dns_records.provider import Account, Connect, Provider, ProviderError
 from manager.dns_records.zone import Change, Record
 from manager.routing.dns_names import is_public, zone_of
@@ -20,6 +21,7 @@ from pyswarm.errors import PyswarmError
 from pyswarm.objects import DnsName, Reason
 from pyswarm.status.codes import Code
 from pyswarm.status.dns import record_type
+from pyswarm.status.dns_providers import stop_reason
 from pyswarm.status.reasons import reason
 
 log = logging.getLogger(__name__)
@@ -87,11 +89,16 @@ class ChallengeRecords:
                 yield session, zone
         except ProviderError as error:
             raise NotPublished(error.reason(zone)) from None
+        except RecordsLost as loss:
+            await self.controller.submit(loss.stop_writes)
+            raise NotPublished(loss.reason) from None
 
     async def _write(
         self, session: Provider, zone: str, action: Literal["create", "delete"], records: Sequence[Record]
     ) -> None:
         async with self._writing:
+            if stop := await self.controller.read(lambda view: stop_reason(view.cluster, challenges=True)):
+                raise NotPublished(stop)
             listing = await session.list(zone)
             for record in records:
                 if action == "create" and (blocking := listing.at(record.name, "CNAME", "NS")):
@@ -100,6 +107,7 @@ class ChallengeRecords:
                     )
                 if (record in listing.at(record.name)) != (action == "create"):
                     await session.apply(zone, Change(action, record))
+                    listing = await list_again(session, listing)
 
     async def _remove(self, name: str, records: Sequence[Record]) -> None:
         try:

@@ -12,6 +12,7 @@ from pyswarm.objects import DnsAddress, DnsName, Reason
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.dns import name_problem
+from pyswarm.status.dns_providers import stop_reason
 from pyswarm.status.reasons import reason
 from pyswarm.status.rehearsal import is_rehearsal
 
@@ -32,10 +33,17 @@ def published(view: View, name: DnsName) -> tuple[str, ...]:
     return (view.get(DnsName, name.alias_of) or name).published
 
 
+def stopped(view: View) -> Reason | None:
+    """Return the reason that each name has while the cluster writes no address records."""
+    if (settings := view.settings.dns) is None or stop_reason(view.cluster) is None:
+        return None
+    return reason(Code.DNS_STOPPED, provider=settings.provider)
+
+
 def _obstacle(view: View) -> Reason | None:
     if is_rehearsal(view.cluster):
         return reason(Code.DNS_PAUSED)
-    return reason(Code.DNS_NO_ADDRESS) if next(view.all(DnsAddress), None) is None else None
+    return stopped(view) or (None if any(view.all(DnsAddress)) else reason(Code.DNS_NO_ADDRESS))
 
 
 def planned(view: View, stack: str, services: Iterable[ServiceSpec]) -> Iterator[PlannedRecords]:
@@ -61,7 +69,7 @@ def planned(view: View, stack: str, services: Iterable[ServiceSpec]) -> Iterator
         )
     for name in sorted(view.all(DnsName), key=lambda each: each.id):
         if name.stack == stack and name.published and name.id not in served and not name.unused_since:
-            problem = reason(Code.DNS_PAUSED) if is_rehearsal(view.cluster) else ""
+            problem = reason(Code.DNS_PAUSED) if is_rehearsal(view.cluster) else stopped(view) or ""
             yield PlannedRecords(
                 host=name.id, addresses=name.published, action="remove", problem=str(problem)
             )

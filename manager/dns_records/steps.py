@@ -40,6 +40,8 @@ class Step:
     """The name with what the listing shows."""
     groups: Sequence[Sequence[Change]] = ()
     """The changes that are still needed, in order. Each group is safe even if those before it have failed."""
+    strays: Sequence[Record] = ()
+    """The addresses that someone else has added to the owned name."""
 
 
 def next_step(name: DnsName, zone: Zone, writer: Writer) -> Step:
@@ -64,7 +66,8 @@ def next_step(name: DnsName, zone: Zone, writer: Writer) -> Step:
         name = replace(name, ours=_sorted(*name.ours, *(record.content for record in present)))
     step = _maintain(replace(name, owned=True, take_over=False), zone, writer, present)
     outdated = [Change("delete", zone.marker(name.id, owner)) for owner in predecessors]
-    return replace(step, groups=[group for group in (*step.groups, outdated) if group])
+    strays = [record for record in present if record.content not in step.name.published]
+    return Step(step.name, [group for group in (*step.groups, outdated) if group], strays)
 
 
 def _refused(name: DnsName, refusal: Reason | None) -> DnsName:

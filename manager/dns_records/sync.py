@@ -6,9 +6,10 @@ import logging
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 
+from manager.dns_records.neighbours import list_again
 from manager.dns_records.provider import NoAnswer, Provider, ProviderError
 from manager.dns_records.steps import Step, Writer, next_step
-from manager.dns_records.zone import Change
+from manager.dns_records.zone import Change, Record, Zone
 from pyswarm.objects import DnsName
 
 log = logging.getLogger(__name__)
@@ -41,14 +42,22 @@ class Sync:
     _failed_in_a_row: int = field(init=False, default=0)
 
     async def run(self, names: Sequence[DnsName]) -> list[Outcome]:
+        """Raises RecordsLost, and changes nothing more, if a group of changes has cost someone else's record."""
+        listing: Zone | None = None
+        strays: list[Record] = []
         while True:
             try:
-                listing = await self.provider.list(self.zone)
+                listing = await (
+                    list_again(self.provider, listing, strays)
+                    if listing is not None and self._tried
+                    else self.provider.list(self.zone)
+                )
             except ProviderError as error:
                 self.session_ended = isinstance(error, NoAnswer)
                 return [self._failed(name, self._errors.get(name.id, error)) for name in names]
             steps = [next_step(name, listing, self.writer) for name in names]
             names = [step.name for step in steps]
+            strays = [record for step in steps for record in step.strays]
             changes = [(step.name, change) for step in steps for change in self._untried(step)]
             if not changes or self._failed_in_a_row >= MAX_FAILED_CHANGES:
                 return [self._outcome(step) for step in steps]

@@ -10,7 +10,8 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from manager.controller import Controller
-from manager.dns_records import provider
+from manager.dns_records import provider, status
+from manager.dns_records.neighbours import RecordsLost
 from manager.dns_records.pacing import Pacing
 from manager.dns_records.provider import Account, Connect, ProviderError
 from manager.dns_records.steps import Writer
@@ -21,7 +22,7 @@ from manager.store import Deposed
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Unavailable
-from pyswarm.objects import Cluster, DnsAddress, DnsName, Secret
+from pyswarm.objects import Cluster, DnsAddress, DnsName, Reason, Secret
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import same
 from pyswarm.status.rehearsal import is_rehearsal
@@ -37,6 +38,7 @@ class _Work:
     account: Account
     writer: Writer
     zones: Mapping[str, Sequence[DnsName]]
+    stopped: Reason | None
 
 
 @dataclass(eq=False)
@@ -75,10 +77,17 @@ class DnsWorker:
         zones = {
             zone: [name for name in view.all(DnsName) if name.zone == zone] for zone in account.settings.zones
         }
-        return _Work(account, writer, zones)
+        return _Work(account, writer, zones, status.stopped(view))
 
     async def _visit_due_zones(self, work: _Work) -> float:
         """Returns the seconds until the next zone is due."""
+        if work.stopped is not None:
+            self._account = None  # all names are due once it resumes
+            try:
+                await self.controller.submit(_mark_stopped)
+            except Conflict:
+                return GATHER
+            return math.inf
         now = self.clock.monotonic()
         if work.account != self._account:
             self._account = work.account
@@ -110,6 +119,8 @@ class DnsWorker:
                     await self._store(zone, names, await sync.run(names))
                     if sync.session_ended:
                         return  # the other zones stay due, and get a new session
+        except RecordsLost as loss:
+            await self.controller.submit(loss.stop_writes)
         except ProviderError as error:
             for zone, names in due.items():
                 failed = [Outcome(replace(name, reason=error.reason(zone)), finished=True) for name in names]
@@ -120,6 +131,7 @@ class DnsWorker:
             stored = view.get(DnsName, name.id)
             return (
                 view.settings.dns == account.settings
+                and status.stopped(view) is None
                 and stored is not None
                 and (stored.wanted, stored.removing) == (name.wanted, name.removing)
             )
@@ -144,6 +156,13 @@ class DnsWorker:
         for outcome in outcomes:
             if outcome.finished:
                 self._pacing[zone].finished(outcome.name, self.clock.monotonic())
+
+
+def _mark_stopped(tx: Transaction) -> None:
+    """Give the names their reason, so that nothing waits for their records."""
+    if stopped := status.stopped(tx.view):
+        for name in [name for name in tx.view.all(DnsName) if name.reason != stopped]:
+            tx.put(replace(name, reason=stopped))
 
 
 def _record(tx: Transaction, before: DnsName, outcome: Outcome) -> None:

@@ -10,6 +10,9 @@ from typing import Literal
 
 ADDRESS_TYPES = ("A", "AAAA")
 _REFERRING = ("MX", "NS", "SRV")
+_SIGNING = ("RRSIG", "NSEC", "NSEC3", "NSEC3PARAM", "DNSKEY", "CDS", "CDNSKEY", "ZONEMD", "TYPE65534")
+"""The types that a server keeps by itself in a signed zone. The last is BIND's signing state."""
+CHECK_PREFIX = "pyswarm-check-"
 _OWNER = "heritage=pyswarm,pyswarm/owner="
 _PREFIX = "_pyswarm"
 _MAX_LABEL = 63
@@ -46,7 +49,8 @@ class Zone:
         self.adapted = adapted
         self._records: dict[str, list[Record]] = defaultdict(list)
         self._users: dict[str, list[Record]] = defaultdict(list)
-        for record in records:
+        self.records = [record for record in records if record.type not in _SIGNING]
+        for record in self.records:
             self._records[record.name].append(record)
             if record.type in _REFERRING:
                 self._users[self._target(record)].append(record)
@@ -96,3 +100,12 @@ class Zone:
         return [
             record.content.removeprefix(_OWNER) for record in records if record.content.startswith(_OWNER)
         ]
+
+    def is_automatic(self, record: Record) -> bool:
+        """Return whether the server, a cluster or an ACME client may change the record at any time."""
+        return (
+            record.type == "SOA"
+            or record.name.startswith(CHECK_PREFIX)
+            or (record.type == "TXT" and record.name.startswith((_PREFIX, "_acme-challenge.")))
+            or (record.type in ADDRESS_TYPES and bool(self.owners(record.name)))
+        )

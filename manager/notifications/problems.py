@@ -31,6 +31,7 @@ from pyswarm.specs import STACK_LABEL
 from pyswarm.status import context_expiry, diagnosis, dns, domains, health, jobs, left_data
 from pyswarm.status.codes import Code
 from pyswarm.status.diagnosis import Answer, Cluster
+from pyswarm.status.dns_providers import stop_reason
 from pyswarm.status.peer_paths import PathMap
 from pyswarm.status.protection import Status, protection
 from pyswarm.status.restarts import STABLE
@@ -114,6 +115,7 @@ def find(
         *_left_data(cluster),
         *_domain_problems(view, reports, cluster),
         *_dns_problems(view),
+        *_dns_stop(view),
         *_update_problems(view),
         *_long_holds(view, cluster),
         *_expiring_contexts(view, now),
@@ -388,6 +390,16 @@ def _unreachable_domains(routes: Sequence[Domain], cluster: Cluster) -> Iterator
     yield from problems.values()
 
 
+def _dns_stop(view: View) -> Iterator[Problem]:
+    if stop := stop_reason(view.cluster):
+        title = "pyswarm has stopped writing to the DNS provider"
+        notice = Notice(topic="certificate", title=title, body=f"{stop}\n{advice(stop)}")
+        stacks = sorted({name.stack for name in view.all(DnsName)})
+        yield Problem(
+            "dns/stopped", notice, other_stacks=tuple(replace(notice, stack=stack) for stack in stacks)
+        )
+
+
 def _dns_problems(view: View) -> Iterator[Problem]:
     """Yield one problem for each name's conflict, and one for each zone at which the provider fails."""
     failures_by_zone: dict[str, dict[str, Notice]] = {}
@@ -397,7 +409,7 @@ def _dns_problems(view: View) -> Iterator[Problem]:
         notice = Notice(topic="certificate", stack=name.stack, body=body)
         if state == "conflict" and not name.unused_since:
             yield Problem(key, replace(notice, title=f"The DNS records of {name.id} are in conflict"))
-        elif state in ("failed", "pending"):  # a conflict may still exist
+        elif state in ("failed", "pending", "stopped"):  # a conflict may still exist
             yield Problem(key)
         if state == "failed":
             notice = replace(notice, title=f"The DNS provider fails for zone {name.zone}")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import field
 
-from pyswarm.objects import DnsAddress, DnsName
+from pyswarm.objects import DnsAddress, DnsName, Reason
 from pyswarm.specs import DnsSettings
 from pyswarm.transport.message import Message, dataclass
 
@@ -15,6 +15,10 @@ class SetUpDnsRequest(Message):
     """An empty `provider` disconnects it, and leaves all records as they are."""
     secret_data: bytes = b""
     """The provider's options, for a secret that the request creates instead of `settings.secret`."""
+    allow_untested: bool = False
+    """Whether the user accepts the risk of address records at an untested provider."""
+    resume: bool = False
+    """Whether to write again after records were lost."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -25,6 +29,8 @@ class DnsResponse(Message):
     names: tuple[DnsName, ...] = ()
     now: float = 0.0
     """The leader's time."""
+    stopped: Reason | None = None
+    """Why the cluster does not write to the provider."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

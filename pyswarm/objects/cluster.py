@@ -184,6 +184,8 @@ class Cluster(Message):
     state_verification: Verification = field(default_factory=Verification)
     """The verification of the state's backups at the current destination."""
     image_verifications: tuple[ImageVerification, ...] = ()
+    dns_stop: Reason | None = None
+    """The records that were lost during a write to the DNS provider. Nothing is written until a user resumes it."""
 
     @property
     def series(self) -> str:

@@ -476,6 +476,7 @@ def everything(cluster: Cluster) -> list[Answer]:
     answers = [node(each, cluster) for each in cluster.known.nodes.values()]
     answers += [service(each, cluster) for each in cluster.known.services.values()]
     answers += [listed_volume(each, cluster) for each in cluster.volumes]
+    answers += dns_provider(cluster)
     answers += [domain(each, cluster) for each in cluster.domains]
     answers += map(repository, cluster.repositories)
     return _noteworthy(
@@ -494,6 +495,13 @@ def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
 
 
 # ---------------------------------------------------------------------------------------------- domains
+
+
+def dns_provider(cluster: Cluster) -> Iterable[Answer]:
+    """Yield an answer if the cluster has stopped writing to its DNS provider."""
+    if cluster.dns is not None and cluster.dns.settings is not None and (stop := cluster.dns.stopped):
+        zones = ", ".join(cluster.dns.settings.zones)
+        yield Answer(about=zones, well=False, said=(f"{stop}.",), todo=(advice(stop),))
 
 
 def domain(found: Domain, cluster: Cluster) -> Answer:

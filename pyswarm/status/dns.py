@@ -17,15 +17,16 @@ CONFLICTS = (
     Code.DNS_NAME_IN_USE,
     Code.DNS_HIDES_WILDCARD,
 )
-NAME_PROBLEMS = (*CONFLICTS, Code.DNS_PENDING, Code.DNS_PAUSED, Code.DNS_NO_ADDRESS, Code.DNS_PROVIDER_FAILED)
-"""The reasons for which a name lacks the records that it should have."""
 _STATES: Mapping[str, str] = {
     **dict.fromkeys(CONFLICTS, "conflict"),
     Code.DNS_PENDING: "pending",
     Code.DNS_PAUSED: "paused",
     Code.DNS_NO_ADDRESS: "no address",
     Code.DNS_PROVIDER_FAILED: "failed",
+    Code.DNS_STOPPED: "stopped",
 }
+NAME_PROBLEMS = tuple(_STATES)
+"""The reasons for which a name lacks the records that it should have."""
 
 
 def record_type(address: str) -> str:
@@ -118,7 +119,7 @@ def domain_state(domain: Domain) -> str:
 
 def is_blocked(domain: Domain) -> bool:
     """Return whether a conflict or the provider's error keeps a domain from getting its first address."""
-    return not domain.dns_addresses and domain_state(domain) in ("conflict", "failed")
+    return not domain.dns_addresses and domain_state(domain) in ("conflict", "failed", "stopped")
 
 
 def may_resolve(domain: Domain) -> bool:

@@ -47,6 +47,7 @@ def summarize_cluster(cluster: Cluster, backups: Iterable[Protection], entrance:
         *(problem_of(answer, "node") for answer in node_answers if not answer.well),
         # A volume's diagnosis already covers its backups.
         *(_backup_problem(backup) for backup in backups if backup.is_problem and backup.kind != "volume"),
+        *(problem_of(answer, "domain") for answer in diagnosis.dns_provider(cluster)),
         *stacks.attachment_problems(
             [volume for volume in cluster.volumes if volume.spec.name not in stack_volumes],
             [domain for domain in cluster.domains if not domain.stack],

@@ -313,6 +313,13 @@ TEXT: dict[str, Template] = {
     Code.DNS_PAUSED: "this cluster is a restored copy, which changes no DNS records",
     Code.DNS_NO_ADDRESS: "no node has an address for its DNS records",
     Code.DNS_PROVIDER_FAILED: "the DNS provider failed for zone {zone}: {detail}",
+    Code.DNS_PROVIDER_HARMFUL: "pyswarm does not write to {provider}, because with dns-lexicon {detail}",
+    Code.DNS_ADDRESSES_HARMFUL: "pyswarm does not write address records to {provider}, because with dns-lexicon "
+    "{detail}",
+    Code.DNS_PROVIDER_UNTESTED: "{provider} is untested for address records: {detail}",
+    Code.DNS_RECORDS_LOST: "pyswarm has stopped writing, because other records of zone {zone} vanished or changed "
+    "during its change. They were: {records}",
+    Code.DNS_STOPPED: "pyswarm has stopped writing to {provider}, so the DNS records do not follow the nodes",
     Code.DNS_FOREIGN_RECORDS: "{host} has DNS records that pyswarm does not own ({records})",
     Code.DNS_UNKNOWN_SETTINGS: "{host} has DNS records ({records}), and pyswarm cannot see or keep this provider's "
     "own settings on them",
@@ -523,6 +530,14 @@ ADVICE: Mapping[str, Template] = {
     "In a private network, use `pyswarm domain dns --private-addresses`.",
     Code.DNS_PROVIDER_FAILED: "pyswarm keeps trying. If the credentials or the provider's address have changed, run "
     "`pyswarm domain dns --secret-file FILE`.",
+    Code.DNS_PROVIDER_HARMFUL: "Move the zone to a tested provider (see `pyswarm domain dns --help`), or keep its "
+    "records yourself and run `pyswarm domain dns --off`.",
+    Code.DNS_ADDRESSES_HARMFUL: "Move the zone to a tested provider (see `pyswarm domain dns --help`), or keep its "
+    "addresses yourself and use --certificates-only.",
+    Code.DNS_PROVIDER_UNTESTED: "To accept that risk, run `pyswarm domain dns` with --allow-untested.",
+    Code.DNS_RECORDS_LOST: "If someone else made that change, run `pyswarm domain dns --resume`. Otherwise restore "
+    "the records, and use another provider.",
+    Code.DNS_STOPPED: "`pyswarm domain dns` shows the cause.",
     Code.DNS_FOREIGN_RECORDS: "To point {name} only at this cluster, run `pyswarm domain dns --take-over '{name}'`.",
     Code.DNS_UNKNOWN_SETTINGS: "If they are plain records, hand them over by adding the TXT record {marker} with the "
     "text `{content}`.",

@@ -1223,24 +1223,30 @@ class RenewCertificateRequest(_message.Message):
     def __init__(self, host: _Optional[str] = ...) -> None: ...
 
 class SetUpDnsRequest(_message.Message):
-    __slots__ = ("settings", "secret_data")
+    __slots__ = ("settings", "secret_data", "allow_untested", "resume")
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
     SECRET_DATA_FIELD_NUMBER: _ClassVar[int]
+    ALLOW_UNTESTED_FIELD_NUMBER: _ClassVar[int]
+    RESUME_FIELD_NUMBER: _ClassVar[int]
     settings: _objects_pb2.DnsSettings
     secret_data: bytes
-    def __init__(self, settings: _Optional[_Union[_objects_pb2.DnsSettings, _Mapping]] = ..., secret_data: _Optional[bytes] = ...) -> None: ...
+    allow_untested: bool
+    resume: bool
+    def __init__(self, settings: _Optional[_Union[_objects_pb2.DnsSettings, _Mapping]] = ..., secret_data: _Optional[bytes] = ..., allow_untested: _Optional[bool] = ..., resume: _Optional[bool] = ...) -> None: ...
 
 class DnsResponse(_message.Message):
-    __slots__ = ("settings", "addresses", "names", "now")
+    __slots__ = ("settings", "addresses", "names", "now", "stopped")
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
     ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     NAMES_FIELD_NUMBER: _ClassVar[int]
     NOW_FIELD_NUMBER: _ClassVar[int]
+    STOPPED_FIELD_NUMBER: _ClassVar[int]
     settings: _objects_pb2.DnsSettings
     addresses: _containers.RepeatedCompositeFieldContainer[_objects_pb2.DnsAddress]
     names: _containers.RepeatedCompositeFieldContainer[_objects_pb2.DnsName]
     now: float
-    def __init__(self, settings: _Optional[_Union[_objects_pb2.DnsSettings, _Mapping]] = ..., addresses: _Optional[_Iterable[_Union[_objects_pb2.DnsAddress, _Mapping]]] = ..., names: _Optional[_Iterable[_Union[_objects_pb2.DnsName, _Mapping]]] = ..., now: _Optional[float] = ...) -> None: ...
+    stopped: _objects_pb2.Reason
+    def __init__(self, settings: _Optional[_Union[_objects_pb2.DnsSettings, _Mapping]] = ..., addresses: _Optional[_Iterable[_Union[_objects_pb2.DnsAddress, _Mapping]]] = ..., names: _Optional[_Iterable[_Union[_objects_pb2.DnsName, _Mapping]]] = ..., now: _Optional[float] = ..., stopped: _Optional[_Union[_objects_pb2.Reason, _Mapping]] = ...) -> None: ...
 
 class TakeOverDnsNameRequest(_message.Message):
     __slots__ = ("host",)

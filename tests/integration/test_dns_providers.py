@@ -102,6 +102,7 @@ async def refusal(account: Account) -> str:
 @at()
 async def test_names_are_published_fail_over_and_leave_the_zone_as_it_was(server: DnsServer) -> None:
     server.add(Row(f"{ZONE}.{ZONE}", "A", OLD))  # a common slip, which is not the zone's own name
+    server.add(Row(f"workshop.{ZONE}", "A", ONE))  # a similar name with a node's address
     before = server.dump()
     await access_check.check(account(server))
     assert server.dump() == before
@@ -237,6 +238,17 @@ async def test_an_apis_failures_become_the_names_reason(server: Api) -> None:
     assert (server.dump(), server.hosts) == (before, {server.host})
 
 
+async def test_a_signed_zone_is_connected_and_fails_over(tmp_path: Path) -> None:
+    with knot(tmp_path, signed=True) as server:
+        await access_check.check(account(server))
+        assert not [row for row in server.dump() if row.name.startswith("pyswarm-check")]
+        async with connect(account(server)) as session:
+            [shop] = await visit(session, name(SHOP, ONE))
+            [shop] = await visit(session, replace(shop, wanted=(TWO,)))
+        assert (shop.reason, addresses(server, SHOP)) == (None, {(TWO, 60)})
+        assert server.contents(SHOP, "RRSIG")
+
+
 @at("cloudflare")
 async def test_the_check_refuses_a_provider_that_ignores_changes(server: Api, monkeypatch) -> None:
     monkeypatch.setattr(access_check, "_LISTING_PAUSES", ())
@@ -269,7 +281,9 @@ async def test_a_change_past_its_deadline_is_not_sent(server: DnsServer, monkeyp
 @at("godaddy")
 async def test_no_provider_downloads_the_public_suffix_list(server: Api, tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setenv("TLDEXTRACT_CACHE", str(tmp_path / "cache"))
-    assert "refuses the credentials" in await refusal(account(server, "auth_key=abcdef\nauth_secret=ghijkl"))
+    assert "refuses the credentials" in await refusal(
+        account(server, "auth_key=abcdef\nauth_secret=ghijkl", certificates_only=True)
+    )
     assert server.hosts == {server.host}
 
 

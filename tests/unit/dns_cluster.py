@@ -44,6 +44,8 @@ class MemoryProvider:
     records: set[Record] = field(default_factory=set)
     error: str = ""
     """If set, every session fails with it."""
+    drops: set[Record] = field(default_factory=set)
+    """Records that every change deletes too."""
 
     @asynccontextmanager
     async def connect(self, account: Account):
@@ -55,7 +57,8 @@ class MemoryProvider:
         return Zone(zone, tuple(self.records), adapted=True)
 
     async def apply(self, zone: str, change: Change) -> None:
-        (self.records.remove if change.action == "delete" else self.records.add)(change.record)
+        self.records -= self.drops
+        (self.records.discard if change.action == "delete" else self.records.add)(change.record)
 
 
 @contextmanager

@@ -90,6 +90,7 @@ class SimCluster:
     machines: list[Machine] = field(default_factory=list)
     hosts: set[str] = field(default_factory=set)
     """The domains that its users have deployed."""
+    reported_lost: set[str] = field(default_factory=set)
     take_overs: set[str] = field(default_factory=set)
     """The requests that have not reached a leader yet."""
     stored_since: dict[str, float] = field(default_factory=dict)
@@ -183,7 +184,7 @@ class Term:
         await asyncio.sleep(cluster.rng.uniform(0.0, 2.0))
         while self.deposed_at == math.inf:
             news = repr((cluster.machines, sorted(cluster.hosts), sorted(cluster.take_overs), cluster.series))
-            if news != told:
+            if news != told or self._controller.state.view.cluster.dns_stop:
                 with suppress(Unavailable):
                     await self._controller.submit(self._write)
                     told = news
@@ -203,7 +204,9 @@ class Term:
                 tx.delete(node)
         for machine in cluster.machines:
             tx.put(machine.node())
-        tx.put(replace(view.cluster, backup_series=cluster.series))
+        if stop := view.cluster.dns_stop:  # an administrator resumes the writes
+            cluster.reported_lost.update(stop.argument("records").split("; "))
+        tx.put(replace(view.cluster, backup_series=cluster.series, dns_stop=None))
         before = view.get(Service, "web")
         stored = {route.host for route in before.spec.domains} if before else set()
         cluster.stored_since = {

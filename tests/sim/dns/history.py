@@ -108,6 +108,11 @@ class World:
         for cluster in self.clusters:
             stored = repr(cluster.server.read(None).objects)
             require("credentials", TOKEN.decode() not in stored, f"{cluster.name} has stored the token")
+            for lost in cluster.reported_lost:
+                self._exercised.add("a person's record vanished during a write")
+                by_a_person = any(line.endswith(f"person: create {lost}") for line in self.provider.log)
+                deleted = any(f": delete {lost}" in line for line in self.provider.log)
+                require("convergence", by_a_person and deleted, f"{cluster.name} has stopped for {lost}")
 
     def _add_cluster(self, name: str, series: str, hosts: set[str]) -> SimCluster:
         cluster = SimCluster(name, series, self.rng, self._group, self.provider.connect, hosts=hosts)

@@ -5,10 +5,13 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from lexicon._private import discovery
 
 from manager.dns_records.process import adapters, catalog
 from manager.dns_records.process.errors import Refused, describe
 from pyswarm.errors import Invalid
+from pyswarm.specs import DnsSettings
+from pyswarm.status.dns_providers import TESTED, harm
 from pyswarm.validation.dns import provider_options
 
 TOKEN = "Abc-123_def#456/ghi+789=="
@@ -68,7 +71,7 @@ def test_every_provider_loads_or_names_its_missing_library() -> None:
     assert lacking.keys() <= {"gransy", "oci", "qcloud", "route53", "softlayer"}
     assert all(f"install dns-lexicon[{name}]" in text for name, text in lacking.items())
     guide = Path(__file__).parents[3] / "docs/guides/dns.md"
-    assert f"| {len(catalog.names()) - len(adapters.ADAPTERS)} others |" in guide.read_text()
+    assert f"The {len(catalog.names()) - len(adapters.ADAPTERS)} other providers" in guide.read_text()
 
 
 @pytest.mark.parametrize(
@@ -127,3 +130,13 @@ def test_bad_options_get_a_clear_error(name: str, options: dict[str, str], messa
 )
 def test_an_error_hides_the_credentials_in_any_form(text: str, expected: str) -> None:
     assert describe(Refused(text), {"auth_password": 'pass?w/"rd', "sleep_time": "1"}) == expected
+
+
+def test_the_tested_providers_have_adapters_and_no_alias_hides_a_harmful_one() -> None:
+    def is_harmful(name: str) -> bool:
+        return harm(DnsSettings(provider=name), addresses=True) is not None
+
+    assert {*TESTED} == {*adapters.ADAPTERS} and "auto" not in catalog.names()
+    for name in catalog.names():
+        classes = discovery.load_provider_module(name).Provider.__mro__
+        assert is_harmful(name) == any(is_harmful(cls.__module__.rpartition(".")[2]) for cls in classes), name
