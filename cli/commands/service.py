@@ -269,7 +269,10 @@ async def _scale_one(client: Client, name: str, count: int) -> str:
         mode = replace(mode, total_completions=count)
     else:
         raise Invalid("scale can only be used with replicated or replicated-job mode")
-    return (await client.update(found, replace(found.spec, mode=mode), resolve_image="never")).id
+    scaled = await client.update(found, replace(found.spec, mode=mode), resolve_image="never")
+    if scaled.spec.mode.replicas != scaled.replicas:  # only an older leader lets them differ
+        raise Invalid("the managers are too old to scale an autoscaled service: run `pyswarm upgrade` first")
+    return scaled.id
 
 
 @service.command("rm")

@@ -117,8 +117,10 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
     await scope.refresh()
     selected = [service for service in scope.services if service.spec.name in wanted]
     for service in selected:
-        if service.spec.autoscale and short_name(service) in counts:  # a deploy keeps the autoscaler's count
-            await scope.amend(service, partial(local.with_replicas, count=counts[short_name(service)]))
+        if limits := service.spec.autoscale:  # the deploy has kept its count, even if that is 0
+            first = limits.limited(wanted[service.spec.name].mode.replicas)
+            count = counts.get(short_name(service), service.replicas or first)
+            await scope.amend(service, partial(local.with_replicas, count=count))
     if not options.no_start:
         await _recreate(scope, selected, previous, options)
     return [each.id for each in selected]

@@ -95,7 +95,7 @@ class Shop:
 
     def check(self, web: set[str], desired: int, unhealthy: set[str]) -> None:
         """Wait until clients get these `answers` from the web service, and compare every report with that."""
-        until(lambda: self.answers() == (web or {""}), f"the replicas {web} answer", 90)
+        until(lambda: self.answers() == web, f"the replicas {web} answer", 90)
         running = {"web": len(web), "db": int(self.database.ask("SELECT 1") == "1"), "nightly": 0}
         assert ("db" in unhealthy) == (not running["db"])
 

@@ -127,3 +127,25 @@ def test_a_release_that_causes_the_shortage_fails(swarm, deploy, change):
 def test_replicas_added_by_hand_must_fit(swarm, deploy):
     deploy(placement=ONE_PER_NODE)
     assert "no suitable node" in swarm("service", "scale", "--timeout", "300ms", "shop_web=6", code=1).output
+
+
+def test_the_plan_of_a_rollback_shows_no_change_of_the_count(swarm, deploy):
+    deploy()
+    deploy(2)
+    autoscale_to(swarm, 3)
+    assert "replicas" not in swarm("stack", "rollback", "--dry-run", "shop").output
+
+
+def test_compose_up_applies_its_scale_and_starts_a_service_that_is_at_zero(swarm, project):
+    swarm.played.answers["image.inspect"] = {"Id": "sha256:1", "Config": {}}
+    write(project, {"web": service(**{"x-pyswarm": {"autoscale": AUTOSCALE}})})
+    for flags, count in (("", 1), ("--scale web=3", 3), ("", 3), ("--scale web=0", 0), ("", 1)):
+        swarm("compose", "-p", "shop", "up", "-d", *flags.split())
+        assert web(swarm).replicas == count
+
+
+def test_scaling_fails_if_an_older_leader_ignores_the_count(swarm, deploy, monkeypatch):
+    monkeypatch.setattr("manager.changes.scaling.scale_by_hand", lambda tx, service, spec: (service, spec))
+    monkeypatch.setattr("manager.auth.redaction.with_current_count", lambda service: service.spec)
+    deploy()
+    assert "pyswarm upgrade" in swarm("service", "scale", "shop_web=0", code=1).stderr
