@@ -21,7 +21,7 @@ from pyswarm.errors import Invalid, PyswarmError, UnknownRequest
 
 if TYPE_CHECKING:
     from pyswarm.api import DeployResponse, SessionMessage
-    from pyswarm.objects import Node
+    from pyswarm.objects import Node, Service
 
 OLDEST_PEER = "0.1.0"
 """The oldest release that can share a cluster with this one, because `pyswarm upgrade` starts from it."""
@@ -149,6 +149,11 @@ class Feature:
     DNS_STATUS = Refused("0.5.0", "a drain or `leave` does not wait for DNS", UnknownRequest)
     HELD_REPLICAS = Refused("0.5.0", "`docker stop` of a Compose-style replica is refused", Invalid)
 
+    MANUAL_SCALING: Reported[Service] = Reported(
+        "0.6.0",
+        "an autoscaled service ignores a new count, and `service scale` fails",
+        lambda scaled: scaled.spec.mode.replicas == scaled.replicas,
+    )
     PAUSED_SCHEDULES = _by_version("0.6.0", "with such a manager, `service pause` is refused")
     VOLUME_COPY = _by_version("0.6.0", "`volume copy` is refused, and a volume that gets a name starts empty")
     REPLACED_BINDS = Refused("0.6.0", "a deploy does not warn about a replaced bind source", Invalid)

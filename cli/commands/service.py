@@ -29,6 +29,7 @@ from cli.parsing import values
 from cli.parsing.parameters import DURATION
 from cli.project import SERVICE, NameArgument, name_argument
 from engine_api import structs
+from pyswarm.compatibility import Feature, supports
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
@@ -270,7 +271,7 @@ async def _scale_one(client: Client, name: str, count: int) -> str:
     else:
         raise Invalid("scale can only be used with replicated or replicated-job mode")
     scaled = await client.update(found, replace(found.spec, mode=mode), resolve_image="never")
-    if scaled.spec.mode.replicas != scaled.replicas:  # only an older leader lets them differ
+    if not supports(scaled, Feature.MANUAL_SCALING):
         raise Invalid("the managers are too old to scale an autoscaled service: run `pyswarm upgrade` first")
     return scaled.id
 
