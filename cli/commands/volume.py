@@ -39,12 +39,11 @@ from pyswarm.clock import RandomIds, rfc3339
 from pyswarm.concurrency import run_concurrently
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
-from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
-from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of
+from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of, replaced_data
 from pyswarm.specs import Driver, VolumeSpec
 from pyswarm.status.backup_reference import LATEST
 from pyswarm.status.backup_series import is_copy, same_writer
@@ -303,17 +302,14 @@ async def copy_data(client: Client, source: str, target: str, detach: bool) -> N
 
     No service may write to SOURCE, which first moves to the node of TARGET. The services of TARGET stop during the
     copy, and its previous content is kept as a separate volume. An anonymous volume is named SERVICE:PATH."""
-    earlier = {known.id for known in await client.volumes()}
     filled = await client.copy_volume(await client.get(Volume, source), target)
     await _wait_for_arrival(client, filled, detach=detach)
-    for kept in await client.volumes([("label", f"{KEPT_OF}={filled.spec.name}")]):
-        if kept.id not in earlier:
-            warn(f"the previous content of {target} is kept in volume {kept.spec.name}")
 
 
 async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> None:
-    """Wait for a volume move or restore to finish, showing its current step and the elapsed time."""
+    """Wait for a volume move or restore to finish, showing its current step, and say where replaced data is."""
     if not detach:
+        before = await client.volumes()
         status = StatusLine(sys.stderr, current_app().clock)
         steps = COPY_STEPS if found.move and found.move.source else MOVE_STEPS
         try:
@@ -325,6 +321,8 @@ async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> N
                 )
         finally:
             status.clear()
+        for line in await replaced_data(client, found, before):
+            warn(line)
     click.echo(found.spec.name)
 
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pyswarm.api.node_commands import VolumeCopies
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.moved import moved_names
@@ -15,6 +16,7 @@ from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.status.reasons import move_failure
 from pyswarm.status.volume_state import move_outcome
+from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -122,6 +124,25 @@ async def arrived(client: Client, volume: Volume, say: Callable[[str], object] =
                 else failure.text
             )
         raise Conflict(f"volume {current.spec.name} was not {move_outcome(requested)}: {why}")
+
+
+async def replaced_data(client: Client, volume: Volume, before: Sequence[Volume]) -> list[str]:
+    """Say where the data is that a finished move, copy or restore has replaced. `volume` and the list of all volumes
+    are from its beginning."""
+    if (move := volume.move) is None:
+        return []
+    group = {old.spec.name: old for old in (volume, *before) if old.move and old.move.group == move.group}
+    hosts = {node.id: node.hostname_or_id for node in await client.nodes()}
+    lines = [
+        f"the previous content of {display_name(old)} stays on {hosts[old.node_id]}, where it is not in use"
+        for old in group.values()
+        if move.snapshot and old.node_id != move.to and old.node_id in hosts
+    ]
+    return lines + [
+        f"the previous content of {display_name(old)} is kept in volume {kept.spec.name}"
+        for kept in await client.volumes([("label", KEPT_OF)])
+        if kept.meta.created_at >= move.since and (old := group.get(kept.spec.labels[KEPT_OF]))
+    ]
 
 
 if not TYPE_CHECKING:  # a module-level __getattr__ would hide misspelled imports from the type checker
