@@ -35,7 +35,7 @@ from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import GitSettings, GitSource
 from pyswarm.remote import releases
-from pyswarm.remote.volume_warnings import reporting_left_data
+from pyswarm.remote.volume_warnings import anonymous_volume_warnings, reporting_left_data
 from pyswarm.status.repositories import CommitStatus, commit_status, state_of
 from pyswarm.validation.git import check_settings
 from pyswarm.validation.stacks import check_name
@@ -177,6 +177,8 @@ async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) ->
             warn("\n".join(source.notes))
         revision = await releases.until(client, name, source.revision, lambda _: True)
         await Rollout(client, show, timeout).follow(revision)
+        for text in await anonymous_volume_warnings(client, revision.changed):
+            warn_once(text)
     for text in ((await _source(client, name)) or source).warnings:
         warn_once(text)
     headline = f"Commit {source.commit[:7]} is live as revision {source.revision} of {name}"
