@@ -57,6 +57,12 @@ READS = frozenset(
         methods.FAILURES,
         methods.PAST_USAGE,
         methods.USERS,
+        methods.BUILDS,
+        methods.GIT_SOURCES,
+        methods.VARIABLES,
+        methods.CHANNELS,
+        methods.DOMAINS,
+        methods.DNS,
         methods.GET_ROOT_CA,
         methods.UPLOAD_BUNDLE,
     }
