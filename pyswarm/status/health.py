@@ -78,7 +78,7 @@ def of_service(service: Service, tasks: Sequence[Task], progress: Progress, know
             return Health("unhealthy", errors[:1], errors[0].since, notice)
         return Health("healthy", notice=notice)
     blocked = progress.verdict == "failed" or any(
-        each.needs in ("place", "deploy") or each.state in _FAILED_STATES or each.troubled
+        each.needs in ("place", "deploy") or each.state in _FAILED_STATES or each.troubled or each.held_down
         for each in progress.lagging
     )
     reasons = tuple(filter(None, (progress.failure, *(each.cause for each in progress.lagging))))

@@ -55,6 +55,8 @@ depends on. `deploy`: a service that it depends on but that is not deployed. `pl
 for a task that fails on every start."""
 _SLOW_START = 120.0
 """Seconds for which a starting task's closed port does not make its service unhealthy."""
+_LONG_WAIT = 600.0
+"""Seconds for which a new replica without a `progress_deadline` may wait for another service."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +74,8 @@ class Lagging:
     """Whether the slot's task has an error, or replaces a task that failed."""
     cause: Reason | None = None
     """Why the slot has not converged; `reason` is its text."""
+    held_down: bool = False
+    """Whether another service keeps the slot down: it has run before, or has waited past its progress deadline."""
 
     @property
     def keeps_completing(self) -> bool:
@@ -164,6 +168,7 @@ class _Snapshot:
         self.now = now
         self.known = known
         self.tasks = [task for task in tasks if not self._unconfirmed(task)]
+        self.started_slots = {task.slot or task.node_id for task in tasks if task.status.running_since}
         self._matcher = Matcher(known, service)
         in_order = sorted(self.tasks, key=lambda task: (task.slot, task.node_id if not task.slot else ""))
         self.slots = [sorted(slot, key=age_order, reverse=True) for slot in by_slot(in_order)]
@@ -370,9 +375,26 @@ def _lagging(snapshot: _Snapshot, slot: Sequence[Task]) -> Lagging:
     if not needs and snapshot.keeps_completing(slot, monitor(snapshot.service)):
         needs, cause = "repair", reason(Code.KEEPS_COMPLETING)
     troubled = _has_error(task, snapshot.now) or _is_retrying(task, previous, snapshot.now)
+    held_down = needs == "service" and _is_overdue(snapshot, slot, task)
     return Lagging(
-        _name(task), task.status.state.name.lower(), str(cause or ""), task.id, needs, troubled, cause
+        _name(task),
+        task.status.state.name.lower(),
+        str(cause or ""),
+        task.id,
+        needs,
+        troubled,
+        cause,
+        held_down,
     )
+
+
+def _is_overdue(snapshot: _Snapshot, slot: Sequence[Task], task: Task) -> bool:
+    """Return whether the slot has no running task, although it is past its first start."""
+    if any(map(running, slot)):
+        return False
+    has_run = not is_job(snapshot.service) and (task.slot or task.node_id) in snapshot.started_slots
+    limit = update_config(snapshot.service.spec.update).progress_deadline or _LONG_WAIT
+    return has_run or snapshot.now - task.meta.created_at > limit
 
 
 def _has_error(task: Task, now: float) -> bool:
