@@ -50,6 +50,7 @@ from pyswarm.status.tasks import (
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import failures, late, with_settings
 from pyswarm.status.wording import advice
+from pyswarm.volume_owners import display_name
 from pyswarm.workloads import REPORTS_CRASHES
 
 CRASH_LOOP_THRESHOLD = 3
@@ -112,6 +113,7 @@ def find(
         *_volume_problems(cluster),
         *_cluster_backup_problems(view, state_backup, now),
         *_empty_starts(cluster),
+        *_failovers(cluster),
         *_left_data(cluster),
         *_domain_problems(view, reports, cluster),
         *_dns_problems(view),
@@ -346,11 +348,25 @@ def _empty_starts(cluster: Cluster) -> Iterator[Problem]:
             yield Problem(f"volume/{volume.id}/left/{volume.node_id}", notice)
 
 
+def _failovers(cluster: Cluster) -> Iterator[Problem]:
+    for volume in cluster.volumes:
+        if volume.started_from and volume.failed_over_from:
+            notice = Notice(
+                topic="service",
+                level="warning",
+                stack=volume.spec.labels.get(STACK_LABEL, ""),
+                title=f"Volume {display_name(volume)} failed over to its copy from {domains.utc(volume.started_from)}",
+                body=diagnosis.lost_writes(volume, cluster),
+                final=True,
+            )
+            yield Problem(f"volume/{volume.id}/failover/{volume.node_id}", notice)
+
+
 def _left_data(cluster: Cluster) -> Iterator[Problem]:
     for volume in cluster.volumes:
         for use in volume.uses:
             if use.left is not None:
-                title = f"The data of {use.service} at {use.path} was left behind"
+                title = f"The data of {use.service} at {use.path} was left in volume {display_name(volume)}"
                 notice = Notice(
                     topic="service", level="warning", stack=use.stack, title=title, body=use.left.text
                 )

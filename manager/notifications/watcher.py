@@ -169,5 +169,6 @@ def _resolve(id: str, gone_for: float, tx: Transaction) -> None:
         title=f"Resolved: {opened.title}",
         body=f"The problem ended after {duration}.",
     )
-    outbox.queue(tx, notice, (each for each in tx.view.all(Channel) if each.id in incident.channels))
+    if not opened.final:
+        outbox.queue(tx, notice, (each for each in tx.view.all(Channel) if each.id in incident.channels))
     tx.delete(incident)

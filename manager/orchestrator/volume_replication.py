@@ -187,6 +187,7 @@ def started_from_copy(volume: Volume, node_id: str) -> Volume:
         trouble="",
         move_reason=None,
         started_from=_snapshot_time(volume, node_id),
+        failed_over_from=volume.node_id,
         copies=tuple(replace(copy, known="") for copy in volume.copies if copy.node_id != node_id),
     )
 

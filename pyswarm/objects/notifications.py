@@ -22,6 +22,8 @@ class Notice(Message):
     level: Literal["failure", "warning", "success", "info"] = "failure"
     title: str = ""
     body: str = ""
+    final: bool = False
+    """Whether it reports something that has happened, so that no message about its end follows."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -204,6 +204,8 @@ class Volume(Message):
     owner: VolumeOwner | None = None
     """Set on an inherited volume. Only the managers write it, because it decides what a service mounts."""
     uses: tuple[VolumeUse, ...] = ()
+    failed_over_from: str = ""
+    """With `started_from`: the id of the previous home node."""
 
 
 SLOT_OF_LABEL = "pyswarm.slot-of"

@@ -630,11 +630,20 @@ def _failover(found: Volume, cluster: Cluster) -> Iterable[str]:
             )
         yield f"The volume {name} has a copy from {cluster.ago(copied_at(found))}. {when}."
     elif found.started_from:
-        moment = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(found.started_from))
-        yield (
-            f"The volume {name} failed over to a copy from {moment}. Writes made on its previous node after "
-            "that time are missing."
-        )
+        yield lost_writes(found, cluster)
+
+
+def lost_writes(volume: Volume, cluster: Cluster) -> str:
+    """Say what a volume's failover has cost, and where that data is."""
+    moment = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(volume.started_from))
+    text = (
+        f"The volume {volume.spec.name} failed over to a copy from {moment}. Writes made on its previous node after "
+        "that time are missing."
+    )
+    previous = cluster.known.node(volume.failed_over_from)
+    return (
+        f"{text} That data stays on {previous.hostname_or_id}: see `pyswarm volume ls`." if previous else text
+    )
 
 
 def _restore_advice(found: Volume, cluster: Cluster) -> str:
